@@ -8,3 +8,4 @@ mod peer;
 mod run;
 mod simulated;
 mod squitters;
+mod takeover;

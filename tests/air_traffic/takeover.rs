@@ -1,0 +1,92 @@
+//! A `main` is lost, and its sensors go on hearing a live feed beside those of the next one.
+
+use crate::harness::{Account, alone, program, sample, turn};
+use cmsl_tests::programs::Hosts;
+use flate2::read::GzDecoder;
+use std::fs::{self, File};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+const SENSORS: usize = 3;
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The beginning of the sample, as lines with times.
+fn timed_lines() -> Vec<String> {
+    let lines = BufReader::new(GzDecoder::new(File::open(sample()).unwrap())).lines();
+    let timed = (1..=6_000_u64).zip(lines).map(|(number, line)| {
+        let ticks = number * 48_000;
+        format!("@{ticks:012X}{}\n", &line.unwrap()[1..])
+    });
+    timed.collect()
+}
+
+fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+    let start = Instant::now();
+    loop {
+        if let Some(found) = look() {
+            return found;
+        }
+        assert!(start.elapsed() < PATIENCE, "no {what}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+fn sensors_at(receiver: &TcpListener) -> [TcpStream; SENSORS] {
+    std::array::from_fn(|_| until("sensor", || receiver.accept().ok()).0)
+}
+
+fn play(sensors: [TcpStream; SENSORS], lines: &[String]) {
+    for mut sensor in sensors {
+        // One that was replaced hangs up.
+        let _ = sensor.write_all(lines.concat().as_bytes());
+    }
+}
+
+fn have_ended(journals: &Path) -> bool {
+    let texts = fs::read_dir(journals).unwrap();
+    let texts = texts.map(|entry| fs::read_to_string(entry.unwrap().path()).unwrap());
+    texts.filter(|text| text.contains("ended")).count() == SENSORS
+}
+
+#[test]
+fn sensors_of_a_lost_main_do_not_use_up_the_numbers_of_their_successors() {
+    let lines = timed_lines();
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("feed");
+    fs::write(&file, lines.concat()).unwrap();
+    let words = ["--unreplicated", "--json", "--speed", "max", "--feed"];
+    let expected = Account::of(&alone(words.into_iter().chain(file.to_str())));
+
+    let _turn = turn();
+    let hosts = Hosts::start(&program());
+    let receiver = TcpListener::bind("127.0.0.1:0").unwrap();
+    receiver.set_nonblocking(true).unwrap();
+    let feed = format!("tcp://{}", receiver.local_addr().unwrap());
+    let main = |journals: &str| {
+        let mut command = Command::new(program());
+        command.env("CMSL_CLUSTER", hosts.addresses());
+        command.args(["--", "--json", "--once", "--feed", &feed, "--journals"]);
+        command.arg(folder.path().join(journals));
+        command
+    };
+    let mut lost = main("lost").stdout(Stdio::null()).spawn().unwrap();
+    let left = sensors_at(&receiver);
+    lost.kill().unwrap();
+    lost.wait().unwrap();
+    let next = main("next");
+    let next = std::thread::spawn(move || cmsl_tests::run(next));
+    let successors = sensors_at(&receiver);
+
+    play(left, &lines[lines.len() / 2..]);
+    until("end of the sensors that were left", || {
+        have_ended(&folder.path().join("lost")).then_some(())
+    });
+    play(successors, &lines);
+    let account = Account::of(&next.join().unwrap());
+    let hash = expected.text("track_hash");
+    assert_eq!(account.text("track_hash"), hash, "{}", account.all());
+    assert_eq!(account.number("lost"), 0, "{}", account.all());
+}
