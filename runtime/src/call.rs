@@ -21,6 +21,9 @@ const READ_ONLY: u64 = 1 << 63;
 /// is unknown. After it that call cannot be executed.
 pub const SETTLE: u64 = READ_ONLY - 1;
 
+/// The number of no method: a request id of 16 bytes follows, and then the call itself.
+pub const WITH_REQUEST_ID: u64 = READ_ONLY - 2;
+
 /// The number under which a method or constructor is called: it follows from the name and the types
 /// alone, so that programs of other texts mean the same by it.
 #[must_use]
@@ -63,6 +66,8 @@ pub const fn is_read_only(number: u64) -> bool {
 pub struct Call<'a> {
     /// The servers that wait for the reply, outermost first.
     pub chain: Vec<ServerId>,
+    /// The hash of the id under which the call is executed once, whoever sends it.
+    pub request_id: Option<u128>,
     /// What the service executes.
     pub body: &'a [u8],
 }
@@ -90,9 +95,17 @@ impl<'a> Call<'a> {
         if chain.len() > CHAIN_MAX {
             return Err(WireError::TooLong);
         }
+        let mut body = reader.rest();
+        let mut request_id = None;
+        if let Some(rest) = body.strip_prefix(&WITH_REQUEST_ID.to_le_bytes()) {
+            let mut reader = Reader::new(rest);
+            request_id = Some(reader.u128()?);
+            body = reader.rest();
+        }
         Ok(Self {
             chain,
-            body: reader.rest(),
+            request_id,
+            body,
         })
     }
 

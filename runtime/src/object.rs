@@ -28,6 +28,7 @@ mod main;
 mod reference;
 mod relation;
 mod remote;
+mod replies;
 mod server;
 mod stack;
 mod tracer;
@@ -115,6 +116,8 @@ pub struct Environment {
     pub limits: CallLimits,
     /// The names of the server's constructors and methods, with the numbers of their calls.
     pub calls: &'static [(&'static str, u64)],
+    /// The hash of the call's request id, if it has one.
+    pub request_id: Option<u128>,
 }
 
 impl Environment {
@@ -129,6 +132,7 @@ impl Environment {
             connector: None,
             limits: CallLimits::default(),
             calls: &[],
+            request_id: None,
         }
     }
 }

@@ -466,3 +466,50 @@ fn a_relation_changes_on_both_sides() {
     assert_eq!(second.read(&cx).unwrap().all.length(), 0);
     assert!(first.read(&cx).unwrap().all.contains(&ann));
 }
+
+fn run_once(leader: &mut dyn Service, id: u128, call: &[u8]) -> Execution {
+    let environment = Environment {
+        request_id: Some(id),
+        ..environment()
+    };
+    leader.execute(call, &environment)
+}
+
+#[test]
+fn a_request_id_is_known_after_a_delta_and_after_a_snapshot() {
+    // One completes, one raises.
+    for amount in [5, 500] {
+        let (mut leader, mut follower, mut restored) = (replica(), replica(), replica());
+        both(&mut *leader, &mut *follower, &opening());
+        let transfer = call(TRANSFER, &[&text("ann"), &text("bob"), &long(amount)]);
+        let first = run_once(&mut *leader, 1, &transfer);
+        leader.settle();
+        follower.apply(&first.delta).unwrap();
+        follower.settle();
+        let deposit = call(DEPOSIT, &[&text("ann"), &long(1000)]);
+        both(&mut *leader, &mut *follower, &[deposit]);
+        restored.restore(&leader.snapshot()).unwrap();
+        let before = leader.hash();
+        for mut replica in [leader, follower, restored] {
+            let again = run_once(&mut *replica, 1, &transfer);
+            replica.settle();
+            assert_eq!((&again.reply, again.verdict), (&first.reply, first.verdict));
+            assert_eq!(replica.hash(), before);
+        }
+    }
+}
+
+#[test]
+fn a_request_id_is_not_used_up_by_a_call_that_was_undone_or_never_began() {
+    let (mut leader, mut follower) = (replica(), replica());
+    both(&mut *leader, &mut *follower, &opening());
+    let open = call(OPEN, &[&text("cyd")]);
+    let first = run_once(&mut *leader, 1, &open);
+    assert!(run_once(&mut *leader, 1, &open).delta.is_empty());
+    leader.undo();
+    leader.undo();
+    for refused in [call(method("none"), &[]), call(OPEN, &[])] {
+        assert_eq!(run_once(&mut *leader, 1, &refused).verdict, Verdict::Raised);
+    }
+    assert_eq!(run_once(&mut *leader, 1, &open), first);
+}

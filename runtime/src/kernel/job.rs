@@ -160,6 +160,7 @@ impl Job {
     }
 
     fn execute(&mut self, call: &Call<'_>) -> Execution {
+        self.environment.request_id = call.request_id;
         let Some(connector) = self.environment.connector.take() else {
             return self.service.execute(call.body, &self.environment);
         };

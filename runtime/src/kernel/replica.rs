@@ -442,7 +442,8 @@ impl Replica {
     /// Whether it calls a method that only reads.
     fn only_reads(&self, request: &Request) -> bool {
         self.entry.id != ServerId::DIRECTORY
-            && Call::decode(&request.call).is_ok_and(|call| is_read_only(call.method()))
+            && Call::decode(&request.call)
+                .is_ok_and(|call| is_read_only(call.method()) && call.request_id.is_none())
     }
 
     /// A client asks after its request.

@@ -83,6 +83,7 @@ pub struct Call<'a> {
     arguments: &'a [u8],
     has_names: bool,
     is_unknown: Cell<bool>,
+    is_unreadable: Cell<bool>,
 }
 
 impl<'a> Call<'a> {
@@ -94,18 +95,25 @@ impl<'a> Call<'a> {
             arguments,
             has_names,
             is_unknown: Cell::new(false),
+            is_unreadable: Cell::new(false),
         })
     }
 
     /// The same call for a method that was found under no number: the caller's text may say
     /// otherwise whether it only reads.
-    pub(crate) fn otherwise(self) -> Option<Call<'a>> {
+    pub(crate) fn otherwise(&self) -> Option<Call<'a>> {
         let number = self.number ^ read_only(0);
         self.is_unknown.get().then_some(Call {
             number,
             is_unknown: Cell::new(false),
-            ..self
+            is_unreadable: Cell::new(false),
+            ..*self
         })
+    }
+
+    /// Whether no method was begun for it: this program has none, or cannot read its arguments.
+    pub(crate) fn is_refused(&self) -> bool {
+        self.is_unknown.get() || self.is_unreadable.get()
     }
 
     /// The arguments, copied into the objects of `cx`.
@@ -118,6 +126,7 @@ impl<'a> Call<'a> {
         let mut decoder = Decoder::copy(self.arguments, self.has_names, cx.heap_mut());
         let arguments =
             P::read_all(&mut decoder).and_then(|arguments| decoder.finish().map(|()| arguments));
+        self.is_unreadable.set(arguments.is_err());
         match arguments {
             Ok(arguments) => Ok(arguments),
             Err(damaged) => Err(Raised::server_failed(format!(
@@ -213,7 +222,8 @@ pub(crate) fn too_large() -> Vec<u8> {
     described(Predefined::ResourceExhausted, why)
 }
 
-fn described(kind: Predefined, why: &str) -> Vec<u8> {
+/// The reply that raises a predefined exception.
+pub(super) fn described(kind: Predefined, why: &str) -> Vec<u8> {
     let mut out = crate::wire::Writer::new();
     out.u8(EXCEPTION);
     out.str("");

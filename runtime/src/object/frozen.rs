@@ -70,9 +70,8 @@ impl Heap {
 }
 
 impl Settled {
-    /// All of it, for [`Heap::with_snapshot`].
-    pub(crate) fn snapshot(&self) -> Vec<u8> {
-        let mut out = Writer::new();
+    /// Appends all of it, for [`Heap::with_snapshot`].
+    pub(crate) fn snapshot(&self, mut out: Writer) -> Vec<u8> {
         out.u8(DEFINED);
         out.varint(self.next_id);
         self.definitions.write_first(self.defined, &mut out);

@@ -9,6 +9,7 @@ use super::class::Class;
 use super::context::{Code, Context};
 use super::exception::{Cause, Outcome, Position, Predefined, Raised};
 use super::reference::Ref;
+use super::replies::{Replies, Reply};
 use super::unknown::leaving;
 use super::{Damaged, Environment, Execution, Frozen, Service, Summary, Verdict};
 use crate::limits::{self, Exceeded};
@@ -32,6 +33,9 @@ pub trait Served: Class {
 /// One replica of a server of class `T`.
 pub struct ServerObject<T> {
     context: Context,
+    replies: Replies,
+    /// No method was begun for the latest call.
+    has_refused: bool,
     root: std::marker::PhantomData<fn() -> T>,
 }
 
@@ -41,6 +45,8 @@ impl<T: Served> ServerObject<T> {
     pub fn blank(code: &'static Code) -> ServerObject<T> {
         ServerObject {
             context: Context::of_replica(code),
+            replies: Replies::default(),
+            has_refused: false,
             root: std::marker::PhantomData,
         }
     }
@@ -51,7 +57,45 @@ impl<T: Served> ServerObject<T> {
         Box::new(ServerObject::<T>::blank(code))
     }
 
+    /// Runs a call as one transaction.
+    fn transaction(&mut self, call: &[u8], environment: &Environment) -> Execution {
+        self.context.enter(environment);
+        self.context.heap_mut().start();
+        let outcome = limits::within(environment.limits, || self.run(call));
+        let outcome = outcome
+            .unwrap_or_else(|exceeded| Err(ended::<T>(exceeded, call, environment)))
+            .and_then(|answer| {
+                let delta = self.context.heap_mut().complete();
+                // If it failed, it has been taken back; its empty record follows below.
+                delta.map(|delta| (answer, delta)).map_err(nowhere)
+            });
+        match outcome {
+            Ok((Answer(reply), delta)) => Execution {
+                delta,
+                reply,
+                verdict: Verdict::Completed,
+            },
+            Err(raised) => {
+                let raised = leaving(raised, &self.context);
+                let reply = encode_raised(&raised, &self.context);
+                self.context.heap_mut().abandon();
+                let verdict = match raised.cause() {
+                    Cause::Predefined(Predefined::PreconditionFailed, _) => {
+                        Verdict::PreconditionFailed
+                    }
+                    _ => Verdict::Raised,
+                };
+                Execution {
+                    delta: Vec::new(),
+                    reply,
+                    verdict,
+                }
+            }
+        }
+    }
+
     fn run(&mut self, call: &[u8]) -> Outcome<Answer> {
+        self.has_refused = false;
         let cx = &mut self.context;
         let Some(call) = Call::parse(call) else {
             return Err(Raised::server_failed("an empty call"));
@@ -60,10 +104,12 @@ impl<T: Served> ServerObject<T> {
             Some(root) => {
                 let this = Ref::local(root);
                 let answer = T::serve(&this, &call, cx);
-                match call.otherwise() {
-                    Some(call) => T::serve(&this, &call, cx),
-                    None => answer,
-                }
+                let (answer, call) = match call.otherwise() {
+                    Some(call) => (T::serve(&this, &call, cx), call),
+                    None => (answer, call),
+                };
+                self.has_refused = call.is_refused();
+                answer
             }
             None => {
                 cx.heap_mut().expect_root(T::INFO.name);
@@ -101,77 +147,69 @@ impl<T: Served> Service for ServerObject<T> {
     }
 
     fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution {
-        self.context.enter(environment);
-        self.context.heap_mut().start();
-        let outcome = limits::within(environment.limits, || self.run(call));
-        let outcome = outcome
-            .unwrap_or_else(|exceeded| Err(ended::<T>(exceeded, call, environment)))
-            .and_then(|answer| {
-                let delta = self.context.heap_mut().complete();
-                // If it failed, it has been taken back; its empty record follows below.
-                delta.map(|delta| (answer, delta)).map_err(nowhere)
-            });
-        match outcome {
-            Ok((Answer(reply), delta)) => Execution {
-                delta,
-                reply,
-                verdict: Verdict::Completed,
-            },
-            Err(raised) => {
-                let raised = leaving(raised, &self.context);
-                let reply = encode_raised(&raised, &self.context);
-                self.context.heap_mut().abandon();
-                let verdict = match raised.cause() {
-                    Cause::Predefined(Predefined::PreconditionFailed, _) => {
-                        Verdict::PreconditionFailed
-                    }
-                    _ => Verdict::Raised,
-                };
-                Execution {
-                    delta: Vec::new(),
-                    reply,
-                    verdict,
-                }
-            }
+        let id = environment.request_id;
+        if let Some(repeated) = id.and_then(|id| self.replies.repeated(id, call)) {
+            self.context.heap_mut().push_empty_record();
+            self.replies.push(None);
+            return repeated;
         }
+        let mut execution = self.transaction(call, environment);
+        // What this program cannot begin, a later one may.
+        let id = id.filter(|_| !self.has_refused);
+        self.replies
+            .push(id.map(|id| Reply::add_to(&mut execution, id, call)));
+        execution
     }
 
     fn apply(&mut self, delta: &[u8]) -> Result<(), Damaged> {
+        let (reply, delta) = Reply::in_delta(delta)?;
         self.context.heap_mut().apply(delta)?;
+        self.replies.push(reply);
         self.context.heap_mut().collect_if_due();
         Ok(())
     }
 
     fn undo(&mut self) {
         self.context.heap_mut().undo_newest();
+        self.replies.undo();
     }
 
     fn settle(&mut self) {
         self.context.heap_mut().settle_oldest();
+        self.replies.settle();
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        self.context.heap().settled().snapshot()
+        self.freeze()()
     }
 
     fn freeze(&self) -> Frozen {
         let settled = self.context.heap().settled();
-        Box::new(move || settled.snapshot())
+        let replies = self.replies.settled();
+        Box::new(move || settled.snapshot(replies.begin_snapshot()))
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), Damaged> {
+        let (replies, snapshot) = Replies::in_snapshot(snapshot)?;
         let heap = self.context.heap().with_snapshot(snapshot)?;
         *self.context.heap_mut() = heap;
+        self.replies = replies;
         Ok(())
     }
 
     fn hash(&self) -> [u8; 32] {
-        blake3::hash(&self.context.heap().settled().objects()).into()
+        let objects = blake3::hash(&self.context.heap().settled().objects());
+        self.replies.settled().hash_with(objects.into())
     }
 
     fn summary(&self) -> Option<Summary> {
         let settled = self.context.heap().settled();
-        Some(Box::new(move || settled.digest()))
+        let replies = self.replies.settled();
+        Some(Box::new(move || {
+            let mut digest = settled.digest();
+            digest.hash = replies.hash_with(digest.hash);
+            digest
+        }))
     }
 
     fn describe(&self) -> String {

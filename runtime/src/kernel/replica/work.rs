@@ -181,6 +181,7 @@ impl Replica {
                 connector: self.may_block.then(|| self.connector.clone()),
                 limits: CallLimits::default(),
                 calls: self.calls,
+                request_id: None,
             },
             inline: !self.may_block && self.quickness.proved(method),
             journal: None,

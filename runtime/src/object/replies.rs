@@ -1,0 +1,226 @@
+//! The replies to calls that had a request id: a repetition gets the same one, whoever sends it.
+//!
+//! They are a part of the replicated state: each is in the delta of its call, and all are in
+//! snapshots. Like the heap, the table has one record for each command that is not settled. A
+//! server that never got a request id stores nothing for it.
+
+use super::call::described;
+use super::exception::Predefined;
+use super::heap::DEFINED;
+use super::{Damaged, Execution, Verdict};
+use crate::wire::{Reader, Wire, WireError, Writer};
+use imbl::Vector;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+/// Beyond so many replies, or bytes of them, the oldest are forgotten. Each replica does that by
+/// itself, so other limits would be another format of the state.
+const REPLIES_MAX: usize = 250_000;
+const BYTES_MAX: usize = 64 << 20;
+
+/// Begins a delta or snapshot with replies. In others the next id follows, which is never 0.
+const WITH_REPLIES: [u8; 2] = [DEFINED, 0];
+
+/// What a call with a request id was answered.
+pub(super) struct Reply {
+    id: u128,
+    /// Identifies the method and the arguments.
+    call: u64,
+    raised: bool,
+    body: Vec<u8>,
+}
+
+fn identify(call: &[u8]) -> u64 {
+    let mut bytes = [0; 8];
+    blake3::Hasher::new()
+        .update(call)
+        .finalize_xof()
+        .fill(&mut bytes);
+    u64::from_le_bytes(bytes)
+}
+
+impl Reply {
+    /// The reply of an execution, whose delta carries it from now on.
+    pub(super) fn add_to(execution: &mut Execution, id: u128, call: &[u8]) -> Self {
+        let reply = Self {
+            id,
+            call: identify(call),
+            raised: execution.verdict != Verdict::Completed,
+            body: execution.reply.clone(),
+        };
+        execution.delta = [&WITH_REPLIES, reply.to_bytes().as_slice(), &execution.delta].concat();
+        reply
+    }
+
+    /// The reply that a delta carries, and the changes of the objects.
+    pub(super) fn in_delta(delta: &[u8]) -> Result<(Option<Self>, &[u8]), Damaged> {
+        let Some(rest) = delta.strip_prefix(&WITH_REPLIES) else {
+            return Ok((None, delta));
+        };
+        let mut reader = Reader::new(rest);
+        Ok((Some(Self::read(&mut reader)?), reader.rest()))
+    }
+}
+
+impl Wire for Reply {
+    const BYTES_MIN: usize = 26;
+
+    fn write(&self, to: &mut Writer) {
+        to.u128(self.id);
+        to.u64(self.call);
+        to.bool(self.raised);
+        to.bytes(&self.body);
+    }
+
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Self {
+            id: from.u128()?,
+            call: from.u64()?,
+            raised: from.bool()?,
+            body: from.bytes()?.to_vec(),
+        })
+    }
+}
+
+/// The table of one replica.
+#[derive(Default)]
+pub(super) struct Replies {
+    /// Settled or not.
+    by_id: BTreeMap<u128, Arc<Reply>>,
+    settled: Settled,
+    settled_bytes: usize,
+    unsettled: VecDeque<Option<Arc<Reply>>>,
+}
+
+/// The replies of settled commands, oldest first; cheap to clone.
+#[derive(Clone, Default)]
+pub(super) struct Settled(Vector<Arc<Reply>>);
+
+impl Replies {
+    /// What a call is answered without running, if its id is known.
+    pub(super) fn repeated(&self, id: u128, call: &[u8]) -> Option<Execution> {
+        let known = self.by_id.get(&id)?;
+        let (reply, raised) = if known.call == identify(call) {
+            (known.body.clone(), known.raised)
+        } else {
+            let why = "a call with this request id was executed, with another method or other \
+                       arguments: give each request an id of its own";
+            (described(Predefined::PreconditionFailed, why), true)
+        };
+        Some(Execution {
+            delta: Vec::new(),
+            reply,
+            verdict: if raised {
+                Verdict::Raised
+            } else {
+                Verdict::Completed
+            },
+        })
+    }
+
+    /// Adds the record of a command.
+    pub(super) fn push(&mut self, reply: Option<Reply>) {
+        let reply = reply.map(Arc::new);
+        if let Some(reply) = &reply {
+            self.by_id.insert(reply.id, Arc::clone(reply));
+        }
+        self.unsettled.push_back(reply);
+    }
+
+    /// Takes back the newest record.
+    pub(super) fn undo(&mut self) {
+        if let Some(reply) = self.unsettled.pop_back().flatten() {
+            self.forget(&reply);
+        }
+    }
+
+    /// Makes the oldest record final.
+    pub(super) fn settle(&mut self) {
+        let Some(reply) = self.unsettled.pop_front().flatten() else {
+            return;
+        };
+        self.settled_bytes += reply.body.len();
+        self.settled.0.push_back(reply);
+        while (self.settled.0.len() > REPLIES_MAX || self.settled_bytes > BYTES_MAX)
+            && let Some(oldest) = self.settled.0.pop_front()
+        {
+            self.settled_bytes -= oldest.body.len();
+            self.forget(&oldest);
+        }
+    }
+
+    /// A leader that has settled more may have forgotten an id, and used it again, before that
+    /// happens here.
+    fn forget(&mut self, reply: &Arc<Reply>) {
+        if self
+            .by_id
+            .get(&reply.id)
+            .is_some_and(|known| Arc::ptr_eq(known, reply))
+        {
+            self.by_id.remove(&reply.id);
+        }
+    }
+
+    pub(super) fn settled(&self) -> Settled {
+        self.settled.clone()
+    }
+
+    /// The table in a snapshot, and the objects.
+    pub(super) fn in_snapshot(snapshot: &[u8]) -> Result<(Self, &[u8]), Damaged> {
+        let mut replies = Self::default();
+        let Some(rest) = snapshot.strip_prefix(&WITH_REPLIES) else {
+            return Ok((replies, snapshot));
+        };
+        let mut reader = Reader::new(rest);
+        for _ in 0..reader.count(Reply::BYTES_MIN)? {
+            replies.push(Some(Reply::read(&mut reader)?));
+            replies.settle();
+        }
+        Ok((replies, reader.rest()))
+    }
+}
+
+impl Settled {
+    /// What stands before the objects in a snapshot.
+    pub(super) fn begin_snapshot(&self) -> Writer {
+        let mut out = Writer::new();
+        if !self.0.is_empty() {
+            out.raw(&WITH_REPLIES);
+            out.sequence(&self.0, |to, reply| reply.write(to));
+        }
+        out
+    }
+
+    /// The hash of a state whose objects have this one.
+    pub(super) fn hash_with(&self, objects: [u8; 32]) -> [u8; 32] {
+        if self.0.is_empty() {
+            return objects;
+        }
+        blake3::keyed_hash(&objects, self.begin_snapshot().as_slice()).into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_oldest_replies_are_forgotten_beyond_either_limit() {
+        for (kept, bytes) in [(REPLIES_MAX, 1), (64, BYTES_MAX / 64)] {
+            let mut replies = Replies::default();
+            for id in 0..=kept as u128 {
+                let (call, raised, body) = (0, false, vec![0; bytes]);
+                replies.push(Some(Reply {
+                    id,
+                    call,
+                    raised,
+                    body,
+                }));
+                replies.settle();
+            }
+            assert!(replies.repeated(0, &[]).is_none());
+            assert!(replies.repeated(1, &[]).is_some());
+            assert_eq!(replies.by_id.len(), kept);
+        }
+    }
+}
