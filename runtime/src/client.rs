@@ -11,6 +11,7 @@ mod link;
 mod look;
 mod nested;
 mod session;
+mod task;
 mod unknown;
 
 use crate::clock::Time;
@@ -30,6 +31,7 @@ pub use crate::call::directory::{Model, ServerSpec};
 pub use connector::{Connector, Reached};
 pub use link::{LinkEvent, LinkId, Links};
 pub use nested::{Gate, Nested};
+pub(crate) use task::Progress;
 pub use unknown::{Settled, UnknownCall};
 
 /// A server counts as unavailable after so long, unless `CMSL_UNAVAILABLE_SECONDS` says otherwise.

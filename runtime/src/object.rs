@@ -35,7 +35,7 @@ mod tracer;
 mod unknown;
 
 pub use call::{Answer, Arguments, Call, Many, Parameters, answer};
-pub(crate) use call::{decode_reply, raised, too_large};
+pub(crate) use call::{decode_reply, decode_reply_with, raised, too_large};
 pub use class::{Attribute, Class, ClassInfo, Field, Object};
 pub use context::{Code, Context, host, print, println, sleep};
 pub(crate) use definition::texts_of;
@@ -54,11 +54,11 @@ pub use main::{
 };
 pub use reference::{Identity, Item, Ref};
 pub use relation::{Related, Replace};
-pub(crate) use remote::running_server;
 pub use remote::{
     Future, Futures, ServerOptions, accept, accept_within, call, delete, find_server, invoke,
     or_timeout, result, start_server,
 };
+pub(crate) use remote::{raising, running_server, start_encoded};
 pub use server::{Served, ServerObject};
 pub use tracer::Tracer;
 pub use unknown::OutcomeUnknown;

@@ -206,6 +206,9 @@ pub enum MayLead {
     Yes,
     /// It stands no more, and stops leading when what it has begun is issued.
     NotAgain,
+    /// Its host is about to stop. It stands no more, and when what it has begun is issued it asks
+    /// another device to lead.
+    HandOver,
     /// It stops at once: it cannot execute anything.
     No,
 }
@@ -381,7 +384,7 @@ pub enum Reason {
     LeaderGone,
     /// It led or tried to, and somebody had promised a higher ballot of a device that is gone.
     HigherBallot,
-    /// The leader, whose links are slow, asked it to.
+    /// The leader asked it to: its links are slow, or its host stops.
     Handover,
     /// It led, and the devices of the group changed.
     NewGroup,

@@ -4,6 +4,7 @@ use rustix::process::setpriority_process;
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::io;
+use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 use std::time::Instant;
 
@@ -17,6 +18,32 @@ thread_local! {
     static IS_AT_LEISURE: Cell<bool> = const { Cell::new(false) };
     /// What this thread gives back when it waits for others.
     static TURN: RefCell<Option<Box<dyn Any>>> = const { RefCell::new(None) };
+    /// Whom this thread works for.
+    static OWNER: RefCell<Option<Arc<dyn Owner>>> = const { RefCell::new(None) };
+}
+
+/// Whom threads work for: one of the hosts in this process.
+pub trait Owner: Send + Sync {
+    /// One of them panicked.
+    fn panicked(&self);
+}
+
+/// This thread, and those that it [starts](spawn), work for that owner.
+pub fn work_for(owner: Arc<dyn Owner>) {
+    OWNER.set(Some(owner));
+}
+
+/// Tells the owner of the thread if a panic drops it.
+pub struct PanicGuard;
+
+impl Drop for PanicGuard {
+    fn drop(&mut self) {
+        if std::thread::panicking()
+            && let Some(owner) = OWNER.with_borrow(Clone::clone)
+        {
+            owner.panicked();
+        }
+    }
 }
 
 /// This thread keeps something until it waits for others, or ends what it does.
@@ -48,8 +75,11 @@ pub fn spawn<T: Send + 'static>(
     name: &str,
     run: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<JoinHandle<T>> {
+    let owner = OWNER.with_borrow(Clone::clone);
     spawn_for_others(name, || {
         is_needed();
+        OWNER.set(owner);
+        let _guard = PanicGuard;
         run()
     })
 }

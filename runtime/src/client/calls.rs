@@ -45,6 +45,18 @@ impl Client {
         }
     }
 
+    /// The same for a server that others may find and use before this returns: it is not deleted
+    /// because it did not answer.
+    pub(crate) fn create_shared(&mut self, spec: &ServerSpec) -> Result<Vec<ServerId>, CallError> {
+        let servers = self.place(spec)?;
+        let constructed = self.construct(&servers, &spec.args);
+        if let Err(CallError::Raised(_)) = constructed {
+            // The exception says more than a failure to delete.
+            let _ = self.delete(&servers);
+        }
+        constructed.map(|()| servers)
+    }
+
     /// Has the directory place the servers; hosts that are just starting get some time.
     fn place(&mut self, spec: &ServerSpec) -> Result<Vec<ServerId>, CallError> {
         let deadline = self.drawn_now()? + TIMEOUT;
@@ -109,7 +121,12 @@ impl Client {
         self.submit(server, kind, call)
     }
 
-    fn submit(&mut self, server: ServerId, kind: Kind, call: Vec<u8>) -> Result<Ticket, CallError> {
+    pub(super) fn submit(
+        &mut self,
+        server: ServerId,
+        kind: Kind,
+        call: Vec<u8>,
+    ) -> Result<Ticket, CallError> {
         if call.len() > FRAME_BYTES_MAX - OVERHEAD_BYTES {
             let why = format!(
                 "{} bytes of arguments are more than a call may have",

@@ -2,10 +2,11 @@
 //!
 //! Sends are one write on the calling thread, and a wait is one `poll` there: no other thread and
 //! no event loop takes part in a call. Only dialing has threads of its own, because it may take
-//! long.
+//! long. A task waits in the event loop of its own runtime instead.
 
 mod dial;
 mod line;
+mod watch;
 
 use crate::clock::Time;
 use crate::identity::HostInfo;
@@ -24,7 +25,10 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
+use tokio::io::Interest;
+use watch::Watch;
 
 /// Names one dialed address of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,6 +60,8 @@ pub trait Links: Send {
     fn take(&mut self) -> VecDeque<(LinkId, LinkEvent)>;
     /// Waits until something happens, at most until `deadline`.
     fn wait(&mut self, deadline: Option<Time>);
+    /// The same for a task: ready when something has happened.
+    fn poll_wait(&mut self, task: &mut Context<'_>) -> Poll<()>;
 }
 
 /// A connection that is kept.
@@ -73,6 +79,8 @@ pub(super) struct Sockets {
     events: VecDeque<(LinkId, LinkEvent)>,
     dialed: Receiver<(LinkId, Dialed)>,
     dialers: Sender<(LinkId, Dialed)>,
+    /// Before the bell, which must outlive it.
+    watch: Watch,
     /// Rings when something was dialed: the end that waits, and the one that dialers get.
     bell: (UnixStream, Arc<UnixStream>),
     /// How this client introduces itself.
@@ -140,6 +148,28 @@ impl Links for Sockets {
             }
         }
     }
+
+    fn poll_wait(&mut self, task: &mut Context<'_>) -> Poll<()> {
+        while self.events.is_empty() {
+            let mut has_changed = self
+                .watch
+                .poll(&self.bell.0, Interest::READABLE, task)
+                .is_ready();
+            for line in self
+                .links
+                .values_mut()
+                .filter_map(|link| link.line.as_mut())
+            {
+                has_changed |= line.poll_changed(task).is_ready();
+            }
+            if !has_changed {
+                return Poll::Pending;
+            }
+            // Tokio tells of changes alone, so nothing may be left.
+            while self.poll(Some(Duration::ZERO)) {}
+        }
+        Poll::Ready(())
+    }
 }
 
 impl Sockets {
@@ -153,6 +183,7 @@ impl Sockets {
             events: VecDeque::new(),
             dialed,
             dialers,
+            watch: Watch::default(),
             bell: (waiting, Arc::new(ringing)),
             name,
             access,
@@ -204,8 +235,8 @@ impl Sockets {
         }
     }
 
-    /// Waits for any connection, and for what is being dialed.
-    fn poll(&mut self, left: Option<Duration>) {
+    /// Waits for any connection, and for what is being dialed; false if nothing was ready.
+    fn poll(&mut self, left: Option<Duration>) -> bool {
         let timeout = left
             .filter(|_| self.events.is_empty())
             .or((!self.events.is_empty()).then_some(Duration::ZERO))
@@ -237,6 +268,7 @@ impl Sockets {
         if ready.first().is_some_and(|bell| !bell.is_empty()) {
             self.answer_bell();
         }
+        ready.iter().any(|ready| !ready.is_empty())
     }
 
     fn send_rest(&mut self, id: LinkId) {

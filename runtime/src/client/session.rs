@@ -7,6 +7,7 @@
 //! in it goes while reads are, so that the order of the program holds. A server counts as
 //! unavailable only after no leader with a quorum has spoken of it for a configured time.
 
+mod patience;
 mod silence;
 mod stream;
 #[cfg(test)]

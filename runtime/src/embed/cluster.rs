@@ -1,21 +1,26 @@
 //! The cluster that a Rust program's clients talk to: named by the environment, or started on this
 //! machine.
 
+use super::backend::Backend;
 use super::failure::Failure;
 use super::pool::{Job, Pool};
+use super::sessions::Sessions;
 use crate::client;
+use crate::clock::Time;
 use crate::contact::Contact;
 use crate::object::{Code, Context, Outcome, decode_reply, settle};
 use crate::program::{CLUSTER_VARIABLE, Local};
 use crate::thread;
+use crate::wall::WallClock;
 use std::fmt;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// How many calls run at once, unless the program says otherwise.
-const SESSIONS_MAX: usize = 32;
+pub(super) const SESSIONS_MAX: usize = 32;
 
 /// A connection to a cluster that is being asked for; `.await` makes it.
 #[must_use = "nothing is connected before `.await`"]
@@ -28,6 +33,7 @@ pub struct Connect {
 
 impl Connect {
     /// For a program; printed code calls this.
+    #[doc(hidden)]
     pub fn new(code: &'static Code) -> Self {
         Self {
             code,
@@ -50,7 +56,7 @@ impl Connect {
         self
     }
 
-    /// How many calls may run at once; more wait. Each takes a thread and a connection, once it is
+    /// How many calls may run at once; more wait. Each takes connections of its own, once it is
     /// needed.
     pub fn sessions(mut self, most: usize) -> Self {
         self.sessions = most;
@@ -71,11 +77,7 @@ impl Connect {
                 (Some(local), contact)
             }
         };
-        let pool = Pool::new(self.code, contact, self.sessions);
-        Ok(Cluster(Arc::new(Shared {
-            pool: Arc::new(pool),
-            _local: local,
-        })))
+        Ok(Cluster::at(self.code, &contact, self.sessions, local))
     }
 
     async fn connect(self) -> Result<Cluster, Failure> {
@@ -124,22 +126,89 @@ pub enum Settled {
 pub struct Cluster(Arc<Shared>);
 
 struct Shared {
-    pool: Arc<Pool>,
+    code: &'static Code,
+    backend: Backend,
+    sessions: Sessions,
+    /// Where objects are while they are encoded or decoded.
+    contexts: Mutex<Vec<Context>>,
     /// Ends behind the sessions.
     _local: Option<Local>,
 }
 
-impl Drop for Shared {
-    fn drop(&mut self) {
-        self.pool.close();
-    }
-}
-
 impl Cluster {
+    /// Of real hosts. It connects when that is needed.
+    pub(super) fn at(
+        code: &'static Code,
+        contact: &Contact,
+        sessions: usize,
+        local: Option<Local>,
+    ) -> Self {
+        let (addresses, access) = (contact.addresses.clone(), Arc::new(contact.access()));
+        let pool = Pool::new(code, addresses.clone(), Arc::clone(&access), sessions);
+        let backend = Backend::System(Arc::new(pool), WallClock::new());
+        Self::new(
+            code,
+            backend,
+            Sessions::new(addresses, access, sessions),
+            local,
+        )
+    }
+
+    pub(super) fn new(
+        code: &'static Code,
+        backend: Backend,
+        sessions: Sessions,
+        local: Option<Local>,
+    ) -> Self {
+        Self(Arc::new(Shared {
+            code,
+            backend,
+            sessions,
+            contexts: Mutex::default(),
+            _local: local,
+        }))
+    }
+
+    pub(super) fn backend(&self) -> &Backend {
+        &self.0.backend
+    }
+
+    pub(super) fn sessions(&self) -> &Sessions {
+        &self.0.sessions
+    }
+
+    /// Lends a context without a connection.
+    pub(super) fn with_context<T>(&self, work: impl FnOnce(&mut Context) -> T) -> T {
+        let contexts = || {
+            self.0
+                .contexts
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+        };
+        let cx = contexts().pop();
+        let mut cx = cx.unwrap_or_else(|| Context::of_replica(self.0.code));
+        let result = work(&mut cx);
+        // Objects may be few and large, and would stay until there are many.
+        if cx.objects() > 0 {
+            cx.heap_mut().clear();
+        }
+        contexts().push(cx);
+        result
+    }
+
+    /// Waits for so long: on virtual time if the cluster is simulated, so that code which pauses
+    /// between calls can run in tests as it is.
+    pub async fn sleep(&self, pause: Duration) {
+        let until = self.backend().now() + pause;
+        self.backend()
+            .wait(until, std::future::pending::<()>())
+            .await;
+    }
+
     /// Where its hosts listen: what `cmsl status --cluster` takes.
     #[must_use]
     pub fn addresses(&self) -> &[SocketAddr] {
-        self.0.pool.addresses()
+        &self.0.sessions.addresses
     }
 
     /// What became of the call whose failure says that its outcome is unknown. Waits as a call
@@ -166,6 +235,7 @@ impl Cluster {
     ///
     /// # Errors
     /// What it raises.
+    #[doc(hidden)]
     pub async fn run<T: Send + 'static>(
         &self,
         job: impl FnOnce(&mut Context) -> Outcome<T> + Send + 'static,
@@ -176,10 +246,11 @@ impl Cluster {
             // Who no longer waits does not need it.
             let _ = reply.send(outcome);
         });
-        self.0.pool.submit(job).map_err(Failure::unreachable)?;
+        self.backend().submit(job)?;
+        let answer = self.backend().wait(Time::NEVER, answer).await;
         answer
-            .await
-            .unwrap_or_else(|_| Err(Failure::unreachable("the session panicked")))
+            .and_then(Result::ok)
+            .unwrap_or_else(|| Err(Failure::unreachable("the session panicked")))
     }
 }
 

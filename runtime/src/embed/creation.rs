@@ -2,11 +2,21 @@
 
 use super::cluster::Cluster;
 use super::failure::Failure;
+use super::remote::Arguments;
 use super::served::Client;
-use crate::client::Model;
-use crate::object::{Context, Outcome, Ref, ServerOptions, host};
+use crate::client::{self, Model};
+use crate::object::{
+    Class, Context, Outcome, Predefined, Raised, Ref, ServerOptions, host, running_server,
+    start_encoded,
+};
 use crate::value::{List, Text};
+use crate::world::{self, Clock};
 use std::pin::Pin;
+use std::time::Duration;
+
+/// How long `find_or_create` waits for the cluster, and how often it asks.
+const PATIENCE: Duration = Duration::from_secs(60);
+const ASK_AGAIN: Duration = Duration::from_millis(250);
 
 type Start<C> = Box<dyn FnOnce(ServerOptions, &mut Context) -> Outcome<Ref<C>> + Send>;
 
@@ -17,10 +27,13 @@ pub struct Creation<C: Client> {
     options: ServerOptions,
     hosts: Vec<String>,
     start: Start<C::Class>,
+    /// Whether it is `model crash` because none was named: a service is to keep its state.
+    implies_model: bool,
 }
 
 impl<C: Client> Creation<C> {
     /// With what creates the servers; printed code calls this.
+    #[doc(hidden)]
     pub fn new(
         cluster: &Cluster,
         start: impl FnOnce(ServerOptions, &mut Context) -> Outcome<Ref<C::Class>> + Send + 'static,
@@ -30,7 +43,34 @@ impl<C: Client> Creation<C> {
             options: ServerOptions::default(),
             hosts: Vec::new(),
             start: Box::new(start),
+            implies_model: false,
         }
+    }
+
+    /// With a constructor and what writes its arguments; generated code calls this. With a name
+    /// `to_find`, the server that has it is taken if there is one.
+    #[doc(hidden)]
+    pub fn with(
+        cluster: &Cluster,
+        to_find: Option<&str>,
+        constructor: u64,
+        write: impl FnOnce(&mut Arguments<'_>) -> Outcome<()>,
+    ) -> Self {
+        let arguments = Arguments::encode(cluster, write);
+        let finds = to_find.is_some();
+        let mut creation = Self::new(cluster, move |options, cx| {
+            let call = (constructor, &*arguments?);
+            match options.name.clone().filter(|_| finds) {
+                Some(name) => {
+                    find_or_create(&name, call, &options, cx).map_err(Raised::of_the_runtime)
+                }
+                None => start_encoded(call, options, client::Client::create, cx)
+                    .map_err(Raised::of_the_runtime),
+            }
+        });
+        creation.options.name = to_find.map(Text::from);
+        creation.implies_model = true;
+        creation
     }
 
     /// `replicas (count)`: raised to what the tolerance needs.
@@ -45,9 +85,11 @@ impl<C: Client> Creation<C> {
         self
     }
 
-    /// `model correct`, `crash`, `byzantine`: how failed replicas behave.
+    /// `model correct`, `crash`, `byzantine`: how failed replicas behave. For the clients of
+    /// [`include!`](crate::include) it is `crash` otherwise.
     pub fn model(mut self, model: Model) -> Self {
         self.options.model = model;
+        self.implies_model = false;
         self
     }
 
@@ -97,7 +139,11 @@ impl<C: Client> Creation<C> {
             mut options,
             hosts,
             start,
+            implies_model,
         } = self;
+        if implies_model {
+            options.model = Model::Crash;
+        }
         let servers = cluster.run(move |cx| {
             let mut preferred = List::new();
             for name in &hosts {
@@ -109,6 +155,36 @@ impl<C: Client> Creation<C> {
         let servers = servers.await?;
         let one = |item: &_| C::of(cluster.clone(), Ref::group(vec![Clone::clone(item)]));
         Ok(servers.items().iter().map(one).collect())
+    }
+}
+
+/// All instances of a service may do this at the same time, and before the other hosts are there.
+fn find_or_create<T: Class>(
+    name: &Text,
+    call: (u64, &[u8]),
+    options: &ServerOptions,
+    cx: &mut Context,
+) -> Outcome<Ref<T>> {
+    let clock = Clock::here();
+    let deadline = clock.now() + PATIENCE;
+    // The cluster does not answer, has too few hosts yet, or another instance was first.
+    let passing = [
+        Predefined::ServerFailed,
+        Predefined::OutcomeUnknown,
+        Predefined::ResourceExhausted,
+    ];
+    loop {
+        let outcome = running_server(name, cx).and_then(|found| match found {
+            Some(server) => Ok(server),
+            None => start_encoded(call, options.clone(), client::Client::create_shared, cx),
+        });
+        let may_pass = outcome
+            .as_ref()
+            .is_err_and(|raised| passing.iter().any(|kind| raised.is_of(*kind)));
+        if !may_pass || clock.now() > deadline {
+            return outcome;
+        }
+        world::sleep(ASK_AGAIN);
     }
 }
 

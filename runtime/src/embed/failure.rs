@@ -16,6 +16,35 @@ pub struct Failure {
     pub position: String,
 }
 
+/// The failures that every server's enum of errors has a variant for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// `precondition_failed`.
+    PreconditionFailed,
+    /// `server_failed`, and the call was not executed.
+    ServerFailed,
+    /// The call may have been executed.
+    OutcomeUnknown,
+    /// Any other exception.
+    Other,
+}
+
+impl Kind {
+    /// Which one a failure is.
+    #[must_use]
+    pub fn of(failure: &Failure) -> Self {
+        if failure.is_outcome_unknown() {
+            Self::OutcomeUnknown
+        } else if failure.class == Predefined::ServerFailed.name() {
+            Self::ServerFailed
+        } else if failure.class == Predefined::PreconditionFailed.name() {
+            Self::PreconditionFailed
+        } else {
+            Self::Other
+        }
+    }
+}
+
 impl Failure {
     pub(super) fn of(raised: &Raised, cx: &Context) -> Self {
         let (mut class, message) = raised.describe(cx);

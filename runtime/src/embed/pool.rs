@@ -5,7 +5,6 @@
 //! a limit; beyond it calls wait in order.
 
 use crate::client::Connector;
-use crate::contact::Contact;
 use crate::object::{Code, Context};
 use crate::thread;
 use crate::transport::Access;
@@ -43,20 +42,21 @@ struct State {
 }
 
 impl Pool {
-    pub(super) fn new(code: &'static Code, contact: Contact, threads_max: usize) -> Self {
+    pub(super) fn new(
+        code: &'static Code,
+        addresses: Vec<SocketAddr>,
+        access: Arc<Access>,
+        threads_max: usize,
+    ) -> Self {
         Self {
             code,
-            access: Arc::new(contact.access()),
-            addresses: contact.addresses,
+            access,
+            addresses,
             threads_max: threads_max.max(1),
             state: Mutex::default(),
             work: Condvar::new(),
             left: Condvar::new(),
         }
-    }
-
-    pub(super) fn addresses(&self) -> &[SocketAddr] {
-        &self.addresses
     }
 
     /// Has a thread run the job.

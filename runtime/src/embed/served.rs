@@ -41,6 +41,8 @@ pub fn client<C: Client>(cluster: &Cluster, server: &Ref<C::Class>) -> Outcome<O
 /// `server_failed` if the cluster cannot be reached.
 pub async fn find<C: Client>(cluster: &Cluster, name: &str) -> Result<Option<C>, Failure> {
     let name = Text::from(name);
-    let found = cluster.run(move |cx| running_server(&name, cx)).await?;
+    let found = cluster
+        .run(move |cx| running_server(&name, cx).map_err(Raised::of_the_runtime))
+        .await?;
     Ok(found.map(|server| C::of(cluster.clone(), server)))
 }

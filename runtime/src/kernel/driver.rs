@@ -1,4 +1,4 @@
-//! The kernel process: sockets, disk, threads and clock around the core.
+//! A running kernel: sockets, disk, threads and clock around the core.
 //!
 //! Whoever brings an event (a connection's thread, the timer, the commit thread, a finished method)
 //! locks the core, lets it handle the event and performs the effects itself, under the lock, so
@@ -6,23 +6,28 @@
 //! them waits. Methods run after the lock is released: on the same thread if they have proved
 //! quick, else on one of their own.
 //!
-//! A panic anywhere in this process ends it: a replica that stops is a fault the others tolerate.
+//! A panic on any of its threads ends it: a replica that stops is a fault the others tolerate.
 
 mod announce;
 mod connections;
 mod dialer;
 mod effects;
+mod embedded;
+mod ending;
 mod intake;
 mod late;
 mod limits;
 mod metrics;
 mod process;
 mod service;
+mod start;
 mod states;
 mod turns;
 
-pub use process::{StartError, run};
-pub(super) use process::{new_cluster, tenant};
+pub(crate) use embedded::Embedded;
+pub use process::run;
+pub use start::StartError;
+pub(super) use start::{new_cluster, tenant};
 
 use super::host::{Effect, Event, Host};
 use super::job::{Finished, Job};
@@ -36,6 +41,7 @@ use crate::thread;
 use crate::transport::{Access, Connection};
 use crate::wall::WallClock;
 use dialer::Dialer;
+use ending::Ending;
 use intake::Intake;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -59,10 +65,12 @@ pub(super) struct Driver {
     /// Who may connect.
     access: Arc<Access>,
     log: LogStyle,
+    ending: Arc<Ending>,
+    /// Before the folder: it must have written all when the lock of that is given back.
+    commit: OnceLock<GroupCommit>,
     folder: Option<Folder>,
     /// The cluster that was founded since this process began.
     founded: Arc<OnceLock<u128>>,
-    commit: OnceLock<GroupCommit>,
     /// Done when the log that all replicas share is open.
     shared_log: Once,
     /// Told when the core wants a tick earlier than the timer knows.
@@ -113,7 +121,7 @@ const BLOCKING_THREADS_MAX: usize = 4096;
 
 impl Driver {
     fn core(&self) -> MutexGuard<'_, Core> {
-        // A panic under the lock has ended the process.
+        // A panic under the lock has ended the kernel.
         self.core.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -123,6 +131,10 @@ impl Driver {
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>),
     ) -> Option<Job> {
         let mut core = self.core();
+        if self.ending.is_over() {
+            return None;
+        }
+        let _guard = thread::PanicGuard;
         let core = &mut *core;
         let now = self.clock.now();
         let mut effects = std::mem::take(&mut core.effects);
@@ -138,10 +150,13 @@ impl Driver {
         Some(core.ready.remove(best))
     }
 
-    /// Ticks the core for ever, on a thread of its own: a method that hangs delays no heartbeat.
+    /// Ticks the core, on a thread of its own: a method that hangs delays no heartbeat.
     fn keep_time(self: &Arc<Self>) {
         loop {
             let mut core = self.core();
+            if self.ending.is_over() {
+                return;
+            }
             let wake = core.host.wake();
             let now = self.clock.now();
             if now < wake {
@@ -162,11 +177,22 @@ impl Driver {
         }
     }
 
+    /// Does something that may wait on another thread, unless the kernel has ended by then.
+    fn beside(&self, work: impl FnOnce() + Send + 'static) {
+        let ending = Arc::clone(&self.ending);
+        self.runtime.spawn_blocking(move || {
+            let _guard = thread::PanicGuard;
+            if !ending.is_over() {
+                work();
+            }
+        });
+    }
+
     /// Runs a method on a thread of its own when its turn has come.
     fn run_elsewhere(self: &Arc<Self>, job: Job) {
         self.turns.push(job.priority(), job);
         let driver = Arc::clone(self);
-        self.runtime.spawn_blocking(move || {
+        self.beside(move || {
             if let Some((job, turn)) = driver.turns.take() {
                 thread::keep_until_waiting(turn);
                 driver.run_blocking(job);
@@ -176,8 +202,11 @@ impl Driver {
 
     /// Runs a method that may block, on this thread.
     fn run_blocking(self: &Arc<Self>, job: Job) {
-        let driver = Arc::clone(self);
+        let driver = Arc::downgrade(self);
         job.post_with(move |server, ticket, step| {
+            let Some(driver) = driver.upgrade() else {
+                return;
+            };
             driver.dispatch(move |host, now, effects| {
                 let event = Event::Journal {
                     server,
@@ -195,15 +224,16 @@ impl Driver {
     }
 
     fn execute(&self, job: Job) -> (Finished, Duration) {
+        let _guard = thread::PanicGuard;
         let start = Instant::now();
         let finished = job.within(self.limits).run();
         (finished, start.elapsed())
     }
 
-    /// Ends the process: what it would do from here on cannot be trusted.
-    fn fail(&self, why: &str) -> ! {
+    /// Ends the kernel: what it would do from here on cannot be trusted.
+    fn fail(&self, why: &str) {
         self.note(why);
-        std::process::exit(process::FAILED);
+        self.ending.fail(why);
     }
 
     /// One line for the log of this process, for somebody to look at.
@@ -214,6 +244,13 @@ impl Driver {
     /// One line for the log of this process. A log that cannot be written, for its terminal has
     /// closed, stops no host.
     fn say(&self, level: Level, line: impl fmt::Display) {
+        #[cfg(feature = "tracing")]
+        if self.ending.is_embedded() && tracing::dispatcher::has_been_set() {
+            return match level {
+                Level::Info => tracing::info!(target: "cmsl", host = self.name, "{line}"),
+                Level::Warning => tracing::warn!(target: "cmsl", host = self.name, "{line}"),
+            };
+        }
         let line = self.log.line(self.clock.now(), &self.name, level, line);
         if let Some(line) = line {
             let _ = writeln!(io::stderr(), "{line}");

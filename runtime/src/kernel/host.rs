@@ -13,6 +13,7 @@ mod noticed;
 mod orphans;
 mod refused;
 mod replicas;
+mod stopping;
 
 use super::directory::{HostLife, Shared};
 use super::founding::Founding;
@@ -192,6 +193,7 @@ impl Host {
                 self.client_left(client);
                 Ok(())
             }
+            Event::HandOver => self.hand_over(now, effects),
             Event::Tick => self.tick(now, effects),
             Event::Executed { finished, took } => {
                 let server = finished.server;

@@ -236,10 +236,17 @@ pub(super) fn described(kind: Predefined, why: &str) -> Vec<u8> {
 /// The result of a reply, or its exception.
 #[track_caller]
 pub(crate) fn decode_reply<T: Value>(reply: &[u8], cx: &mut Context) -> Outcome<T> {
+    decode_reply_with(reply, T::read, cx)
+}
+
+/// The same for a result that `read` takes.
+#[track_caller]
+pub(crate) fn decode_reply_with<T>(reply: &[u8], read: Read<T>, cx: &mut Context) -> Outcome<T> {
     cx.heap_mut().collect_if_due();
     let has_names = !reply.first().is_some_and(|tag| FIRST.contains(tag));
     let mut decoder = Decoder::copy(reply, has_names, cx.heap_mut());
-    let parsed = parse_reply(&mut decoder).and_then(|parsed| decoder.finish().map(|()| parsed));
+    let parsed =
+        parse_reply(&mut decoder, read).and_then(|parsed| decoder.finish().map(|()| parsed));
     match parsed {
         Ok(outcome) => outcome,
         // `server_failed` would say that it was not executed.
@@ -250,10 +257,12 @@ pub(crate) fn decode_reply<T: Value>(reply: &[u8], cx: &mut Context) -> Outcome<
     }
 }
 
-fn parse_reply<T: Value>(decoder: &mut Decoder<'_>) -> Result<Outcome<T>, Damaged> {
+type Read<T> = fn(&mut Decoder<'_>) -> Result<T, Damaged>;
+
+fn parse_reply<T>(decoder: &mut Decoder<'_>, read: Read<T>) -> Result<Outcome<T>, Damaged> {
     let [first_result, first_exception] = FIRST;
     match decoder.reader().u8()? {
-        tag if tag == RESULT || tag == first_result => Ok(Ok(T::read(decoder)?)),
+        tag if tag == RESULT || tag == first_result => Ok(Ok(read(decoder)?)),
         tag if tag == EXCEPTION || tag == first_exception => {
             let position = Position::Source(decoder.reader().str()?.to_owned());
             let cause = match decoder.reader().u8()? {

@@ -357,6 +357,15 @@ impl Raised {
         matches!(&self.0.cause, Cause::Predefined(known, _) if *known == kind)
     }
 
+    /// The same without a position, unless a server has sent one: lines of the runtime are no lines
+    /// of the program.
+    pub(crate) fn of_the_runtime(mut self) -> Raised {
+        if let Position::Code(_) = self.0.position {
+            self.0.position = Position::Source(String::new());
+        }
+        self
+    }
+
     pub(crate) fn cause(&self) -> &Cause {
         &self.0.cause
     }

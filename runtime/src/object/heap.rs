@@ -99,6 +99,11 @@ impl Heap {
         }
     }
 
+    /// Drops all objects. No reference to them may be left.
+    pub(crate) fn clear(&mut self) {
+        *self = Heap::with(Arc::clone(&self.classes));
+    }
+
     /// How many objects there are, garbage included.
     #[must_use]
     pub(crate) fn count(&self) -> usize {

@@ -11,7 +11,7 @@ use super::exception::{Outcome, Predefined, Raised};
 use super::graph::Encoder;
 use super::reference::{Item, Ref, Server};
 use super::{Damaged, Decoder, Host};
-use crate::client::{CallError, Model, ServerSpec, Ticket};
+use crate::client::{CallError, Client, Model, ServerSpec, Ticket};
 use crate::identity::ServerId;
 use crate::value::{Array, List, Text, Value};
 use std::fmt;
@@ -365,8 +365,22 @@ pub fn start_server<T: Class, A: Arguments>(
     options: ServerOptions,
     cx: &mut Context,
 ) -> Outcome<Ref<T>> {
-    let mut args = constructor.to_le_bytes().to_vec();
-    args.extend(encode_arguments(&arguments, cx)?);
+    let arguments = encode_arguments(&arguments, cx)?;
+    start_encoded((constructor, &arguments), options, Client::create, cx)
+}
+
+/// How a client creates servers.
+pub(crate) type Create = fn(&mut Client, &ServerSpec) -> Result<Vec<ServerId>, CallError>;
+
+/// The same with arguments that are encoded.
+#[track_caller]
+pub(crate) fn start_encoded<T: Class>(
+    (constructor, arguments): (u64, &[u8]),
+    options: ServerOptions,
+    create: Create,
+    cx: &mut Context,
+) -> Outcome<Ref<T>> {
+    let args = [&constructor.to_le_bytes(), arguments].concat();
     let hosts = options.hosts.iter().flat_map(List::iter);
     let durable_by_model = options.model != Model::Correct;
     let spec = ServerSpec {
@@ -386,7 +400,7 @@ pub fn start_server<T: Class, A: Arguments>(
         return Ok(Ref::group(Vec::new()));
     }
     let connector = cx.connector()?.clone();
-    match connector.with(|client| client.create(&spec)) {
+    match connector.with(|client| create(client, &spec)) {
         Err(CallError::Raised(body)) => {
             decode_reply::<()>(&body, cx)?;
             Err(Raised::server_failed(

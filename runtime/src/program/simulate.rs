@@ -1,9 +1,7 @@
 //! `BIN sim …`: this program in the simulator.
 
 use super::Program;
-use crate::sim::program::{
-    Faults, Moment, Options, Recordings, Report, Steps, Strike, effects, run,
-};
+use crate::sim::program::{Faults, Moment, Options, Recordings, Report, Steps, Strike, run};
 use std::io::Write;
 use std::time::Duration;
 
@@ -160,27 +158,6 @@ fn show(lines: &[String]) {
 
 /// Says what the run showed; the exit status.
 fn tell(report: &Report) -> i32 {
-    let faults = report.struck.len();
-    println!(
-        "-- {:.6} s simulated, {faults} faults, {} events, trace {:016x}",
-        report.lasted.as_secs_f64(),
-        report.events,
-        report.trace
-    );
-    if faults > 0 {
-        let of_a_kind = |(name, (all, effective)): (_, (usize, usize))| match effective == all {
-            true => format!("{name} {all}"),
-            false => format!("{name} {effective} of {all}"),
-        };
-        let kinds: Vec<String> = effects(&report.struck).into_iter().map(of_a_kind).collect();
-        println!("-- faults that met something: {}", kinds.join(", "));
-    }
-    if let Some(how) = &report.stopped {
-        println!("-- stopped, as it may: {how}");
-    }
-    if let Some(found) = &report.found {
-        println!("-- found: {found}");
-        return FOUND;
-    }
-    0
+    print!("{report}");
+    if report.found.is_some() { FOUND } else { 0 }
 }

@@ -7,6 +7,7 @@
 
 mod agreement;
 mod beyond;
+mod directed;
 mod drives;
 mod events;
 mod faults;
@@ -16,13 +17,16 @@ mod links;
 mod network;
 mod picture;
 mod record;
+mod report;
 mod shared;
 mod sockets;
 mod stage;
 mod steps;
 mod trouble;
 
+pub(crate) use directed::Directed;
 pub use faults::{Fault, Kind, Strike};
+pub use report::Report;
 pub use sockets::Recordings;
 pub use steps::{Moment, Steps};
 use trouble::Ruin;
@@ -90,27 +94,6 @@ pub enum Faults {
     These(Vec<Strike>),
 }
 
-/// What a run showed.
-#[derive(Clone, Debug)]
-pub struct Report {
-    /// How main ended; none if it did not.
-    pub status: Option<i32>,
-    /// What failed, when, and how often it met something.
-    pub struck: Vec<Struck>,
-    /// What should not have been.
-    pub found: Option<String>,
-    /// How the program stopped, where it may.
-    pub stopped: Option<String>,
-    /// Virtual time.
-    pub lasted: Duration,
-    /// Events.
-    pub events: u64,
-    /// Identifies what happened.
-    pub trace: u64,
-    /// The last seconds as SVG, if that was asked for.
-    pub picture: Option<String>,
-}
-
 /// The director.
 struct Play {
     program: &'static Program,
@@ -148,74 +131,90 @@ pub fn run(
     tell: fn(&str),
     steps: Option<Steps>,
 ) -> Report {
-    let shared = Arc::new(Shared::new(options.seed, BEGIN));
-    let names = Names::of(program);
-    shared.inner().record = Record::new(options.draws || steps.is_some(), names);
-    shared.inner().sockets = Sockets::new(options.hosts, options.outside.clone());
-    crate::world::enter(Arc::new(SimulatedWorld {
-        shared: Arc::clone(&shared),
-        place: None,
-    }));
-    let hosts = (0..options.hosts)
-        .map(|host| SimulatedHost::new(HostId(host), &mut shared.inner().random))
-        .collect();
-    let mut play = Play {
-        program,
-        options: options.clone(),
-        hosts,
-        shared,
-        struck: Vec::new(),
-        failing: Vec::new(),
-        ended: None,
-        trouble: BEGIN,
-        ruin: Ruin::new(options.seed),
-        chance: Random::new(!options.seed),
-        progress: Progress::NONE,
-        has_stopped: false,
-        seen: BTreeMap::new(),
-        events: 0,
-        trace: 0xcbf2_9ce4_8422_2325,
-        tell,
-        steps,
-        newly: Vec::new(),
-    };
+    let mut play = Play::new(program, options, tell, steps);
     let played = AssertUnwindSafe(|| play.begin().and_then(|()| play.go_on()));
     let broken = || Err("an assertion of the runtime failed".to_owned());
     let violation = catch_unwind(played).unwrap_or_else(|_| broken()).err();
-    play.count_effects();
-    let (status, now) = {
-        let inner = play.shared.inner();
-        (inner.status, inner.now)
-    };
-    let stopped = play.how_it_stopped();
-    let to_the_end = violation.is_some();
-    let found = violation.or_else(|| {
-        let status = status.filter(|status| *status != 0 && stopped.is_none())?;
-        Some(format!("main ended with status {status}"))
-    });
-    play.stop_at_the_end(match &found {
-        Some(found) => format!("the run is over; found: {found}"),
-        None => "the run is over; nothing was found".to_owned(),
-    });
-    Report {
-        picture: options
-            .draws
-            .then(|| play.picture(to_the_end, found.clone())),
-        status,
-        stopped: stopped.filter(|_| found.is_none()),
-        found,
-        lasted: now.since(BEGIN),
-        events: play.events,
-        trace: play.trace,
-        struck: play.struck,
-    }
+    play.report(violation)
 }
 
 impl Play {
-    fn begin(&mut self) -> Result<(), String> {
-        for host in &mut self.hosts {
-            host.start(self.program, self.options.hosts, &self.shared);
+    /// Hosts that have just started; this thread becomes their director.
+    fn new(
+        program: &'static Program,
+        options: &Options,
+        tell: fn(&str),
+        steps: Option<Steps>,
+    ) -> Self {
+        let shared = Arc::new(Shared::new(options.seed, BEGIN));
+        let names = Names::of(program);
+        shared.inner().record = Record::new(options.draws || steps.is_some(), names);
+        shared.inner().sockets = Sockets::new(options.hosts, options.outside.clone());
+        crate::world::enter(Arc::new(SimulatedWorld {
+            shared: Arc::clone(&shared),
+            place: None,
+        }));
+        let hosts = (0..options.hosts)
+            .map(|host| SimulatedHost::new(HostId(host), &mut shared.inner().random))
+            .collect();
+        let mut play = Play {
+            program,
+            options: options.clone(),
+            hosts,
+            shared,
+            struck: Vec::new(),
+            failing: Vec::new(),
+            ended: None,
+            trouble: BEGIN,
+            ruin: Ruin::new(options.seed),
+            chance: Random::new(!options.seed),
+            progress: Progress::NONE,
+            has_stopped: false,
+            seen: BTreeMap::new(),
+            events: 0,
+            trace: 0xcbf2_9ce4_8422_2325,
+            tell,
+            steps,
+            newly: Vec::new(),
+        };
+        for host in &mut play.hosts {
+            host.start(program, options.hosts, &play.shared);
         }
+        play
+    }
+
+    fn report(&mut self, violation: Option<String>) -> Report {
+        self.count_effects();
+        let (status, now) = {
+            let inner = self.shared.inner();
+            (inner.status, inner.now)
+        };
+        let stopped = self.how_it_stopped();
+        let to_the_end = violation.is_some();
+        let found = violation.or_else(|| {
+            let status = status.filter(|status| *status != 0 && stopped.is_none())?;
+            Some(format!("main ended with status {status}"))
+        });
+        self.stop_at_the_end(match &found {
+            Some(found) => format!("the run is over; found: {found}"),
+            None => "the run is over; nothing was found".to_owned(),
+        });
+        Report {
+            picture: self
+                .options
+                .draws
+                .then(|| self.picture(to_the_end, found.clone())),
+            status,
+            stopped: stopped.filter(|_| found.is_none()),
+            found,
+            lasted: now.since(BEGIN),
+            events: self.events,
+            trace: self.trace,
+            struck: self.struck.clone(),
+        }
+    }
+
+    fn begin(&mut self) -> Result<(), String> {
         let (program, after) = (self.program, Arc::clone(&self.shared));
         let addresses = (0..self.options.hosts).map(|host| links::address(HostId(host)));
         let connector = Connector::new(addresses.collect());
@@ -266,14 +265,18 @@ impl Play {
                     return self.check_agreement(!self.options.beyond);
                 }
             }
-            if !matches!(event, Event::Trouble | Event::Strike(_) | Event::Look) {
-                self.events += 1;
-                self.mark(now.nanos().unsigned_abs());
-            }
+            self.count(&event, now);
             self.perform(event)?;
             if self.steps.is_some() {
                 self.stop_for_steps();
             }
+        }
+    }
+
+    fn count(&mut self, event: &Event, now: Time) {
+        if !matches!(event, Event::Trouble | Event::Strike(_) | Event::Look) {
+            self.events += 1;
+            self.mark(now.nanos().unsigned_abs());
         }
     }
 

@@ -1,5 +1,6 @@
 //! One connection of a client.
 
+use super::watch::Watch;
 use crate::message::{TO_CLIENT, ToClient};
 use crate::transport::tcp::DO_NOT_WAIT;
 use crate::transport::{Closed, Met, QUEUE_BYTES_MAX, Stream, Tls, feed, sealed};
@@ -8,11 +9,15 @@ use socket2::SockRef;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
+use std::task::{Context, Poll};
+use tokio::io::Interest;
 
 const READ_BYTES: usize = 64 << 10;
 
 /// An introduced connection.
 pub(super) struct Line {
+    /// Before the stream, which must outlive it.
+    watch: Watch,
     stream: Stream,
     tls: Option<Arc<Tls>>,
     decoder: FrameDecoder,
@@ -33,6 +38,7 @@ impl Line {
     /// Of a stream whose ends know each other.
     pub(super) fn new(stream: Stream, met: Met) -> Self {
         Self {
+            watch: Watch::default(),
             stream,
             tls: met.tls,
             decoder: met.decoder,
@@ -45,6 +51,16 @@ impl Line {
     /// Whether something waits to be sent.
     pub(super) fn is_sending(&self) -> bool {
         !self.unsent.is_empty()
+    }
+
+    /// Ready if there may be something to read, or room for what waits to be sent.
+    pub(super) fn poll_changed(&mut self, task: &mut Context<'_>) -> Poll<()> {
+        let interest = if self.is_sending() {
+            Interest::READABLE | Interest::WRITABLE
+        } else {
+            Interest::READABLE
+        };
+        self.watch.poll(&self.stream, interest, task)
     }
 
     /// Sends what waits and these frames, as far as the socket takes them at once. Beyond

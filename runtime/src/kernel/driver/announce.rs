@@ -9,7 +9,7 @@ use crate::kernel::options::KernelOptions;
 use crate::transport::{Access, Listed, NOT_INVITED};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// Before the others are told again where this host listens.
@@ -34,13 +34,20 @@ fn both_names(at: &str) -> impl Iterator<Item = String> {
 }
 
 /// Says where this host listens, until the directory has heard it.
-pub(super) fn announce(driver: &Driver, peers: &BTreeMap<HostId, Peer>, options: &KernelOptions) {
+pub(super) fn announce(
+    driver: &Weak<Driver>,
+    peers: &BTreeMap<HostId, Peer>,
+    options: &KernelOptions,
+) {
     let joins = options.joins.is_some();
-    let Some((own, folder)) = peers.get(&driver.me).zip(driver.folder.as_ref()) else {
+    let began = driver
+        .upgrade()
+        .and_then(|driver| Some(driver.folder.as_ref()?.began().max(1)));
+    let Some((own, began)) = peers.get(&options.me).zip(began) else {
         return;
     };
     loop {
-        let found = peers.iter().filter(|(host, _)| **host != driver.me);
+        let found = peers.iter().filter(|(host, _)| **host != options.me);
         let found = found.filter_map(|(_, peer)| address(&peer.at).ok());
         // This host last: it may know nothing yet. One that joins knows nothing.
         let here = address(&own.at).ok().filter(|_| !joins);
@@ -49,18 +56,24 @@ pub(super) fn announce(driver: &Driver, peers: &BTreeMap<HostId, Peer>, options:
         let key = own_key.as_ref().map(Secret::public);
         let access = Access::new(own_key, listed(options), invitation);
         let connector = Connector::with_access(addresses, Arc::new(access));
-        let began = folder.began().max(1);
-        match connector.with(|client| client.join(driver.me, began, &own.at, key)) {
+        let joined = connector.with(|client| client.join(options.me, began, &own.at, key));
+        let Some(driver) = driver.upgrade() else {
+            return;
+        };
+        match joined {
             Ok(()) if joins => {
                 let line = "has joined. From now on `kernel run` starts this host";
                 return driver.note(line);
             }
             Ok(()) => return,
-            Err(CallError::Invalid(why)) => driver.fail(&why),
+            Err(CallError::Invalid(why)) => return driver.fail(&why),
             // All have said so for some time.
-            Err(CallError::ServerFailed(why)) if why.contains(NOT_INVITED) => driver.fail(&why),
+            Err(CallError::ServerFailed(why)) if why.contains(NOT_INVITED) => {
+                return driver.fail(&why);
+            }
             Err(why) => driver.note(format_args!("cannot tell the others of this host: {why}")),
         }
+        drop(driver);
         std::thread::sleep(ANNOUNCE_AGAIN);
     }
 }

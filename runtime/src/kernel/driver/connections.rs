@@ -122,6 +122,10 @@ impl Handler for Connections {
                 connection.close();
             }
         }
+        // It came too late to be closed with the others.
+        if self.0.ending.is_over() {
+            connection.close();
+        }
     }
 
     fn received(&self, connection: &Connection, frames: &mut Vec<Frame>) {

@@ -109,7 +109,7 @@ impl Driver {
                 Effect::Run(job) if job.is_inline() => core.ready.push(*job),
                 Effect::Run(job) => self.run_elsewhere(*job),
                 Effect::Aside(aside) => self.do_aside(*aside),
-                Effect::Fail(why) => self.fail(&why),
+                Effect::Fail(why) => return self.fail(&why),
             }
         }
     }
@@ -117,8 +117,7 @@ impl Driver {
     fn open_beside(self: &Arc<Self>, core: &Core, server: ServerId) {
         let in_memory = core.host.keeps_in_memory(server);
         let driver = Arc::clone(self);
-        self.runtime
-            .spawn_blocking(move || driver.open(server, in_memory));
+        self.beside(move || driver.open(server, in_memory));
     }
 
     /// The hosts are these from now on.
@@ -157,7 +156,7 @@ impl Driver {
     /// Does what takes long on a thread of its own.
     fn do_aside(self: &Arc<Self>, aside: Aside) {
         let driver = Arc::clone(self);
-        self.runtime.spawn_blocking(move || {
+        self.beside(move || {
             let done = if aside.can_wait() {
                 thread::at_leisure(move || aside.run())
             } else {
@@ -192,7 +191,7 @@ impl Driver {
         write: impl FnOnce(&Folder) -> Result<(), StorageError> + Send + 'static,
     ) {
         let driver = Arc::clone(self);
-        self.runtime.spawn_blocking(move || {
+        self.beside(move || {
             if let Some(folder) = &driver.folder
                 && let Err(error) = write(folder)
             {
@@ -215,13 +214,16 @@ impl Driver {
 
     /// Opens a replica's store and tells the core what was in it.
     pub(super) fn open(self: &Arc<Self>, server: ServerId, in_memory: bool) {
-        while self.core().closing.contains(&server) {
+        while self.core().closing.contains(&server) && !self.ending.is_over() {
             std::thread::sleep(CLOSING);
         }
         let cluster = self.core().host.cluster();
         let (stored, kept) = match &self.folder {
             Some(folder) if !in_memory => {
                 self.open_shared_log(folder, cluster);
+                if self.ending.is_over() {
+                    return;
+                }
                 match folder.open_log(cluster, &log_name(server), u128::from(server.0)) {
                     Ok((log, recovered, kept)) => {
                         let Some(commit) = self.commit.get() else {
@@ -231,7 +233,7 @@ impl Driver {
                         self.core().stores.insert(server, store);
                         (recovered, kept)
                     }
-                    Err(error) => self.fail(&error.to_string()),
+                    Err(error) => return self.fail(&error.to_string()),
                 }
             }
             Some(_) | None => (Stored::default(), Kept::All),
@@ -261,7 +263,9 @@ impl Driver {
 
     /// Removes what was left of servers that were deleted when this host last ended.
     pub(super) fn clean(&self) {
-        let Some(folder) = &self.folder else { return };
+        let Some(folder) = self.folder.as_ref().filter(|_| !self.ending.is_over()) else {
+            return;
+        };
         for name in folder.logs().unwrap_or_default() {
             let number = name
                 .strip_prefix(LOG_PREFIX)
@@ -311,7 +315,7 @@ impl Driver {
     /// The commit thread finished a round.
     pub(super) fn committed(self: &Arc<Self>, completed: Completed) {
         if let Some((_, error)) = completed.failed.first() {
-            self.fail(&error.to_string());
+            return self.fail(&error.to_string());
         }
         let durable: Vec<(ServerId, Token)> = {
             let core = self.core();

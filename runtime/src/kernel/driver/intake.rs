@@ -89,6 +89,10 @@ impl Driver {
                 return Vec::new();
             }
             drop(state);
+            // The thread that had the core may have panicked.
+            if self.ending.is_over() {
+                return Vec::new();
+            }
             // Until a round is over.
             drop(self.core());
             std::thread::yield_now();

@@ -3,7 +3,6 @@
 
 use super::Driver;
 use crate::kernel::log::Level;
-use crate::thread;
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
@@ -18,7 +17,7 @@ const REQUEST_BYTES_MAX: usize = 8 << 10;
 const PAUSE: Duration = Duration::from_millis(100);
 
 impl Driver {
-    /// Answers at this address for as long as the process lives.
+    /// Answers at this address for as long as the kernel lives.
     pub(super) fn show_metrics(self: &Arc<Self>, address: SocketAddr) -> io::Result<()> {
         let listener = TcpListener::bind(address)?;
         let address = listener.local_addr()?;
@@ -26,21 +25,31 @@ impl Driver {
             Level::Info,
             format_args!("metrics at http://{address}/metrics"),
         );
+        listener.set_nonblocking(true)?;
+        let _context = self.runtime.enter();
+        let listener = tokio::net::TcpListener::from_std(listener)?;
         let driver = Arc::clone(self);
-        thread::spawn("metrics", move || {
-            for stream in listener.incoming() {
-                match stream {
-                    // Whoever went away needs no answer.
-                    Ok(stream) => drop(driver.answer_http(&stream)),
-                    Err(_) => std::thread::sleep(PAUSE),
-                }
+        self.runtime.spawn(async move {
+            loop {
+                let Ok(stream) = listener
+                    .accept()
+                    .await
+                    .and_then(|(stream, _)| stream.into_std())
+                else {
+                    tokio::time::sleep(PAUSE).await;
+                    continue;
+                };
+                let driver = Arc::clone(&driver);
+                // Whoever went away needs no answer.
+                let _ = tokio::task::spawn_blocking(move || driver.answer_http(&stream)).await;
             }
-        })?;
+        });
         Ok(())
     }
 
     fn answer_http(&self, stream: &TcpStream) -> io::Result<()> {
         let deadline = Instant::now() + TIMEOUT;
+        stream.set_nonblocking(false)?;
         stream.set_write_timeout(Some(TIMEOUT))?;
         let head = read_head(stream, deadline)?;
         let (status, body) = match requested(&head) {

@@ -18,11 +18,10 @@ const PATIENCE: Duration = Duration::from_millis(500);
 impl Driver {
     pub(super) fn hash(self: &Arc<Self>, job: HashJob) {
         let driver = Arc::clone(self);
-        self.runtime
-            .spawn_blocking(move || match thread::at_leisure(|| job.run()) {
-                Ok(hashed) => driver.is_hashed(hashed),
-                Err(error) => driver.fail(&format!("no thread for a state: {error}")),
-            });
+        self.beside(move || match thread::at_leisure(|| job.run()) {
+            Ok(hashed) => driver.is_hashed(hashed),
+            Err(error) => driver.fail(&format!("no thread for a state: {error}")),
+        });
     }
 
     fn is_hashed(self: &Arc<Self>, hashed: Hashed) {
@@ -40,7 +39,7 @@ impl Driver {
         jobs.sort_by_key(HashJob::effort);
         let (sender, hashes) = channel();
         let hashing = Arc::clone(self);
-        self.runtime.spawn_blocking(move || {
+        self.beside(move || {
             let note = Arc::clone(&hashing);
             let hashed = thread::at_leisure(move || {
                 for job in jobs {
@@ -55,7 +54,7 @@ impl Driver {
             }
         });
         let driver = Arc::clone(self);
-        self.runtime.spawn_blocking(move || {
+        self.beside(move || {
             let deadline = Instant::now() + PATIENCE;
             let left = || deadline.saturating_duration_since(Instant::now());
             while let Ok(hashed) = hashes.recv_timeout(left()) {

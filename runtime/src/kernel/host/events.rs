@@ -47,6 +47,8 @@ pub enum Event<'a> {
     ClientLeft(ClientId),
     /// The time of [`Host::wake`](super::Host::wake) has come.
     Tick,
+    /// This host is about to stop: others are to lead its servers.
+    HandOver,
     /// A method ran.
     Executed {
         /// What came of it.

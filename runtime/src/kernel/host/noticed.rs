@@ -183,7 +183,9 @@ impl Host {
         let name = self.name_of(before);
         match stood_for {
             _ if !self.membership.is_alive(before) => format!(", for {name} is not heard any more"),
-            Some(Reason::Handover) => format!(", for {name} has slow links and asked it to"),
+            Some(Reason::Handover) => {
+                format!(", for {name} stops or has slow links, and asked it to")
+            }
             Some(Reason::Silence) => format!(", for {name} was not heard to lead"),
             Some(Reason::LeaderGone | Reason::HigherBallot | Reason::NewGroup) | None => {
                 format!(", for {name} gave way")

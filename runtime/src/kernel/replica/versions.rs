@@ -20,6 +20,8 @@ pub(super) struct Versions {
     is_outdated: bool,
     /// After that command a method waits to be ended that this program has no more as it was.
     waits_after: Option<u64>,
+    /// This host is about to stop.
+    hands_over: bool,
     told: MayLead,
 }
 
@@ -32,6 +34,8 @@ impl Versions {
     fn may_lead(&self, issued: u64) -> MayLead {
         if self.is_outdated || self.waits_after == Some(issued) {
             MayLead::No
+        } else if self.hands_over {
+            MayLead::HandOver
         } else if self.is_unusual {
             MayLead::NotAgain
         } else {
@@ -48,6 +52,17 @@ impl Replica {
         around: &mut Surroundings<'_>,
     ) -> Result<(), String> {
         self.versions.is_unusual = !is_usual;
+        let mut inner = VecDeque::new();
+        self.tell_whether_it_may_lead(&mut inner);
+        self.drain(inner, around)
+    }
+
+    /// This host is about to stop: another replica is to lead.
+    pub(in crate::kernel) fn hand_over(
+        &mut self,
+        around: &mut Surroundings<'_>,
+    ) -> Result<(), String> {
+        self.versions.hands_over = true;
         let mut inner = VecDeque::new();
         self.tell_whether_it_may_lead(&mut inner);
         self.drain(inner, around)

@@ -532,9 +532,11 @@ impl Executive {
         let is_busy = leader.has_proposals()
             || leader.reads.is_executing()
             || leader.journal.open().is_some();
+        let is_done = !is_busy && self.executor.unproposed() == 0;
         let gives_way = match self.may_lead() {
             MayLead::Yes => false,
-            MayLead::NotAgain => !is_busy && self.executor.unproposed() == 0,
+            MayLead::NotAgain => is_done,
+            MayLead::HandOver => is_done && !self.hand_over(out),
             MayLead::No => true,
         };
         if gives_way {

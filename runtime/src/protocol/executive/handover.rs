@@ -1,4 +1,4 @@
-//! A leader with slow links gives way to a device with better ones.
+//! A leader gives way to another device: if its links are slow, or its host is about to stop.
 //!
 //! Each device tells the others the round trip between it and a quorum. A leader whose own is many
 //! times longer, and noticeably so, for a while, asks the best of them to lead. It goes on leading
@@ -13,6 +13,7 @@ mod tests;
 
 use std::time::Duration;
 
+use super::heartbeat::Advice;
 use super::{Executive, RoleState, Standing};
 use crate::clock::Time;
 use crate::protocol::{Device, MayLead, Output, Reason};
@@ -35,6 +36,8 @@ pub(super) struct Handover {
     slow_since: Option<Time>,
     /// When it last gave way, and its round trip to a quorum then.
     gave_way: Option<(Time, Duration)>,
+    /// When it asked another to lead because its host stops.
+    asked: Option<Time>,
 }
 
 impl Executive {
@@ -77,6 +80,26 @@ impl Executive {
             return None;
         }
         let own = self.quorum_round_trip()?;
+        let (best, device) = self.best_connected()?;
+        (own >= NOTICEABLE && own > best * TIMES).then_some((device, own))
+    }
+
+    /// Asks another device to lead, for this one's host stops. False if there is none, or it takes
+    /// longer than an election would.
+    pub(super) fn hand_over(&mut self, out: &mut Vec<Output>) -> bool {
+        if let Some(asked) = self.election.handover.asked {
+            return self.now.since(asked) < self.election_range().1;
+        }
+        let Some((_, device)) = self.best_connected() else {
+            return false;
+        };
+        self.election.handover.asked = Some(self.now);
+        self.tell(device, Advice::Lead, out);
+        true
+    }
+
+    /// The shortest round trip to a quorum among the other devices that may lead, and whose it is.
+    fn best_connected(&self) -> Option<(Duration, Device)> {
         let connected = self.election.connected(&self.config, self.now);
         let devices = self.configuration().devices().iter().enumerate();
         let others = devices.filter(|(position, device)| {
@@ -86,8 +109,7 @@ impl Executive {
             let link = self.election.link(*device)?;
             Some((link.quorum?, *device))
         });
-        let (best, device) = round_trips.min()?;
-        (own >= NOTICEABLE && own > best * TIMES).then_some((device, own))
+        round_trips.min()
     }
 
     /// The leader asks this device to lead in its place.

@@ -14,6 +14,7 @@ use crate::wire::Wire;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 const PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -54,6 +55,8 @@ pub(super) struct Ends {
     next: u32,
     events: VecDeque<(LinkId, LinkEvent)>,
     waiter: Option<Actor>,
+    /// The task of a test that waits instead.
+    task: Option<Waker>,
 }
 
 impl Ends {
@@ -65,6 +68,7 @@ impl Ends {
             next: 0,
             events: VecDeque::new(),
             waiter: None,
+            task: None,
         }
     }
 }
@@ -76,6 +80,9 @@ impl Inner {
             return;
         };
         known.events.push_back((link, what));
+        if let Some(task) = known.task.take() {
+            task.wake();
+        }
         if let Some(waiter) = known.waiter.take() {
             self.wake(waiter);
         }
@@ -195,6 +202,16 @@ impl Links for Simulated {
         let ends = inner.ends.get_mut(&self.ends);
         ends.map(|ends| std::mem::take(&mut ends.events))
             .unwrap_or_default()
+    }
+
+    fn poll_wait(&mut self, task: &mut Context<'_>) -> Poll<()> {
+        match self.shared.inner().ends.get_mut(&self.ends) {
+            Some(ends) if ends.events.is_empty() => {
+                ends.task = Some(task.waker().clone());
+                Poll::Pending
+            }
+            Some(_) | None => Poll::Ready(()),
+        }
     }
 
     fn wait(&mut self, deadline: Option<Time>) {

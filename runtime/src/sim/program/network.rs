@@ -178,6 +178,14 @@ impl Network {
         });
     }
 
+    /// The cuts that were to last until then are over now.
+    pub(super) fn heal(&mut self, until: Time, now: Time) {
+        self.cuts.retain(|cut| cut.until < until);
+        for last in self.last.values_mut().filter(|last| **last >= until) {
+            *last = now + last.since(until);
+        }
+    }
+
     /// The ways between this host and others are bad until then.
     pub(super) fn spoil(&mut self, host: HostId, until: Time, strike: usize) {
         self.bad.insert(host, (until, strike));

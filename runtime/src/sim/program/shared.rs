@@ -103,6 +103,28 @@ impl Inner {
         Some(event)
     }
 
+    /// The same if there is one until then; otherwise time goes on to then.
+    pub(super) fn next_event_until(&mut self, until: Time) -> Option<Event> {
+        if self
+            .queue
+            .first_key_value()
+            .is_some_and(|((time, _), _)| *time <= until)
+        {
+            return self.next_event();
+        }
+        self.now = self.now.max(until);
+        None
+    }
+
+    /// Takes out the events from that time on, in their order.
+    pub(super) fn take_events_from(
+        &mut self,
+        time: Time,
+    ) -> impl Iterator<Item = (Time, Event)> + use<> {
+        let later = self.queue.split_off(&(time, 0));
+        later.into_iter().map(|((time, _), event)| (time, event))
+    }
+
     /// The clock of a place.
     pub(super) fn skew(&self, place: Place) -> Skew {
         let clock = place.and_then(|(host, _)| self.clocks.get(&host));

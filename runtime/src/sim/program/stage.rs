@@ -16,6 +16,7 @@ impl Actor {
 
 thread_local! {
     static ME: Cell<Actor> = const { Cell::new(Actor::DIRECTOR) };
+    static IS_ENDING: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Whose turn it is.
@@ -26,6 +27,7 @@ pub(super) struct Stage {
 
 struct Turn {
     whose: Actor,
+    is_over: bool,
     doors: Vec<Arc<Condvar>>,
 }
 
@@ -33,6 +35,7 @@ impl Default for Turn {
     fn default() -> Self {
         Self {
             whose: Actor::DIRECTOR,
+            is_over: false,
             doors: vec![Arc::default()],
         }
     }
@@ -77,6 +80,13 @@ impl Stage {
         self.wait();
     }
 
+    /// The run is over: the threads that still wait unwind.
+    pub(super) fn end(&self) {
+        let mut turn = self.turn();
+        turn.is_over = true;
+        turn.doors.iter().for_each(|door| door.notify_one());
+    }
+
     fn give(&self, to: Actor) {
         let mut turn = self.turn();
         turn.whose = to;
@@ -92,6 +102,11 @@ impl Stage {
             return;
         };
         while turn.whose != me {
+            // Once: a program that catches it and waits again must not go round for ever.
+            if turn.is_over && !IS_ENDING.replace(true) {
+                drop(turn);
+                std::panic::resume_unwind(Box::new(()));
+            }
             turn = door.wait(turn).unwrap_or_else(PoisonError::into_inner);
         }
     }

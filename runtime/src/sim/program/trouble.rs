@@ -1,5 +1,6 @@
 //! What fails: drawn or given, if the tolerances of all servers allow it, done and mended.
 
+use super::directed::UNTIL_MENDED;
 use super::events::{Event, ForKernel};
 use super::faults::{BUSY, Fault, Kind, QUIET, Strike};
 use super::kernel::Stop;
@@ -148,12 +149,15 @@ impl Play {
         struck.map(|struck| struck.strike.fault)
     }
 
-    fn fail(&mut self, strike: Strike) {
+    pub(super) fn fail(&mut self, strike: Strike) {
         let Strike { fault, .. } = strike;
         let now = self.shared.inner().now;
         let over = now + fault.lasts;
         let number = self.struck.len();
-        self.shared.inner().at(over, Event::Mend(number));
+        // What a test has made fail, it mends itself.
+        if over < UNTIL_MENDED {
+            self.shared.inner().at(over, Event::Mend(number));
+        }
         self.failing.push(number);
         self.struck.push(Struck {
             strike,
@@ -301,6 +305,9 @@ impl Play {
         }
         let program = self.options.next.unwrap_or(self.program);
         let hosts = self.options.hosts;
+        let stays_down = self
+            .failing()
+            .any(|other| other.host == fault.host && other.restarts());
         let shared = Arc::clone(&self.shared);
         let Some(host) = self.host(fault.host) else {
             return;
@@ -313,7 +320,7 @@ impl Play {
             let skew = i64::try_from(nanos).unwrap_or(SKEW) - SKEW;
             inner.clocks.insert(fault.host, Skew(skew));
         }
-        if host.core.is_none() && !host.is_gone {
+        if host.core.is_none() && !host.is_gone && !stays_down {
             host.start(program, hosts, &shared);
         }
     }

@@ -9,6 +9,10 @@ const fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }
 
+fn asks_to_lead(message: &Message) -> bool {
+    matches!(message, Message::Heartbeat(heartbeat) if heartbeat.advice == Advice::Lead)
+}
+
 /// Whom a leader asks to lead in its place, and after how long first, within some time in which
 /// messages to the others take so long, and those between device 2 and the rest that long.
 fn successors(bench: &mut Bench, own: Duration, other: Duration) -> Vec<(u16, Duration)> {
@@ -23,10 +27,9 @@ fn successors(bench: &mut Bench, own: Duration, other: Duration) -> Vec<(u16, Du
         word.timing.quorum = Some(other);
         bench.says(2, &Message::Heartbeat(word));
         let out = bench.step(Input::Tick);
-        let leads = |message: &Message| matches!(message, Message::Heartbeat(heartbeat) if heartbeat.advice == Advice::Lead);
         let passed = bench.now.since(before);
         named.extend(
-            receivers(&out, leads)
+            receivers(&out, asks_to_lead)
                 .into_iter()
                 .map(|device| (device, passed)),
         );
@@ -75,4 +78,15 @@ fn who_is_asked_by_the_leader_leads() {
         bench.says(from, &Message::Heartbeat(word));
         assert_eq!(bench.device.status().role, role);
     }
+}
+
+#[test]
+fn a_leader_whose_host_stops_asks_the_best_at_once_and_does_not_wait_for_ever() {
+    let mut bench = Bench::leading();
+    successors(&mut bench, ms(1), ms(1));
+    let out = bench.step(Input::MayLead(MayLead::HandOver));
+    assert_eq!(receivers(&out, asks_to_lead), [2]);
+    assert_eq!(bench.device.status().role, Role::Leading);
+    successors(&mut bench, ms(1), ms(1));
+    assert_eq!(bench.device.status().role, Role::Following);
 }

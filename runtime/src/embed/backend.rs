@@ -1,0 +1,79 @@
+//! Where a cluster's clients get time and threads from: the system, or a simulation.
+
+use super::failure::Failure;
+use super::pool::{Job, Pool};
+#[cfg(feature = "sim")]
+use super::testing::Simulation;
+use crate::clock::Time;
+use crate::thread;
+use crate::wall::WallClock;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+pub(super) enum Backend {
+    System(Arc<Pool>, WallClock),
+    #[cfg(feature = "sim")]
+    Simulated(Arc<Simulation>),
+}
+
+impl Backend {
+    pub(super) fn now(&self) -> Time {
+        match self {
+            Self::System(_, clock) => clock.now(),
+            #[cfg(feature = "sim")]
+            Self::Simulated(simulation) => simulation.now(),
+        }
+    }
+
+    /// What a future gives; none if the deadline comes first. Virtual time passes in here alone.
+    pub(super) async fn wait<T>(
+        &self,
+        deadline: Time,
+        future: impl Future<Output = T>,
+    ) -> Option<T> {
+        match self {
+            Self::System(..) if deadline == Time::NEVER => Some(future.await),
+            Self::System(_, clock) => tokio::time::timeout(deadline.since(clock.now()), future)
+                .await
+                .ok(),
+            #[cfg(feature = "sim")]
+            Self::Simulated(simulation) => simulation.wait(deadline, future).await,
+        }
+    }
+
+    /// Has a thread with a session run the job.
+    pub(super) fn submit(&self, job: Job) -> Result<(), Failure> {
+        let submitted = match self {
+            Self::System(pool, _) => pool.submit(job),
+            #[cfg(feature = "sim")]
+            Self::Simulated(simulation) => simulation.submit(job),
+        };
+        submitted.map_err(Failure::unreachable)
+    }
+
+    /// Runs something that blocks on a new thread. If there is none, no answer comes.
+    pub(super) fn spawn<T: Send + 'static>(
+        &self,
+        run: impl FnOnce() -> T + Send + 'static,
+    ) -> oneshot::Receiver<T> {
+        let (reply, answer) = oneshot::channel();
+        // Who no longer waits does not need it.
+        let run = move || drop(reply.send(run()));
+        match self {
+            Self::System(..) => drop(thread::spawn("connect", run)),
+            #[cfg(feature = "sim")]
+            Self::Simulated(simulation) => drop(simulation.spawn(run)),
+        }
+        answer
+    }
+}
+
+impl Drop for Backend {
+    fn drop(&mut self) {
+        match self {
+            Self::System(pool, _) => pool.close(),
+            #[cfg(feature = "sim")]
+            Self::Simulated(_) => {}
+        }
+    }
+}

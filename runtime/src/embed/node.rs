@@ -1,0 +1,279 @@
+//! A host of the cluster within the user's own process.
+
+use super::cluster::{Cluster, SESSIONS_MAX};
+use crate::contact::Contact;
+use crate::identity::HostId;
+use crate::kernel::commands::{self, Command};
+use crate::kernel::driver::Embedded;
+use crate::kernel::options::KernelOptions;
+use crate::object::Code;
+use crate::program::Program;
+use crate::storage::Folder;
+use crate::{status, thread};
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fmt::{self, Display};
+use std::ops::Deref;
+use std::path::Path;
+use tokio::sync::oneshot;
+
+/// The flags of `BIN kernel` that are methods here.
+const FLAGS: [&str; 6] = ["listen", "address", "peers", "data", "log", "metrics"];
+
+/// The settings of a host that is to run in this process; [`spawn`](Self::spawn) starts it.
+///
+/// One of [`peers`](Self::peers), [`init`](Self::init) and [`join`](Self::join) says how it gets
+/// into a cluster. Without any, the data folder must be that of a host already.
+#[must_use = "nothing runs before `.spawn().await`"]
+pub struct HostBuilder {
+    program: &'static Program,
+    code: &'static Code,
+    name: String,
+    flags: BTreeMap<&'static str, OsString>,
+    founds: bool,
+    invitation: Option<OsString>,
+    sessions: usize,
+}
+
+/// Why a host did not start, or does not serve.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HostError(String);
+
+/// A host that runs in this process. It stands for its [`Cluster`] wherever one is asked for.
+///
+/// When it is dropped it stops as with [`stop`](Self::stop), but nobody waits for that.
+pub struct Node {
+    kernel: Embedded,
+    cluster: Cluster,
+    name: String,
+    me: HostId,
+    contact: Contact,
+}
+
+impl HostBuilder {
+    /// For a program; generated code calls this.
+    #[doc(hidden)]
+    pub fn new(program: &'static Program, code: &'static Code, name: String) -> Self {
+        Self {
+            program,
+            code,
+            name,
+            flags: BTreeMap::new(),
+            founds: false,
+            invitation: None,
+            sessions: SESSIONS_MAX,
+        }
+    }
+
+    fn flag(mut self, flag: &'static str, value: impl Into<OsString>) -> Self {
+        self.flags.insert(flag, value.into());
+        self
+    }
+
+    /// Where it listens for other hosts and their calls, as `HOST:PORT`.
+    pub fn listen(self, address: impl Display) -> Self {
+        self.flag("listen", address.to_string())
+    }
+
+    /// The folder for its state. It is made if it is not there.
+    pub fn data(self, folder: impl AsRef<Path>) -> Self {
+        self.flag("data", folder.as_ref())
+    }
+
+    /// All hosts of the cluster, this one included, the same for each of them:
+    /// `a=10.0.0.1:4000,b=10.0.0.2:4000,c=10.0.0.3:4000`. Their connections are **not encrypted**.
+    pub fn peers(self, peers: impl AsRef<str>) -> Self {
+        let peers = peers
+            .as_ref()
+            .split(|char: char| char == ',' || char.is_whitespace());
+        let peers: Vec<&str> = peers.filter(|peer| !peer.is_empty()).collect();
+        self.flag("peers", peers.join(","))
+    }
+
+    /// Founds an encrypted cluster if the data folder is empty. Say so at the first start only: a
+    /// host that has lost its data would found a second cluster.
+    pub fn init(mut self) -> Self {
+        self.founds = true;
+        self
+    }
+
+    /// Joins a cluster with the file that `BIN kernel invite` wrote, unless it has done so before.
+    pub fn join(mut self, invitation: impl AsRef<Path>) -> Self {
+        self.invitation = Some(invitation.as_ref().into());
+        self
+    }
+
+    /// Where the others reach it, if that is not where it listens. With `peers`, those say it.
+    pub fn address(self, address: impl Display) -> Self {
+        self.flag("address", address.to_string())
+    }
+
+    /// How its log is written to stderr: `text`, `json`, or only `warnings`.
+    pub fn log(self, how: &str) -> Self {
+        self.flag("log", how)
+    }
+
+    /// Shows the host's figures for Prometheus at `http://ADDRESS/metrics`.
+    pub fn metrics(self, address: impl Display) -> Self {
+        self.flag("metrics", address.to_string())
+    }
+
+    /// How many calls of this process may run at once; more wait. 32 without this.
+    pub fn sessions(mut self, most: usize) -> Self {
+        self.sessions = most;
+        self
+    }
+
+    /// Starts the host on threads of its own. Returns when it listens, without waiting for others.
+    ///
+    /// # Errors
+    /// If a setting is wrong, the port or the folder is in use, or the data is another host's.
+    pub async fn spawn(self) -> Result<Node, HostError> {
+        let (tell, started) = oneshot::channel();
+        let name = self.name.clone();
+        // A host that nobody waits for any more is dropped, and stops.
+        thread::spawn("host", move || self.run(|node| drop(tell.send(node))))
+            .map_err(|why| HostError::of(&name, why))?;
+        let started = started
+            .await
+            .unwrap_or_else(|_| Err("it panicked at its start".to_owned()));
+        started.map_err(|why| HostError::of(&name, why))
+    }
+
+    fn run(self, started: impl FnOnce(Result<Node, String>)) {
+        let options = match self.options() {
+            Ok(options) => options,
+            Err(why) => {
+                let method =
+                    |why: String, flag| why.replace(&format!("--{flag}"), &format!(".{flag}()"));
+                return started(Err(FLAGS.into_iter().fold(why, method)));
+            }
+        };
+        Embedded::run(self.program, &options, |kernel| {
+            started(kernel.map(|(kernel, contact)| Node {
+                kernel,
+                cluster: Cluster::at(self.code, &contact, self.sessions, None),
+                name: self.name,
+                me: options.me,
+                contact,
+            }));
+        });
+    }
+
+    /// The options, by the rules of `BIN kernel`.
+    fn options(&self) -> Result<KernelOptions, String> {
+        let text = |value: &OsString| {
+            value
+                .to_str()
+                .map(str::to_owned)
+                .ok_or(format!("{value:?} is not UTF-8"))
+        };
+        let mut flags = vec!["--name".to_owned(), self.name.clone()];
+        for (flag, value) in &self.flags {
+            flags.extend([format!("--{flag}"), text(value)?]);
+        }
+        let data = Path::new(self.flags.get("data").ok_or("--data is missing")?);
+        let is_new = Folder::whose(data)
+            .map_err(|why| why.to_string())?
+            .is_none();
+        let command = match (
+            self.flags.contains_key("peers"),
+            self.founds,
+            &self.invitation,
+        ) {
+            (true, false, None) => return KernelOptions::parse(&flags),
+            (true, ..) | (_, true, Some(_)) => {
+                return Err(".peers(), .init() and .join() exclude each other".to_owned());
+            }
+            _ if !is_new => vec!["run".to_owned()],
+            (_, true, None) => vec!["init".to_owned()],
+            (_, false, Some(file)) => vec!["join".to_owned(), text(file)?],
+            (_, false, None) => {
+                let data = data.display();
+                return Err(format!(
+                    "{data} has no data of a host. Is its disk mounted? A new host needs .peers(), \
+                     .init() or .join()"
+                ));
+            }
+        };
+        match commands::parse(self.program.name, &[command, flags].concat()).transpose()? {
+            Some(Command::Host(options)) if options.name == self.name => Ok(*options),
+            Some(Command::Host(options)) => Err(format!(
+                "its data folder or invitation is that of host {}",
+                options.name
+            )),
+            Some(_) | None => unreachable!("these commands start hosts"),
+        }
+    }
+}
+
+impl Node {
+    /// Whether this host does its part: its servers are available, and its replicas have caught up.
+    /// In an upgrade, stop the next host only then.
+    ///
+    /// # Errors
+    /// What is missing.
+    pub async fn ready(&self) -> Result<(), HostError> {
+        let (contact, me) = (self.contact.clone(), self.me);
+        let lacks = self.backend().spawn(move || {
+            match status::ask_with(&contact.addresses, &contact.access()) {
+                Ok(status) => status.lacks(me),
+                Err(why) => Some(format!("no host answers: {why}")),
+            }
+        });
+        let lacks = lacks
+            .await
+            .unwrap_or_else(|_| Some("there is no thread to ask on".to_owned()));
+        lacks.map_or(Ok(()), |why| Err(HostError::of(&self.name, why)))
+    }
+
+    /// Waits until the host fails, for example by a full disk. The process goes on then, and its
+    /// calls go to the other hosts.
+    pub async fn failed(&self) -> HostError {
+        match self.kernel.ended().await {
+            Ok(()) => std::future::pending().await,
+            Err(why) => HostError::of(&self.name, why),
+        }
+    }
+
+    /// Hands over what this host leads, and stops it. Its port and its data folder are free then.
+    /// Clients go on with the other hosts.
+    ///
+    /// # Errors
+    /// If it had failed, or one of its methods does not end within 10 s.
+    pub async fn stop(&self) -> Result<(), HostError> {
+        self.kernel.stop();
+        self.kernel
+            .ended()
+            .await
+            .map_err(|why| HostError::of(&self.name, why))
+    }
+}
+
+impl Deref for Node {
+    type Target = Cluster;
+
+    fn deref(&self) -> &Cluster {
+        &self.cluster
+    }
+}
+
+impl fmt::Debug for Node {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Node").field(&self.name).finish()
+    }
+}
+
+impl HostError {
+    fn of(host: &str, why: impl Display) -> Self {
+        Self(format!("host {host}: {why}"))
+    }
+}
+
+impl Display for HostError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for HostError {}

@@ -1,0 +1,142 @@
+//! What a generated client is made of: its server, and how arguments and replies become bytes.
+
+use super::call::Call;
+use super::cluster::Cluster;
+use super::convert::{Copying, FromValue, ToValue};
+use super::failure::Failure;
+use super::sessions::Request;
+use crate::client::Reply;
+use crate::object::{
+    Class, Context, Encoder, Outcome, Predefined, Raised, Ref, decode_reply_with, delete,
+};
+use crate::value::Value;
+use std::fmt;
+
+/// One server of class `C`.
+#[derive(Clone)]
+pub struct Remote<C> {
+    /// Where it runs.
+    pub cluster: Cluster,
+    /// Which one it is.
+    pub server: Ref<C>,
+}
+
+/// The enum of a server's errors.
+pub trait Exceptions: From<Failure> + Send + 'static {
+    /// The variant of an exception of the program's own, if there is one.
+    fn caught(raised: &Raised, from: &mut Copying<'_>) -> Option<Self>;
+}
+
+/// The arguments of a call, while they are written.
+pub struct Arguments<'a> {
+    out: Encoder,
+    cx: &'a mut Context,
+}
+
+impl Arguments<'_> {
+    pub(super) fn encode(
+        cluster: &Cluster,
+        write: impl FnOnce(&mut Arguments<'_>) -> Outcome<()>,
+    ) -> Outcome<Vec<u8>> {
+        let encoded = cluster.with_context(|cx| {
+            let out = Encoder::copy(cx.heap());
+            let mut arguments = Arguments { out, cx };
+            write(&mut arguments)?;
+            let Arguments { out, cx } = arguments;
+            cx.heap().encode(out).map_err(Raised::resource_exhausted)
+        });
+        encoded.map_err(Raised::of_the_runtime)
+    }
+
+    /// Appends one, as a value of type `V`.
+    ///
+    /// # Errors
+    /// If that type has no such value.
+    pub fn push<V: Value>(&mut self, argument: &(impl ToValue<V> + ?Sized)) -> Outcome<()> {
+        argument.encode(&mut self.out, self.cx)
+    }
+}
+
+impl<C: Class> Remote<C> {
+    /// The server that a reference in a reply names.
+    ///
+    /// # Errors
+    /// `bad_cast` for an object that is no server.
+    pub fn of(server: &Ref<C>, from: &Copying<'_>) -> Outcome<Self> {
+        if server.server()?.is_none() {
+            let why = format!(
+                "an object of class {} that is no server has no client",
+                C::INFO.name
+            );
+            return Err(Raised::predefined(Predefined::BadCast, why));
+        }
+        let (cluster, server) = (from.cluster.clone(), server.clone());
+        Ok(Self { cluster, server })
+    }
+
+    /// A call of the method with this name and number, whose result is of type `V`.
+    pub fn call<V, T: FromValue<V>, E: Exceptions>(
+        &self,
+        name: &'static str,
+        method: u64,
+        write: impl FnOnce(&mut Arguments<'_>) -> Outcome<()>,
+    ) -> Call<T, E> {
+        let request = Arguments::encode(&self.cluster, write).and_then(|arguments| {
+            let server = self.server.server()?.ok_or_else(Raised::null)?;
+            Ok(Request {
+                server,
+                method,
+                arguments,
+                id: None,
+                timeout: None,
+            })
+        });
+        Call::new(
+            self.cluster.clone(),
+            (C::INFO.name, name),
+            request,
+            decode::<V, T, E>,
+        )
+    }
+
+    /// Stops the server.
+    ///
+    /// # Errors
+    /// `server_failed` if the cluster cannot be reached.
+    pub async fn delete(self) -> Result<(), Failure> {
+        let job = move |cx: &mut Context| delete(&self.server, cx).map_err(Raised::of_the_runtime);
+        self.cluster.run(job).await
+    }
+}
+
+fn decode<V, T: FromValue<V>, E: Exceptions>(
+    reply: Outcome<Reply>,
+    cluster: &Cluster,
+) -> Result<T, E> {
+    cluster.with_context(|cx| {
+        let read = reply.and_then(|reply| decode_reply_with(&reply.body, T::decode, cx));
+        let mut from = Copying {
+            cluster,
+            cx,
+            depth: 0,
+        };
+        let raised = match read.map(|read| T::finish(read, &mut from)) {
+            Ok(Ok(result)) => return Ok(result),
+            Ok(Err(why)) => {
+                let (_, why) = why.describe(from.cx);
+                let why =
+                    format!("the method was executed, and Rust has no value for its result: {why}");
+                Raised::predefined(Predefined::BadCast, why)
+            }
+            Err(raised) => raised,
+        };
+        let raised = raised.of_the_runtime();
+        Err(E::caught(&raised, &mut from).unwrap_or_else(|| Failure::of(&raised, cx).into()))
+    })
+}
+
+impl<C> fmt::Debug for Remote<C> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.server.fmt(f)
+    }
+}

@@ -1,0 +1,145 @@
+//! A kernel within another program. It leaves the process alone: no signal handler, no panic hook,
+//! no exit. One thread supervises it, and gives back its port, threads and data folder at its end.
+
+use super::Driver;
+use super::dialer::known;
+use super::ending::Ending;
+use super::start::{Running, launch};
+use crate::contact::Contact;
+use crate::kernel::host::Event;
+use crate::kernel::log::Level;
+use crate::kernel::options::KernelOptions;
+use crate::program::Program;
+use crate::thread;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::Thread;
+use std::time::{Duration, Instant};
+use tokio::runtime::Runtime;
+use tokio::sync::watch;
+
+/// Methods that run get so long to end: before the host stops, and once more before it says so.
+const PATIENCE: Duration = Duration::from_secs(5);
+const LOOK_AGAIN: Duration = Duration::from_millis(2);
+
+/// How a kernel has ended; none while it runs.
+type Outcome = Option<Result<(), String>>;
+
+/// A kernel that runs. It stops when this is dropped.
+pub(crate) struct Embedded {
+    supervisor: Thread,
+    is_to_stop: Arc<AtomicBool>,
+    outcome: watch::Receiver<Outcome>,
+}
+
+impl Embedded {
+    /// Runs a kernel under the supervision of this thread, and returns at its end. `started` gets
+    /// it as soon as it listens, with the way to its cluster.
+    pub(crate) fn run(
+        program: &'static Program,
+        options: &KernelOptions,
+        started: impl FnOnce(Result<(Self, Contact), String>),
+    ) {
+        let ending = Arc::new(Ending::supervised_here());
+        thread::work_for(Arc::clone(&ending) as _);
+        let (runtime, running) = match launch(program, options, Arc::clone(&ending)) {
+            Ok(launched) => launched,
+            Err(error) => return started(Err(error.to_string())),
+        };
+        if ending.is_over()
+            && let Err(why) = ending.end()
+        {
+            return clear_up(runtime, running, |_| started(Err(why)));
+        }
+        let hosts = known(running.driver.core().host.peers());
+        let contact = Contact::of(options.me.0, &hosts, options.key.clone());
+        let (tell, outcome) = watch::channel(None);
+        let is_to_stop = Arc::new(AtomicBool::new(false));
+        let kernel = Self {
+            supervisor: std::thread::current(),
+            is_to_stop: Arc::clone(&is_to_stop),
+            outcome,
+        };
+        started(Ok((kernel, contact)));
+        while !is_to_stop.load(Ordering::Acquire) && !ending.is_over() {
+            std::thread::park();
+        }
+        hand_over(&running.driver);
+        let outcome = ending.end();
+        clear_up(runtime, running, |cleared| {
+            tell.send_replace(Some(outcome.and(cleared)));
+        });
+    }
+
+    /// Begins to stop it.
+    pub(crate) fn stop(&self) {
+        self.is_to_stop.store(true, Ordering::Release);
+        self.supervisor.unpark();
+    }
+
+    /// Waits for its end.
+    pub(crate) async fn ended(&self) -> Result<(), String> {
+        let mut outcome = self.outcome.clone();
+        let outcome = outcome.wait_for(Option::is_some).await;
+        let outcome = outcome.ok().and_then(|outcome| outcome.clone());
+        outcome.unwrap_or_else(|| Err("its supervisor panicked".to_owned()))
+    }
+}
+
+impl Drop for Embedded {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+/// Returns when other hosts lead all that this one did.
+fn hand_over(driver: &Arc<Driver>) {
+    driver.say(Level::Info, "stops");
+    let deadline = Instant::now() + PATIENCE;
+    while !driver.ending.is_over() && Instant::now() < deadline {
+        // Again and again, for replicas that begin meanwhile.
+        let ready = driver.handle(|host, now, effects| host.handle(Event::HandOver, now, effects));
+        ready.into_iter().for_each(|job| driver.run_elsewhere(job));
+        if !driver.core().host.leads_any() {
+            return;
+        }
+        std::thread::sleep(LOOK_AGAIN);
+    }
+}
+
+/// Takes a kernel apart that has ended, and tells `done` of it. The data folder stays locked for as
+/// long as any thread could write there.
+fn clear_up(runtime: Runtime, running: Running, done: impl FnOnce(Result<(), String>)) {
+    let Running {
+        mut driver,
+        listening,
+    } = running;
+    drop(listening);
+    if let Some(dialer) = driver.dialer.get() {
+        dialer.follow(&driver, &BTreeMap::new());
+    }
+    {
+        let mut core = driver.core();
+        core.host.end();
+        for connection in core.peers.values().chain(core.clients.values()) {
+            connection.close();
+        }
+    }
+    driver.timer.notify_all();
+    let deadline = Instant::now() + PATIENCE;
+    runtime.shutdown_timeout(PATIENCE);
+    let mut done = Some(done);
+    while let Err(shared) = Arc::try_unwrap(driver) {
+        driver = shared;
+        if let Some(done) = done.take_if(|_| Instant::now() > deadline) {
+            let why = "it has stopped, but a method still runs: its data folder stays locked until \
+                       that or the process ends";
+            done(Err(why.to_owned()));
+        }
+        std::thread::sleep(LOOK_AGAIN);
+    }
+    if let Some(done) = done {
+        done(Ok(()));
+    }
+}

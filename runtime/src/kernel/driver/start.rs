@@ -1,0 +1,391 @@
+//! Starting a kernel: its data folder, its threads, its connections.
+
+use super::announce::{announce, listed};
+use super::connections::Connections;
+use super::dialer::{Dialer, known};
+use super::ending::Ending;
+use super::intake::Intake;
+use super::late::Late;
+use super::limits;
+use super::service::keep_main;
+use super::turns::Turns;
+use super::{BLOCKING_THREADS_MAX, Core, Driver};
+use crate::contact::address;
+use crate::identity::{HostId, ServerId, Standing};
+use crate::kernel::host::{Host, HostOptions, Peer};
+use crate::kernel::log::Level;
+use crate::kernel::options::KernelOptions;
+use crate::object::texts_of;
+use crate::program::Program;
+use crate::schema::Schema;
+use crate::storage::{Folder, GroupCommit, StorageError, Tenant};
+use crate::thread;
+use crate::transport::tcp::Tcp;
+use crate::transport::{Access, Identity, Introduction, ListenError, Listening, Role, Transport};
+use crate::wall::{WallClock, random_bits};
+use crate::wire::checksum;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io::{self, Write};
+use std::num::NonZero;
+use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, Condvar, Mutex, Once, OnceLock, Weak};
+use std::thread::available_parallelism;
+use std::time::Duration;
+use tokio::runtime::{Builder, Runtime};
+
+/// A server without a name ends when its program has been gone for so long.
+const ORPHAN_AFTER: Duration = Duration::from_secs(60);
+/// Between two looks at what the name of this host stands for.
+const LOOK_UP_AGAIN: Duration = Duration::from_secs(5);
+/// Few, because all of them share one lock; more than one, so that a slow method stops nothing.
+const WORKERS: usize = 2;
+
+/// Why a kernel did not start.
+#[derive(Debug)]
+pub enum StartError {
+    /// Its address cannot be listened on.
+    Listen(ListenError),
+    /// Its data folder cannot be used.
+    Storage(StorageError),
+    /// What the user named as the schema of another program is none.
+    Schema(String),
+    /// An environment variable has no value that it can have.
+    Setting(String),
+    /// The operating system gives no threads or events.
+    System(io::Error),
+}
+
+impl fmt::Display for StartError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Listen(error) => error.fmt(f),
+            Self::Storage(error) => error.fmt(f),
+            Self::Schema(why) => write!(f, "--written-by: {why}"),
+            Self::Setting(why) => f.write_str(why),
+            Self::System(error) => write!(f, "cannot start threads: {error}"),
+        }
+    }
+}
+
+impl std::error::Error for StartError {}
+
+/// Starts a kernel on threads of its own.
+pub(super) fn launch(
+    program: &'static Program,
+    options: &KernelOptions,
+    ending: Arc<Ending>,
+) -> Result<(Runtime, Running), StartError> {
+    let (folder, standing) = match &options.data {
+        Some(path) => {
+            let opened = Folder::open(path, tenant(program, options)?);
+            let (folder, mut standing) = opened.map_err(StartError::Storage)?;
+            if let (Some(cluster), Standing::New) = (options.joins, standing) {
+                standing = Standing::Member(cluster);
+                folder.store(standing).map_err(StartError::Storage)?;
+            }
+            if options.written_by.is_some() && first_classes(Some(&folder))?.is_empty() {
+                let (name, path) = (&options.name, path.display());
+                let _ = writeln!(
+                    io::stderr(),
+                    "kernel {name}: --written-by is ignored: {path} has no data of release 0.1.0"
+                );
+            }
+            (Some(folder), standing)
+        }
+        None => (None, Standing::Member(new_cluster())),
+    };
+    let owner = Arc::clone(&ending);
+    let runtime = Builder::new_multi_thread()
+        .worker_threads(WORKERS)
+        .max_blocking_threads(BLOCKING_THREADS_MAX)
+        .thread_stack_size(thread::STACK_BYTES)
+        .on_thread_start(move || {
+            thread::is_needed();
+            thread::work_for(Arc::clone(&owner) as _);
+        })
+        .enable_all()
+        .build()
+        .map_err(StartError::System)?;
+    match start(program, options, (folder, standing), &runtime, ending) {
+        Ok(running) => Ok((runtime, running)),
+        Err(error) => {
+            runtime.shutdown_background();
+            Err(error)
+        }
+    }
+}
+
+/// What lives as long as the kernel.
+pub(super) struct Running {
+    pub driver: Arc<Driver>,
+    pub listening: Listening,
+}
+
+/// How a host introduces itself.
+fn identity(program: &Program, options: &KernelOptions, standing: Standing) -> Identity {
+    let names: Vec<&[u8]> = options
+        .founders
+        .iter()
+        .flat_map(|name| [name.as_bytes(), &[0]])
+        .collect();
+    Identity {
+        cluster: match standing {
+            Standing::Member(cluster) => cluster,
+            Standing::New | Standing::Founding(_) => 0,
+        },
+        program: program.name.to_owned(),
+        number: options.me.0,
+        hosts: checksum(&names),
+        ..Identity::outside(Role::Kernel, &options.name)
+    }
+}
+
+/// Lets programs on this machine name the host as others do, as soon as its name stands for an
+/// address.
+fn offer_here(
+    tcp: &Tcp,
+    options: &KernelOptions,
+    identity: &Introduction,
+    late: &Arc<Late>,
+    runtime: &Runtime,
+) {
+    let own = options.peers.get(&options.me).map(|own| own.at.clone());
+    let Some(at) = own.filter(|at| *at != options.listen && !at.ends_with(":0")) else {
+        return;
+    };
+    let (tcp, identity, late) = (tcp.clone(), identity.clone(), Arc::clone(late));
+    runtime.spawn(async move {
+        loop {
+            let at = at.clone();
+            if let Ok(Ok(found)) = tokio::task::spawn_blocking(move || address(&at)).await {
+                let _listening = tcp.listen_here(&found.to_string(), identity, late);
+                // For as long as the kernel runs.
+                return std::future::pending::<()>().await;
+            }
+            tokio::time::sleep(LOOK_UP_AGAIN).await;
+        }
+    });
+}
+
+fn start(
+    program: &'static Program,
+    options: &KernelOptions,
+    (folder, standing): (Option<Folder>, Standing),
+    runtime: &Runtime,
+    ending: Arc<Ending>,
+) -> Result<Running, StartError> {
+    let tcp = Tcp::new(runtime.handle().clone());
+    let founded = Arc::default();
+    let access = Access::new(options.key.clone(), listed(options), None);
+    let access = Arc::new(access);
+    let identity = Introduction::new(
+        identity(program, options, standing),
+        Arc::clone(&founded),
+        Arc::clone(&access),
+    );
+    let late = Arc::new(Late::default());
+    let listening = tcp
+        .listen(&options.listen, identity.clone(), Arc::clone(&late) as _)
+        .map_err(StartError::Listen)?;
+    if let Some(folder) = &folder {
+        folder.listens(standing).map_err(StartError::Storage)?;
+    }
+    offer_here(&tcp, options, &identity, &late, runtime);
+    let mut peers = options.peers.clone();
+    // Port 0 was replaced by a real one.
+    if let Some(own) = peers.get_mut(&options.me)
+        && own.at.ends_with(":0")
+    {
+        *own = Peer::new(&own.name, listening.address()).with_key(own.key);
+    }
+    if let Some(own) = peers.get_mut(&options.me) {
+        own.said = options.announces;
+    }
+    let data = (folder, standing, founded);
+    let driver = driver(program, options, (&peers, access), data, runtime, ending)?;
+    // It was empty until now.
+    let _ = driver.dialer.set(Dialer::new(tcp, identity, options.me));
+    driver.introduce(program, options)?;
+    late.set(Arc::new(Connections(Arc::clone(&driver))));
+    if let Standing::Member(_) = standing {
+        driver.open(ServerId::DIRECTORY, options.data.is_none());
+        driver.clean();
+    }
+    if let Some(dialer) = driver.dialer.get() {
+        dialer.follow(&driver, &peers);
+    }
+    if options.announces {
+        let (driver, options) = (Arc::downgrade(&driver), options.clone());
+        thread::spawn("announce", move || announce(&driver, &peers, &options))
+            .map_err(StartError::System)?;
+    }
+    if let Some(arguments) = &options.main {
+        keep_main(&driver, arguments.clone()).map_err(StartError::System)?;
+    }
+    let timer = Arc::clone(&driver);
+    thread::spawn("timer", move || timer.keep_time()).map_err(StartError::System)?;
+    Ok(Running { driver, listening })
+}
+
+fn driver(
+    program: &'static Program,
+    options: &KernelOptions,
+    (peers, access): (&BTreeMap<HostId, Peer>, Arc<Access>),
+    (folder, standing, founded): (Option<Folder>, Standing, Arc<OnceLock<u128>>),
+    runtime: &Runtime,
+    ending: Arc<Ending>,
+) -> Result<Arc<Driver>, StartError> {
+    let clock = WallClock::new();
+    let host = Host::new(
+        HostOptions {
+            me: options.me,
+            peers: peers.clone(),
+            founders: u16::try_from(options.founders.len()).unwrap_or(u16::MAX),
+            replace_after: options.replace_after,
+            classes: program.classes,
+            fingerprint: program.fingerprint,
+            first_classes: first_classes(folder.as_ref())?,
+            volatile: options.data.is_none(),
+            standing,
+            new_cluster: new_cluster(),
+            incarnation: random_bits() | 1,
+            orphan_after: orphan_after(),
+            key: options.key.clone(),
+            logs_calls: options.watching.logs_calls,
+            configure: Arc::new(|_| {}),
+        },
+        clock.now(),
+    );
+    let driver = Arc::new(Driver {
+        core: Mutex::new(Core::new(host)),
+        intake: Intake::default(),
+        clock,
+        dialer: OnceLock::new(),
+        me: options.me,
+        name: options.name.clone(),
+        access,
+        log: options.watching.log,
+        ending,
+        folder,
+        founded,
+        commit: OnceLock::new(),
+        shared_log: Once::new(),
+        timer: Condvar::new(),
+        inline: AtomicUsize::new(0),
+        runtime: runtime.handle().clone(),
+        limits: limits::of_calls().map_err(StartError::Setting)?,
+        turns: Turns::new(available_parallelism().map_or(1, NonZero::get)),
+    });
+    let weak: Weak<Driver> = Arc::downgrade(&driver);
+    let commit = GroupCommit::start(move |completed| {
+        if let Some(driver) = weak.upgrade() {
+            driver.committed(completed);
+        }
+    })
+    .map_err(StartError::System)?;
+    // It was empty until now.
+    let _ = driver.commit.set(commit);
+    Ok(driver)
+}
+
+impl Driver {
+    /// Says what begins here, and shows its figures.
+    fn introduce(
+        self: &Arc<Self>,
+        program: &Program,
+        options: &KernelOptions,
+    ) -> Result<(), StartError> {
+        let version = env!("CARGO_PKG_VERSION");
+        let data = match &options.data {
+            Some(folder) => format!("data in {}", folder.display()),
+            None => "keeps nothing on disk".to_owned(),
+        };
+        self.say(
+            Level::Info,
+            format_args!(
+                "starts: program {} ({}), CMSL {version}, {data}",
+                program.name, program.fingerprint
+            ),
+        );
+        let is_reached = address(&options.listen).is_ok_and(|at| !at.ip().is_loopback());
+        if is_reached && !self.access.is_encrypted() {
+            self.note(
+                "connections are not encrypted, and whoever reaches this port can change the data; \
+                 `kernel run`, without --peers, gives this host a key",
+            );
+        }
+        let Some(address) = options.watching.metrics else {
+            return Ok(());
+        };
+        self.show_metrics(address).map_err(|error| {
+            StartError::Listen(ListenError {
+                address: address.to_string(),
+                why: error.to_string(),
+            })
+        })
+    }
+}
+
+/// The classes of what the first release left, if there is a data folder.
+fn first_classes(folder: Option<&Folder>) -> Result<Vec<String>, StartError> {
+    let classes = folder.map_or(Ok(Vec::new()), Folder::first_classes);
+    classes.map_err(StartError::Storage)
+}
+
+/// `CMSL_ORPHAN_SECONDS`, or the usual time.
+fn orphan_after() -> Duration {
+    let seconds = std::env::var("CMSL_ORPHAN_SECONDS")
+        .ok()
+        .and_then(|text| text.parse().ok());
+    seconds
+        .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
+        .unwrap_or(ORPHAN_AFTER)
+}
+
+/// The number of a cluster that does not exist yet; 0 stands for none.
+pub(in crate::kernel) fn new_cluster() -> u128 {
+    (u128::from(random_bits()) << 64 | u128::from(random_bits())).max(1)
+}
+
+/// Whose the data folder is to be.
+pub(in crate::kernel) fn tenant(
+    program: &Program,
+    options: &KernelOptions,
+) -> Result<Tenant, StartError> {
+    let schema = options.written_by.as_deref().map(Schema::open);
+    let schema = schema.transpose().map_err(StartError::Schema)?;
+    let own = program.classes.first();
+    let own = || own.map_or(Vec::new(), |class| (class.blank)().classes());
+    Ok(Tenant {
+        program: program.name.to_owned(),
+        host: options.name.clone(),
+        number: options.me.0,
+        listen: options.listen.clone(),
+        hosts: options.founders.clone(),
+        known: known(&options.peers),
+        key: options.key.clone(),
+        // A host that ends before it has joined goes on with it.
+        invitation: options.invitation.clone(),
+        first_format: first_format(program, options),
+        is_named: schema.is_some(),
+        classes: schema.as_ref().map_or_else(own, texts_of),
+    })
+}
+
+/// What the first release called a cluster: by the names of its hosts and of its program.
+fn first_format(program: &Program, options: &KernelOptions) -> u128 {
+    let mut hasher = blake3::Hasher::new();
+    hasher.update(program.name.as_bytes());
+    for name in &options.founders {
+        hasher.update(&[0]);
+        hasher.update(name.as_bytes());
+    }
+    let hash = hasher.finalize();
+    let identity = hash
+        .as_bytes()
+        .first_chunk()
+        .map_or(0, |bytes| u128::from_le_bytes(*bytes));
+    // 0 means any cluster.
+    identity.max(1)
+}

@@ -1,0 +1,207 @@
+//! A run without a main, which a test directs: it says when time passes and what fails.
+//!
+//! The director has a thread of its own, for methods need its stack. That thread and the one of the
+//! test never run at the same time.
+
+use super::faults::{Fault, Kind, Strike};
+use super::shared::{Shared, SimulatedWorld};
+use super::{BEGIN, Options, Play, Report, SETTLING, links};
+use crate::clock::Time;
+use crate::identity::HostId;
+use crate::program::Program;
+use crate::status::HostStatus;
+use crate::thread;
+use crate::world::World;
+use std::net::SocketAddr;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::mpsc::{Sender, channel};
+use std::time::Duration;
+
+/// What a test makes fail lasts until then, unless it is mended: no run gets there.
+pub(super) const UNTIL_MENDED: Time = Time::from_nanos(i64::MAX / 2);
+
+type Order = Box<dyn FnOnce(&mut Play) + Send>;
+
+/// Simulated hosts. They end when this is dropped.
+pub(crate) struct Directed {
+    orders: Sender<Order>,
+    shared: Arc<Shared>,
+    hosts: u16,
+}
+
+impl Directed {
+    pub(crate) fn start(program: &'static Program, options: Options) -> Result<Self, String> {
+        let (orders, given) = channel::<Order>();
+        let (tell, started) = channel();
+        let hosts = options.hosts;
+        thread::spawn("director", move || {
+            let mut play = Play::new(program, &options, |_| {}, None);
+            play.begin_trouble();
+            let _ = tell.send(Arc::clone(&play.shared));
+            given.into_iter().for_each(|order| order(&mut play));
+            play.shared.stage.end();
+            // Events hold what they are in, and take its lock when they are dropped.
+            let events = play.shared.inner().take_events_from(Time::ZERO);
+            drop(events);
+        })
+        .map_err(|why| format!("no thread for a simulation: {why}"))?;
+        let shared = started.recv().map_err(|_| broken())?;
+        Ok(Self {
+            orders,
+            shared,
+            hosts,
+        })
+    }
+
+    fn order<T: Send + 'static>(
+        &self,
+        order: impl FnOnce(&mut Play) -> Result<T, String> + Send + 'static,
+    ) -> Result<T, String> {
+        let (tell, done) = channel();
+        let _ = self.orders.send(Box::new(move |play| {
+            if let Ok(outcome) = catch_unwind(AssertUnwindSafe(|| order(play))) {
+                let _ = tell.send(outcome);
+            }
+        }));
+        done.recv().map_err(|_| broken())?
+    }
+
+    /// The world of the test's clients: a machine of its own.
+    pub(crate) fn world(&self) -> impl World + use<> {
+        let shared = Arc::clone(&self.shared);
+        SimulatedWorld {
+            shared,
+            place: None,
+        }
+    }
+
+    pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
+        (0..self.hosts).map(HostId).map(links::address).collect()
+    }
+
+    pub(crate) fn now(&self) -> Time {
+        self.shared.inner().now
+    }
+
+    /// Performs events until that time, or until one has `interrupted` it.
+    pub(crate) fn run(
+        &self,
+        until: Time,
+        interrupted: impl Fn() -> bool + Send + 'static,
+    ) -> Result<(), String> {
+        self.order(move |play| play.run_until(until, interrupted))
+    }
+
+    /// Something fails, whatever the servers tolerate, until it is mended.
+    pub(crate) fn fail(&self, host: HostId, kind: Kind) -> Result<(), String> {
+        self.order(move |play| {
+            play.check_agreement(false)?;
+            let now = play.shared.inner().now;
+            let (since, lasts) = (now.since(BEGIN), UNTIL_MENDED.since(now));
+            let fault = Fault { host, kind, lasts };
+            play.fail(Strike { since, fault });
+            Ok(())
+        })
+    }
+
+    /// Starts a host again that the test has ended.
+    pub(crate) fn restart(&self, host: HostId) -> Result<(), String> {
+        self.order(move |play| {
+            play.mend_all(|fault| fault.host == host && fault.restarts());
+            Ok(())
+        })
+    }
+
+    /// Ends all cuts of the test.
+    pub(crate) fn heal(&self) -> Result<(), String> {
+        self.order(|play| {
+            play.heal();
+            Ok(())
+        })
+    }
+
+    /// What the hosts that run say.
+    pub(crate) fn statuses(&self) -> Result<Vec<HostStatus>, String> {
+        self.order(|play| Ok(play.statuses()))
+    }
+
+    /// Mends everything, and looks whether all replicas come to the same state.
+    pub(crate) fn settle(&self) -> Result<(), String> {
+        self.order(|play| {
+            play.shared.inner().status = Some(0);
+            play.heal();
+            play.mend_all(Fault::restarts);
+            let until = play.shared.inner().now + SETTLING;
+            play.run_until(until, || false)?;
+            play.check_agreement(true)
+        })
+    }
+
+    /// What the run has shown so far.
+    pub(crate) fn report(&self, found: Option<String>) -> Result<Report, String> {
+        self.order(|play| {
+            let lasting = play.lasting(|_| true);
+            lasting
+                .into_iter()
+                .for_each(|number| play.has_lasted(number));
+            Ok(play.report(found))
+        })
+    }
+}
+
+fn broken() -> String {
+    "an assertion of the runtime failed".to_owned()
+}
+
+impl Play {
+    fn run_until(&mut self, until: Time, interrupted: impl Fn() -> bool) -> Result<(), String> {
+        while !interrupted() {
+            let Some(event) = self.shared.inner().next_event_until(until) else {
+                break;
+            };
+            let now = self.shared.inner().now;
+            self.count(&event, now);
+            self.perform(event)?;
+        }
+        Ok(())
+    }
+
+    /// The numbers of such faults of the test that are not mended.
+    fn lasting(&self, is_such: impl Fn(Fault) -> bool) -> Vec<usize> {
+        let lasts = |number: &usize| {
+            let struck = self.struck.get(*number);
+            struck.is_some_and(|struck| {
+                BEGIN + struck.until >= UNTIL_MENDED && is_such(struck.strike.fault)
+            })
+        };
+        self.failing.iter().copied().filter(lasts).collect()
+    }
+
+    /// Notes that a fault has lasted until now.
+    fn has_lasted(&mut self, number: usize) {
+        let until: Duration = self.shared.inner().now.since(BEGIN);
+        if let Some(struck) = self.struck.get_mut(number) {
+            struck.until = until;
+            struck.strike.fault.lasts = until.saturating_sub(struck.strike.since);
+        }
+    }
+
+    fn mend_all(&mut self, is_such: impl Fn(Fault) -> bool) {
+        for number in self.lasting(is_such) {
+            self.has_lasted(number);
+            self.mend(number);
+        }
+    }
+
+    /// What waited for the end of the cuts goes on now.
+    fn heal(&mut self) {
+        self.mend_all(|fault| !fault.restarts());
+        let mut inner = self.shared.inner();
+        let now = inner.now;
+        inner.network.heal(UNTIL_MENDED, now);
+        for (time, event) in inner.take_events_from(UNTIL_MENDED) {
+            inner.at(now + time.since(UNTIL_MENDED), event);
+        }
+    }
+}
