@@ -20,7 +20,7 @@ const COMMENT_WIDTH_MAX: usize = 100;
 const FOREIGN: [&str; 3] = ["target", ".git", "snapshots"];
 
 /// Which of our crates each crate may use.
-const CRATES: [(&str, &[&str]); 8] = [
+const CRATES: [(&str, &[&str]); 9] = [
     ("cmsl-parser", &[]),
     ("codegen", &["cmsl-parser"]),
     ("runtime", &[]),
@@ -31,7 +31,8 @@ const CRATES: [(&str, &[&str]); 8] = [
     ),
     ("tests/laboratory", &["cmsl-runtime"]),
     ("tests/faults", &[]),
-    ("examples/embedded", &["cmsl-codegen", "cmsl-runtime"]),
+    ("examples/job-queue", &["cmsl-codegen", "cmsl-runtime"]),
+    ("tests/embedded", &["cmsl-codegen", "cmsl-runtime"]),
 ];
 
 /// Which modules of the runtime each of its lower modules may use; the others are above all of

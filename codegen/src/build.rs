@@ -8,14 +8,16 @@
 //! and, at the root of the crate (paths within the module begin there),
 //!
 //! ```text
-//! include!(concat!(env!("OUT_DIR"), "/store.rs"));
+//! cmsl_runtime::include!("store");
 //! ```
 //!
-//! give a module `store`: in `store::client` an asynchronous client for each server class, in
-//! `store::data` a plain struct for each class that clients pass, and beside them the program as
-//! `cmsl emit` shows it. The package depends on `cmsl-runtime`; what the program declares as
-//! `extern "rust"` it provides in a module `externs` at its root. Functions that take
-//! `outside: &mut Outside` stand in the file `src/externs.rs` itself.
+//! give a module `store` with its host, a client for each server class, and a struct for each class
+//! that clients pass. What the program declares as `extern "rust"` the package provides in a module
+//! `externs` at its root. Functions that take `outside: &mut Outside` stand in the file
+//! `src/externs.rs` itself.
+//!
+//! `include!(concat!(env!("OUT_DIR"), "/store.rs"))` gives the module of release 0.1.0 instead,
+//! with `store::client` and `store::data`.
 //!
 //! This is the one place of the crate where files and the environment come in.
 #![expect(
@@ -28,6 +30,8 @@ use std::path::{Path, PathBuf};
 use cmsl_parser::diagnostic::{self, Colours};
 use cmsl_parser::{Diagnostic, Sources};
 
+use crate::emit::Derives;
+use crate::ir::Program;
 use crate::{RustFile, emit};
 
 /// Compiles the program at a path, relative to the package, to a module for `include!`, and tells
@@ -37,26 +41,78 @@ use crate::{RustFile, emit};
 /// # Panics
 /// If this does not run in a build script, or the module cannot be written.
 pub fn compile(path: impl AsRef<Path>) {
-    let path = path.as_ref();
+    Options::new().compile(path);
+}
+
+/// How a program is compiled.
+///
+/// ```no_run
+/// cmsl_codegen::build::Options::new().serde().compile("src/store.cmsl");
+/// ```
+#[derive(Clone, Copy, Debug, Default)]
+#[must_use]
+pub struct Options {
+    derives: Derives,
+}
+
+impl Options {
+    /// Those of [`compile`].
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Structs and enums derive `Serialize` and `Deserialize`. The package needs `serde` with the
+    /// feature `derive`.
+    pub fn serde(mut self) -> Self {
+        self.derives = Derives::Serde;
+        self
+    }
+
+    /// [`compile`] with these options.
+    pub fn compile(self, path: impl AsRef<Path>) {
+        write_modules(path.as_ref(), self);
+    }
+
+    /// The text that `cmsl_runtime::include!` includes; otherwise as [`module`].
+    ///
+    /// # Errors
+    /// What is wrong, as a person reads it.
+    pub fn module(
+        self,
+        root: &Path,
+        name: &str,
+        read: &mut dyn FnMut(&Path) -> std::io::Result<Vec<u8>>,
+    ) -> Result<Module, String> {
+        let (program, sources, warnings) = checked(root, name, read)?;
+        let text = emit::service(&program, &sources, name, self.derives);
+        Ok(Module { text, warnings })
+    }
+}
+
+fn write_modules(path: &Path, options: Options) {
     let folder = PathBuf::from(std::env::var_os("OUT_DIR").expect("a build script has OUT_DIR"));
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
     let mut read = |path: &Path| {
         println!("cargo::rerun-if-changed={}", path.display());
         std::fs::read(path)
     };
-    match module(path, &name, &mut read) {
-        Ok(made) => {
-            for warning in made.warnings {
-                println!("cargo::warning={warning}");
-            }
-            let file = folder.join(format!("{name}.rs"));
-            if let Err(why) = std::fs::write(&file, made.text) {
-                panic!("cannot write {}: {why}", file.display());
-            }
-        }
-        Err(why) => {
-            eprint!("{why}");
-            std::process::exit(1);
+    let (program, sources, warnings) = checked(path, &name, &mut read).unwrap_or_else(|why| {
+        eprint!("{why}");
+        std::process::exit(1);
+    });
+    for warning in warnings {
+        println!("cargo::warning={warning}");
+    }
+    for (ending, text) in [
+        ("rs", emit::embed(&program, &sources, &name)),
+        (
+            "module.rs",
+            emit::service(&program, &sources, &name, options.derives),
+        ),
+    ] {
+        let file = folder.join(format!("{name}.{ending}"));
+        if let Err(why) = std::fs::write(&file, text) {
+            panic!("cannot write {}: {why}", file.display());
         }
     }
 }
@@ -70,7 +126,7 @@ pub struct Module {
     pub warnings: Vec<String>,
 }
 
-/// The module for a program; its files come through a function.
+/// The module of release 0.1.0 for a program; its files come through a function.
 ///
 /// # Errors
 /// What is wrong, as a person reads it.
@@ -79,6 +135,17 @@ pub fn module(
     name: &str,
     read: &mut dyn FnMut(&Path) -> std::io::Result<Vec<u8>>,
 ) -> Result<Module, String> {
+    let (program, sources, warnings) = checked(root, name, read)?;
+    let text = emit::embed(&program, &sources, name);
+    Ok(Module { text, warnings })
+}
+
+/// A program without errors, with its sources and its warnings.
+fn checked(
+    root: &Path,
+    name: &str,
+    read: &mut dyn FnMut(&Path) -> std::io::Result<Vec<u8>>,
+) -> Result<(Program, Sources, Vec<String>), String> {
     if !is_identifier(name) {
         return Err(format!(
             "`{}` becomes a module, and `{name}` is no name for one: rename the file\n",
@@ -101,13 +168,11 @@ pub fn module(
             Colours::Off,
         ));
     };
-    Ok(Module {
-        text: emit::embed(&program, &loaded.sources, name),
-        warnings: diagnostics
-            .iter()
-            .map(|warning| line(warning, &loaded.sources))
-            .collect(),
-    })
+    let warnings = diagnostics
+        .iter()
+        .map(|warning| line(warning, &loaded.sources))
+        .collect();
+    Ok((program, loaded.sources, warnings))
 }
 
 /// The module `externs` of the package, if it is a file: what its functions take and give is seen

@@ -33,12 +33,13 @@ mod pieces;
 mod place;
 mod reserved;
 mod served;
+mod service;
 mod stmt;
 mod ty;
 
 use cmsl_parser::Sources;
 
-use crate::format::{Name, Printer, SourceMap, Tokens, commas, rust, string};
+use crate::format::{Printer, SourceMap, Tokens, commas, rust, string};
 use crate::ir::{ClassId, ClassKind, ModuleId, Program, Type};
 use code::cx_of;
 use item::Contents;
@@ -46,6 +47,7 @@ use name::Names;
 use pieces::{Codes, Pieces};
 
 pub use embed::embed;
+pub use service::{Derives, service};
 
 /// How many types may stand in one another where Rust is told nothing.
 const RUST_TYPES_MAX: usize = 6;
@@ -57,8 +59,10 @@ struct Emitter<'a> {
     names: Names,
     /// What stands in each module.
     contents: Vec<Contents>,
-    /// The module that the program becomes; none if it is a crate.
-    module: Option<Name>,
+    /// The path of the module that the program becomes; none if it is a crate.
+    module: Option<Tokens>,
+    /// What its enumerations and plain structs derive.
+    derives: Derives,
 }
 
 /// The Rust files of a program, by their names in `src/`.
@@ -83,6 +87,7 @@ pub fn emit(program: &Program, sources: &Sources, name: &str) -> Emitted {
         names: Names::of(program),
         contents: Contents::of(program),
         module: None,
+        derives: Derives::Standard,
     };
     let (main, map) = emitter.file(name);
     Emitted {

@@ -29,14 +29,14 @@ pub use served::{Client, client, find};
 
 /// What each included module offers too, unless the program has the name for something else.
 pub mod common {
-    pub use super::{Call, Cluster, Failure, HostError, Model, Node, Settled};
+    pub use super::{Cluster, Failure, HostError, Model, Node, Settled};
 }
 
 /// What only generated code uses.
 #[doc(hidden)]
 pub mod generated {
     pub use super::convert::{Copied, Copying, FromValue, ToValue};
-    pub use super::failure::Kind;
+    pub use super::failure::{Kind, describe};
     pub use super::remote::{Arguments, Exceptions, Remote};
 }
 

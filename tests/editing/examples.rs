@@ -70,7 +70,7 @@ fn the_warehouses_keep_their_goods() {
 fn the_store_keeps_its_numbers() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("store.cmsl");
-    let store = repository().join("examples/embedded/src/store.cmsl");
+    let store = repository().join("tests/embedded/src/store.cmsl");
     let text = fs::read_to_string(store).unwrap();
     let first = "void main () {
     store s = server store durable name (\"store\");

@@ -147,14 +147,20 @@ fn clippy_has_nothing_against_included_modules_in_a_strict_crate() {
     std::fs::create_dir_all(folder.join("src")).unwrap();
     let mut root = STRICT.to_owned();
     for path in [
-        "examples/embedded/src/store.cmsl",
-        "examples/embedded/tests/values.cmsl",
+        "tests/embedded/src/store.cmsl",
+        "tests/embedded/tests/values.cmsl",
         "tests/fuzz/service/service.cmsl",
     ] {
         let path = repository().join(path);
         let name = path.file_stem().unwrap().to_string_lossy();
         let mut read = |path: &Path| std::fs::read(path);
         let module = cmsl_codegen::build::module(&path, &name, &mut read).unwrap();
+        std::fs::write(folder.join(format!("src/{name}.rs")), module.text).unwrap();
+        root.push_str(&format!("include!(\"{name}.rs\");\n"));
+        let name = format!("typed_{name}");
+        let module = cmsl_codegen::build::Options::new()
+            .module(&path, &name, &mut read)
+            .unwrap();
         std::fs::write(folder.join(format!("src/{name}.rs")), module.text).unwrap();
         root.push_str(&format!("include!(\"{name}.rs\");\n"));
     }

@@ -1,4 +1,4 @@
-//! Asynchronous clients of server classes, for the Rust code around a program.
+//! The clients of release 0.1.0, which programs written against it go on getting.
 //!
 //! A client's method takes and gives what Rust has: strings, vectors, numbers, plain copies of
 //! objects, other clients. It runs the class's own method on a thread of the cluster's sessions.
@@ -95,7 +95,7 @@ impl Emitter<'_> {
         }
     }
 
-    fn server_classes(&self) -> Vec<ClassId> {
+    pub(super) fn server_classes(&self) -> Vec<ClassId> {
         let all = (0..self.program.classes.len()).map(ClassId::at);
         all.filter(|&id| self.program.class(id).kind == ClassKind::Server)
             .collect()
@@ -132,7 +132,7 @@ impl Emitter<'_> {
     }
 
     /// Whether values of a type consist of servers, as far as its elements say.
-    fn holds_server(&self, ty: Type) -> bool {
+    pub(super) fn holds_server(&self, ty: Type) -> bool {
         match self.program.types.element(ty) {
             Some(inner) => self.holds_server(inner),
             None => self.served_class(ty).is_some(),
@@ -227,7 +227,7 @@ impl Emitter<'_> {
         documentation(lines.iter().map(String::as_str))
     }
 
-    fn create_name(&self, id: ConstructorId) -> String {
+    pub(super) fn create_name(&self, id: ConstructorId) -> String {
         match self.program.constructor(id).overload {
             0 => "create".to_owned(),
             other => format!("create_{}", other + 1),
@@ -383,7 +383,7 @@ impl Emitter<'_> {
 }
 
 /// The name, or with an underscore or more behind it.
-fn unique(name: &str, taken: &mut Vec<String>) -> String {
+pub(super) fn unique(name: &str, taken: &mut Vec<String>) -> String {
     let mut name = name.to_owned();
     while taken.contains(&name) {
         name.push('_');

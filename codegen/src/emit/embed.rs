@@ -3,12 +3,14 @@
 
 use cmsl_parser::Sources;
 
-use super::Emitter;
+use std::collections::BTreeSet;
+
 use super::item::Contents;
 use super::name::{Names, ident};
 use super::pieces::Pieces;
+use super::{Derives, Emitter};
 use crate::format::{Printer, SourceMap, Tokens, documentation, rust, string};
-use crate::ir::{ModuleId, Program};
+use crate::ir::{ClassId, ModuleId, Program};
 
 /// Prints a program that becomes the module `name` at the root of a crate.
 #[must_use]
@@ -18,10 +20,25 @@ pub fn embed(program: &Program, sources: &Sources, name: &str) -> String {
         program,
         names: Names::of(program),
         contents: Contents::of(program),
-        module: Some(module.clone()),
+        module: Some(rust!(#module)),
+        derives: Derives::Standard,
     };
     let about = format!("The program `{name}`; its asynchronous clients are in `{name}::client`.");
     let about = documentation([about.as_str()]);
+    let mut printer = begin(name, about);
+    let positions = emitter.included(name, sources, &mut printer);
+    let mut wanted = emitter.external_data();
+    emitter.want_of_clients(&mut wanted);
+    emitter.data_module(wanted, &mut printer);
+    emitter.client_module(&mut printer);
+    printer.items(&positions);
+    printer.end_module();
+    printer.finish().0
+}
+
+/// A file that has begun the module `name`.
+pub(super) fn begin(name: &str, about: Tokens) -> Printer {
+    let module = ident(name);
     let mut printer = Printer::included(&format!("The program `{name}`, as Rust."));
     printer.begin_module(&rust! {
         #about
@@ -43,20 +60,7 @@ pub fn embed(program: &Program, sources: &Sources, name: &str) -> String {
         )]
         pub mod #module
     });
-    printer.items(&rust!(
-        use cmsl_runtime::prelude::*;
-    ));
-    let mut pieces = Pieces::of(&emitter);
-    emitter.module(ModuleId::at(0), &mut pieces, &mut printer);
-    printer.items(&emitter.globals());
-    printer.items(&emitter.tables(name, &pieces.codes()));
-    printer.items(&emitter.main());
-    let positions = positions(printer.map(), printer.line(), sources);
-    emitter.data_module(&mut printer);
-    emitter.client_module(&mut printer);
-    printer.items(&positions);
-    printer.end_module();
-    printer.finish().0
+    printer
 }
 
 /// The source map up to a line; what stands behind comes from nowhere.
@@ -85,8 +89,21 @@ fn positions(map: &SourceMap, end: u32, sources: &Sources) -> Tokens {
 }
 
 impl Emitter<'_> {
+    /// Prints the program itself, and gives the module of its positions.
+    pub(super) fn included(&self, name: &str, sources: &Sources, printer: &mut Printer) -> Tokens {
+        printer.items(&rust!(
+            use cmsl_runtime::prelude::*;
+        ));
+        let mut pieces = Pieces::of(self);
+        self.module(ModuleId::at(0), &mut pieces, printer);
+        printer.items(&self.globals());
+        printer.items(&self.tables(name, &pieces.codes()));
+        printer.items(&self.main());
+        positions(printer.map(), printer.line(), sources)
+    }
+
     /// The plain structs of what clients and embedding code pass.
-    fn data_module(&self, printer: &mut Printer) {
+    pub(super) fn data_module(&self, wanted: BTreeSet<ClassId>, printer: &mut Printer) {
         printer.begin_module(&rust! {
             /// Plain copies of objects: what clients take and give.
             pub mod data
@@ -94,8 +111,6 @@ impl Emitter<'_> {
         printer.items(&rust!(
             use cmsl_runtime::prelude::*;
         ));
-        let mut wanted = self.external_data();
-        self.want_of_clients(&mut wanted);
         for id in wanted {
             printer.items(&self.plain_struct(id));
         }

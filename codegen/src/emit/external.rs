@@ -365,7 +365,7 @@ impl Emitter<'_> {
     }
 
     /// All state variables of a class that plain structs carry, inherited ones first.
-    fn all_fields(&self, id: ClassId) -> Vec<FieldId> {
+    pub(super) fn all_fields(&self, id: ClassId) -> Vec<FieldId> {
         let mut classes: Vec<ClassId> = self.program.ancestry(id).collect();
         classes.reverse();
         classes

@@ -148,9 +148,11 @@ impl Emitter<'_> {
             numbers.append(rust!(Self::#name => #number,));
         }
         let all = commas(variants.iter().map(|variant| rust!(Self::#variant)));
+        let derives = self.derives.attribute();
         rust! {
             #docs
             #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+            #derives
             pub enum #name { #declared }
 
             impl Enumeration for #name {

@@ -25,7 +25,7 @@ impl Emitter<'_> {
 
     /// The beginning of paths to the program's own items.
     pub(super) fn root(&self) -> Tokens {
-        match &self.module {
+        match self.module.clone() {
             Some(module) => rust!(crate::#module::),
             None => rust!(crate::),
         }

@@ -7,13 +7,37 @@ use super::testing::Simulation;
 use crate::clock::Time;
 use crate::thread;
 use crate::wall::WallClock;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::Poll;
+use tokio::runtime::{Handle, Id};
 use tokio::sync::oneshot;
+use tokio::time::{Instant, Sleep};
 
 pub(super) enum Backend {
     System(Arc<Pool>, WallClock),
     #[cfg(feature = "sim")]
     Simulated(Arc<Simulation>),
+}
+
+/// A timer that is used again: a new one for each call would wake the runtime's event loop.
+#[derive(Default)]
+pub(super) struct Timer(Option<(Id, Pin<Box<Sleep>>)>);
+
+impl Timer {
+    fn at(&mut self, deadline: Instant) -> Pin<&mut Sleep> {
+        // The task before may have been one of another runtime.
+        let runtime = Handle::current().id();
+        self.0.take_if(|(known, _)| *known != runtime);
+        let (_, sleep) = self
+            .0
+            .get_or_insert_with(|| (runtime, Box::pin(tokio::time::sleep_until(deadline))));
+        if sleep.deadline() != deadline {
+            sleep.as_mut().reset(deadline);
+        }
+        sleep.as_mut()
+    }
 }
 
 impl Backend {
@@ -31,11 +55,28 @@ impl Backend {
         deadline: Time,
         future: impl Future<Output = T>,
     ) -> Option<T> {
+        self.wait_with(&mut Timer::default(), deadline, future)
+            .await
+    }
+
+    /// The same with a timer of the caller's.
+    pub(super) async fn wait_with<T>(
+        &self,
+        timer: &mut Timer,
+        deadline: Time,
+        future: impl Future<Output = T>,
+    ) -> Option<T> {
         match self {
             Self::System(..) if deadline == Time::NEVER => Some(future.await),
-            Self::System(_, clock) => tokio::time::timeout(deadline.since(clock.now()), future)
+            Self::System(_, clock) => {
+                let (mut future, deadline) =
+                    (pin!(future), Instant::now() + deadline.since(clock.now()));
+                poll_fn(|task| match future.as_mut().poll(task) {
+                    Poll::Ready(value) => Poll::Ready(Some(value)),
+                    Poll::Pending => timer.at(deadline).poll(task).map(|()| None),
+                })
                 .await
-                .ok(),
+            }
             #[cfg(feature = "sim")]
             Self::Simulated(simulation) => simulation.wait(deadline, future).await,
         }

@@ -4,7 +4,7 @@
 use super::backend::Backend;
 use super::failure::Failure;
 use super::pool::{Job, Pool};
-use super::sessions::Sessions;
+use super::sessions::{Route, Sessions, fixed};
 use crate::client;
 use crate::clock::Time;
 use crate::contact::Contact;
@@ -77,7 +77,8 @@ impl Connect {
                 (Some(local), contact)
             }
         };
-        Ok(Cluster::at(self.code, &contact, self.sessions, local))
+        let route = fixed(contact.addresses.clone(), contact.access());
+        Ok(Cluster::at(self.code, route, self.sessions, local))
     }
 
     async fn connect(self) -> Result<Cluster, Failure> {
@@ -127,6 +128,7 @@ pub struct Cluster(Arc<Shared>);
 
 struct Shared {
     code: &'static Code,
+    addresses: Vec<SocketAddr>,
     backend: Backend,
     sessions: Sessions,
     /// Where objects are while they are encoded or decoded.
@@ -139,19 +141,13 @@ impl Cluster {
     /// Of real hosts. It connects when that is needed.
     pub(super) fn at(
         code: &'static Code,
-        contact: &Contact,
+        route: Route,
         sessions: usize,
         local: Option<Local>,
     ) -> Self {
-        let (addresses, access) = (contact.addresses.clone(), Arc::new(contact.access()));
-        let pool = Pool::new(code, addresses.clone(), Arc::clone(&access), sessions);
+        let pool = Pool::new(code, Arc::clone(&route), sessions);
         let backend = Backend::System(Arc::new(pool), WallClock::new());
-        Self::new(
-            code,
-            backend,
-            Sessions::new(addresses, access, sessions),
-            local,
-        )
+        Self::new(code, backend, Sessions::new(route, sessions), local)
     }
 
     pub(super) fn new(
@@ -161,6 +157,7 @@ impl Cluster {
         local: Option<Local>,
     ) -> Self {
         Self(Arc::new(Shared {
+            addresses: (sessions.route)().0,
             code,
             backend,
             sessions,
@@ -208,7 +205,7 @@ impl Cluster {
     /// Where its hosts listen: what `cmsl status --cluster` takes.
     #[must_use]
     pub fn addresses(&self) -> &[SocketAddr] {
-        &self.0.sessions.addresses
+        &self.0.addresses
     }
 
     /// What became of the call whose failure says that its outcome is unknown. Waits as a call

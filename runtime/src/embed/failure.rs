@@ -77,12 +77,18 @@ impl Failure {
     }
 }
 
+/// Writes an exception for people.
+pub fn describe(class: &str, message: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    f.write_str(class)?;
+    if !message.is_empty() {
+        write!(f, ": {message}")?;
+    }
+    Ok(())
+}
+
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.class)?;
-        if !self.message.is_empty() {
-            write!(f, ": {}", self.message)?;
-        }
+        describe(&self.class, &self.message, f)?;
         if !self.position.is_empty() {
             write!(f, " ({})", self.position)?;
         }

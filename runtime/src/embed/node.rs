@@ -15,6 +15,7 @@ use std::ffi::OsString;
 use std::fmt::{self, Display};
 use std::ops::Deref;
 use std::path::Path;
+use std::sync::Arc;
 use tokio::sync::oneshot;
 
 /// The flags of `BIN kernel` that are methods here.
@@ -47,7 +48,6 @@ pub struct Node {
     cluster: Cluster,
     name: String,
     me: HostId,
-    contact: Contact,
 }
 
 impl HostBuilder {
@@ -150,12 +150,19 @@ impl HostBuilder {
             }
         };
         Embedded::run(self.program, &options, |kernel| {
-            started(kernel.map(|(kernel, contact)| Node {
-                kernel,
-                cluster: Cluster::at(self.code, &contact, self.sessions, None),
-                name: self.name,
-                me: options.me,
-                contact,
+            started(kernel.map(|kernel| {
+                let (hosts, me, key) = (kernel.hosts(), options.me, options.key.clone());
+                let route = Arc::new(move || {
+                    let contact = Contact::of(me.0, &hosts(), key.clone());
+                    (contact.addresses.clone(), Arc::new(contact.access()))
+                });
+                let cluster = Cluster::at(self.code, route, self.sessions, None);
+                Node {
+                    kernel,
+                    cluster,
+                    name: self.name,
+                    me,
+                }
             }));
         });
     }
@@ -214,9 +221,10 @@ impl Node {
     /// # Errors
     /// What is missing.
     pub async fn ready(&self) -> Result<(), HostError> {
-        let (contact, me) = (self.contact.clone(), self.me);
+        let (route, me) = (Arc::clone(&self.sessions().route), self.me);
         let lacks = self.backend().spawn(move || {
-            match status::ask_with(&contact.addresses, &contact.access()) {
+            let (addresses, access) = route();
+            match status::ask_with(&addresses, &access) {
                 Ok(status) => status.lacks(me),
                 Err(why) => Some(format!("no host answers: {why}")),
             }

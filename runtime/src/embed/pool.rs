@@ -4,14 +4,13 @@
 //! when whoever waited for it no longer does. Threads are started when calls find none idle, up to
 //! a limit; beyond it calls wait in order.
 
+use super::sessions::Route;
 use crate::client::Connector;
 use crate::object::{Code, Context};
 use crate::thread;
-use crate::transport::Access;
 use crate::wall::random_bits;
 use std::collections::VecDeque;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -23,8 +22,7 @@ const FAREWELL: Duration = Duration::from_secs(2);
 
 pub(super) struct Pool {
     code: &'static Code,
-    addresses: Vec<SocketAddr>,
-    access: Arc<Access>,
+    route: Route,
     threads_max: usize,
     state: Mutex<State>,
     /// There is something to do, or nothing any more.
@@ -42,16 +40,10 @@ struct State {
 }
 
 impl Pool {
-    pub(super) fn new(
-        code: &'static Code,
-        addresses: Vec<SocketAddr>,
-        access: Arc<Access>,
-        threads_max: usize,
-    ) -> Self {
+    pub(super) fn new(code: &'static Code, route: Route, threads_max: usize) -> Self {
         Self {
             code,
-            access,
-            addresses,
+            route,
             threads_max: threads_max.max(1),
             state: Mutex::default(),
             work: Condvar::new(),
@@ -82,7 +74,8 @@ impl Pool {
 
     fn serve(self: Arc<Self>) {
         let _present = Present(&self);
-        let connector = Connector::with_access(self.addresses.clone(), Arc::clone(&self.access));
+        let (addresses, access) = (self.route)();
+        let connector = Connector::with_access(addresses, access);
         let mut cx = Context::of_main(self.code, &[], connector.clone(), random_bits());
         while let Some(job) = self.next() {
             job(&mut cx);

@@ -3,7 +3,7 @@
 //! So a call that is given up takes no other along, and no thread stands between a task and its
 //! connection.
 
-use super::backend::Backend;
+use super::backend::{Backend, Timer};
 use crate::client::{CallError, Client, Progress, Reply};
 use crate::clock::Time;
 use crate::identity::ServerId;
@@ -17,6 +17,15 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// Between two attempts to open a session.
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 
+/// Says where a new session finds hosts, and with which keys. It may look names up.
+pub(super) type Route = Arc<dyn Fn() -> (Vec<SocketAddr>, Arc<Access>) + Send + Sync>;
+
+/// The route to hosts that were named once.
+pub(super) fn fixed(addresses: Vec<SocketAddr>, access: Access) -> Route {
+    let access = Arc::new(access);
+    Arc::new(move || (addresses.clone(), Arc::clone(&access)))
+}
+
 /// A call, ready to be sent.
 pub(super) struct Request {
     pub server: ServerId,
@@ -27,34 +36,32 @@ pub(super) struct Request {
 }
 
 pub(super) struct Sessions {
-    pub addresses: Vec<SocketAddr>,
-    access: Arc<Access>,
+    pub route: Route,
     places: Arc<Semaphore>,
     idle: Arc<Idle>,
 }
 
 #[derive(Default)]
-struct Idle(Mutex<Vec<Client>>);
+struct Idle(Mutex<Vec<(Client, Timer)>>);
 
 impl Idle {
-    fn clients(&self) -> MutexGuard<'_, Vec<Client>> {
+    fn clients(&self) -> MutexGuard<'_, Vec<(Client, Timer)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// A session that a call has taken. If it is dropped in the middle, it is not used again.
 pub(super) struct Session {
-    client: Client,
+    client: (Client, Timer),
     idle: Arc<Idle>,
     _place: OwnedSemaphorePermit,
 }
 
 impl Sessions {
-    pub(super) fn new(addresses: Vec<SocketAddr>, access: Arc<Access>, most: usize) -> Self {
+    pub(super) fn new(route: Route, most: usize) -> Self {
         let places = Arc::new(Semaphore::new(most.clamp(1, Semaphore::MAX_PERMITS)));
         Self {
-            addresses,
-            access,
+            route,
             places,
             idle: Arc::default(),
         }
@@ -83,12 +90,16 @@ impl Sessions {
                     _place: place,
                 });
             }
-            let (addresses, access) = (self.addresses.clone(), Arc::clone(&self.access));
+            let route = Arc::clone(&self.route);
             // It keeps the place, so that there are no more such threads than sessions. If this call
             // cannot wait for it, the next one has the session.
             let opening = backend.spawn(move || {
+                let (addresses, access) = route();
                 let opened = Client::connect_with(&addresses, access);
-                (place, opened.map(|client| idle.clients().push(client)))
+                (
+                    place,
+                    opened.map(|client| idle.clients().push((client, Timer::default()))),
+                )
             });
             let opened;
             (place, opened) = match backend.wait(deadline, opening).await {
@@ -122,7 +133,7 @@ impl Session {
 }
 
 async fn exchange(
-    client: &mut Client,
+    (client, timer): &mut (Client, Timer),
     request: &Request,
     backend: &Backend,
     deadline: Time,
@@ -141,7 +152,7 @@ async fn exchange(
         }
         let arrived = poll_fn(|task| client.poll_wait(task));
         if backend
-            .wait(deadline.min(now + pause), arrived)
+            .wait_with(timer, deadline.min(now + pause), arrived)
             .await
             .is_none()
         {

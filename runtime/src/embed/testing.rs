@@ -11,12 +11,13 @@ pub(super) use simulation::Simulation;
 
 use super::backend::Backend;
 use super::cluster::{Cluster, SESSIONS_MAX};
-use super::sessions::Sessions;
+use super::sessions::{Sessions, fixed};
 use crate::identity::HostId;
 use crate::object::Code;
 use crate::program::Program;
 use crate::sim::program::{Directed, Faults, Kind, Options, Recordings};
 use crate::status::HostStatus;
+use crate::transport::Access;
 use std::future::{Ready, ready};
 use std::ops::Deref;
 use std::path::PathBuf;
@@ -124,7 +125,7 @@ impl IntoFuture for TestClusterBuilder {
             next: None,
         };
         let hosts = Directed::start(self.program, options).unwrap_or_else(|why| panic!("{why}"));
-        let sessions = Sessions::new(hosts.addresses(), Arc::default(), SESSIONS_MAX);
+        let sessions = Sessions::new(fixed(hosts.addresses(), Access::default()), SESSIONS_MAX);
         let simulation = Simulation::start(hosts, self.code);
         let backend = Backend::Simulated(Arc::clone(&simulation));
         ready(TestCluster {

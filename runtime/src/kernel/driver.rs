@@ -34,7 +34,7 @@ use super::job::{Finished, Job};
 use super::log::{Level, LogStyle};
 use super::replica::ClientId;
 use crate::clock::Time;
-use crate::identity::{HostId, ServerId};
+use crate::identity::{HostId, Known, ServerId};
 use crate::limits::CallLimits;
 use crate::storage::{Folder, GroupCommit, StoreId};
 use crate::thread;
@@ -60,6 +60,8 @@ pub(super) struct Driver {
     clock: WallClock,
     /// Connects to the other hosts.
     dialer: OnceLock<Dialer>,
+    /// The hosts, for clients in this process: they may outlive the kernel.
+    known: Arc<Mutex<Vec<Known>>>,
     me: HostId,
     name: String,
     /// Who may connect.

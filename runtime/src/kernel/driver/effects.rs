@@ -1,5 +1,6 @@
 //! Performing what the core asks for. Nothing here waits.
 
+use super::dialer::known;
 use super::{Core, Driver};
 use crate::identity::{HostId, ServerId, Standing};
 use crate::kernel::host::{Effect, Event, Peer, Stored};
@@ -13,7 +14,7 @@ use crate::thread;
 use crate::transport::{Connection, Listed, Rights};
 use crate::wire::{Wire, Writer, frame_with};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 /// Between two looks whether a store is closed.
@@ -127,6 +128,7 @@ impl Driver {
                 connection.close();
             }
         }
+        *self.known.lock().unwrap_or_else(PoisonError::into_inner) = known(peers);
         self.follow_peers();
     }
 

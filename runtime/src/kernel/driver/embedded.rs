@@ -2,18 +2,17 @@
 //! no exit. One thread supervises it, and gives back its port, threads and data folder at its end.
 
 use super::Driver;
-use super::dialer::known;
 use super::ending::Ending;
 use super::start::{Running, launch};
-use crate::contact::Contact;
+use crate::identity::Known;
 use crate::kernel::host::Event;
 use crate::kernel::log::Level;
 use crate::kernel::options::KernelOptions;
 use crate::program::Program;
 use crate::thread;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::Thread;
 use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
@@ -28,6 +27,7 @@ type Outcome = Option<Result<(), String>>;
 
 /// A kernel that runs. It stops when this is dropped.
 pub(crate) struct Embedded {
+    known: Arc<Mutex<Vec<Known>>>,
     supervisor: Thread,
     is_to_stop: Arc<AtomicBool>,
     outcome: watch::Receiver<Outcome>,
@@ -35,11 +35,11 @@ pub(crate) struct Embedded {
 
 impl Embedded {
     /// Runs a kernel under the supervision of this thread, and returns at its end. `started` gets
-    /// it as soon as it listens, with the way to its cluster.
+    /// it as soon as it listens.
     pub(crate) fn run(
         program: &'static Program,
         options: &KernelOptions,
-        started: impl FnOnce(Result<(Self, Contact), String>),
+        started: impl FnOnce(Result<Self, String>),
     ) {
         let ending = Arc::new(Ending::supervised_here());
         thread::work_for(Arc::clone(&ending) as _);
@@ -52,16 +52,15 @@ impl Embedded {
         {
             return clear_up(runtime, running, |_| started(Err(why)));
         }
-        let hosts = known(running.driver.core().host.peers());
-        let contact = Contact::of(options.me.0, &hosts, options.key.clone());
         let (tell, outcome) = watch::channel(None);
         let is_to_stop = Arc::new(AtomicBool::new(false));
         let kernel = Self {
+            known: Arc::clone(&running.driver.known),
             supervisor: std::thread::current(),
             is_to_stop: Arc::clone(&is_to_stop),
             outcome,
         };
-        started(Ok((kernel, contact)));
+        started(Ok(kernel));
         while !is_to_stop.load(Ordering::Acquire) && !ending.is_over() {
             std::thread::park();
         }
@@ -70,6 +69,12 @@ impl Embedded {
         clear_up(runtime, running, |cleared| {
             tell.send_replace(Some(outcome.and(cleared)));
         });
+    }
+
+    /// Gives the hosts of the cluster, as this one knows them then or knew them last.
+    pub(crate) fn hosts(&self) -> impl Fn() -> Vec<Known> + use<> {
+        let known = Arc::clone(&self.known);
+        move || known.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Begins to stop it.

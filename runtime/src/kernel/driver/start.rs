@@ -262,6 +262,7 @@ fn driver(
         intake: Intake::default(),
         clock,
         dialer: OnceLock::new(),
+        known: Arc::new(Mutex::new(known(peers))),
         me: options.me,
         name: options.name.clone(),
         access,

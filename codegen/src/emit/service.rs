@@ -1,0 +1,183 @@
+//! The module that `cmsl_runtime::include!` gives to a Rust service: its host, a typed client and an
+//! enum of errors for each server class, and a struct for each class that these pass.
+//!
+//! The program itself stands in a hidden module inside, so its names are in nobody's way.
+
+mod client;
+mod errors;
+mod raises;
+mod types;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cmsl_parser::Sources;
+
+use super::Emitter;
+use super::client::unique;
+use super::embed::begin;
+use super::external::elsewhere;
+use super::item::Contents;
+use super::name::{Names, ident};
+use crate::format::{Name, Tokens, documentation, rust};
+use crate::ir::{ClassId, EnumId, Program};
+use raises::Raises;
+
+/// Which traits the structs and enums of a module have.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Derives {
+    /// Those of the standard library.
+    #[default]
+    Standard,
+    /// `Serialize` and `Deserialize`, too.
+    Serde,
+}
+
+impl Derives {
+    pub(super) fn attribute(self) -> Option<Tokens> {
+        (self == Self::Serde).then(|| rust!(#[derive(serde::Serialize, serde::Deserialize)]))
+    }
+}
+
+/// What the module is printed from.
+struct Service<'a> {
+    emitter: &'a Emitter<'a>,
+    program: &'a Program,
+    raises: Raises,
+    enums: Vec<Name>,
+    /// The struct of each class; for a server class, its client.
+    classes: Vec<Name>,
+    /// The enum of each server class.
+    errors: BTreeMap<ClassId, Name>,
+}
+
+/// Prints a program that becomes the module `name` at the root of a crate.
+#[must_use]
+pub fn service(program: &Program, sources: &Sources, name: &str, derives: Derives) -> String {
+    let module = ident(name);
+    let emitter = Emitter {
+        program,
+        names: Names::of(program),
+        contents: Contents::of(program),
+        module: Some(rust!(#module::program)),
+        derives,
+    };
+    let service = Service::of(&emitter);
+    let mut printer = begin(name, service.about(name));
+    printer.begin_module(&rust!(#[doc(hidden)] pub mod program));
+    let positions = emitter.included(name, sources, &mut printer);
+    emitter.data_module(emitter.external_data(), &mut printer);
+    printer.items(&positions);
+    printer.items(&rust! {
+        pub mod client {
+            use cmsl_runtime::prelude::*;
+
+            pub static PROGRAM: &Program = &super::PROGRAM;
+            pub static CODE: &Code = &super::CODE;
+        }
+    });
+    printer.end_module();
+    printer.items(&service.imports());
+    printer.items(&entries());
+    let mut passed = BTreeSet::new();
+    for id in emitter.server_classes() {
+        printer.items(&service.client(id));
+        printer.items(&service.error_enum(id));
+        service.passed_by(id, &mut passed);
+    }
+    for id in passed {
+        printer.items(&service.structure(id));
+    }
+    printer.end_module();
+    printer.finish().0
+}
+
+/// The ways to a cluster.
+fn entries() -> Tokens {
+    rust! {
+        /// A host of the cluster that is to run in this process. Its settings follow, and then
+        /// `.spawn().await`.
+        pub fn host(name: impl std::convert::Into<String>) -> embed::HostBuilder {
+            embed::HostBuilder::new(program::client::PROGRAM, program::client::CODE, name.into())
+        }
+
+        /// Connects to hosts in other processes: those that `.at(…)` or `CMSL_CLUSTER` names.
+        pub fn cluster() -> embed::Connect {
+            embed::Connect::new(program::client::CODE)
+        }
+
+        /// If this process was started as `BIN kernel …`, for a backup or a status for example, does
+        /// that and does not return. Belongs at the beginning of `main`.
+        pub fn host_if_asked() {
+            embed::host_if_asked(program::client::PROGRAM);
+        }
+
+        cmsl_runtime::testing_module!();
+    }
+}
+
+impl<'a> Service<'a> {
+    /// The program's own names go before those that are made of them.
+    fn of(emitter: &'a Emitter<'a>) -> Self {
+        let (program, names) = (emitter.program, &emitter.names);
+        let mut taken = Vec::new();
+        let mut take = |name: &str| ident(&unique(name, &mut taken));
+        let all = (0..program.classes.len()).map(ClassId::at);
+        let mut classes: Vec<Name> = all.map(|id| take(names.plain(id).as_str())).collect();
+        let enums = names.enums.iter().map(|name| take(name.as_str())).collect();
+        let mut errors = BTreeMap::new();
+        for id in emitter.server_classes() {
+            let name = names.plain(id).as_str();
+            classes[id.index()] = take(&format!("{name}Client"));
+            errors.insert(id, take(&format!("{name}Error")));
+        }
+        Self {
+            emitter,
+            program,
+            raises: Raises::of(program),
+            enums,
+            classes,
+            errors,
+        }
+    }
+
+    fn about(&self, name: &str) -> Tokens {
+        let mut text =
+            format!("The program `{name}`: its hosts, and clients of its server classes.");
+        if let Some(&id) = self.errors.keys().next() {
+            let found = self.example_of_finding(id);
+            text += &format!(
+                "\n\nEach instance of a service is a host of the cluster:\n\n```ignore\n\
+                 let peers = \"a=10.0.0.1:4000,b=10.0.0.2:4000,c=10.0.0.3:4000\";\n\
+                 let host = {name}::host(\"a\").listen(\"10.0.0.1:4000\").peers(peers).data(\"state\");\n\
+                 let cluster = host.spawn().await?;\n{found}\n```\n\n\
+                 With the feature `sim` of `cmsl-runtime`, tests have simulated hosts:\n\n```ignore\n\
+                 let cluster = {name}::testing::cluster(3).await;\n{found}\n\
+                 cluster.kill(\"host1\");\n```"
+            );
+        }
+        documentation(text.lines())
+    }
+
+    fn imports(&self) -> Tokens {
+        let enums = self.enums.iter().enumerate().map(|(index, name)| {
+            let path = self.emitter.enum_path(EnumId::at(index), elsewhere());
+            rust!(#[doc(inline)] pub use #path as #name;)
+        });
+        let enums: Tokens = enums.collect();
+        let data = self.program.has_externals().then(|| {
+            rust!(
+                #[doc(inline)]
+                pub use program::data;
+            )
+        });
+        rust! {
+            use cmsl_runtime::embed;
+            pub use cmsl_runtime::embed::Call;
+            pub use cmsl_runtime::embed::common::*;
+            use cmsl_runtime::embed::generated;
+            use cmsl_runtime::prelude::*;
+            #data
+            #enums
+        }
+    }
+}

@@ -1,0 +1,297 @@
+//! The typed client of a server class, with its documentation.
+
+use super::Service;
+use crate::emit::client::unique;
+use crate::emit::external::elsewhere;
+use crate::emit::name::{ident, snake};
+use crate::format::{Name, Tokens, commas, documentation, rust, string};
+use crate::ir::{Body, ClassId, ConstructorId, MethodId, Type};
+
+/// The functions that each client has, besides those that create.
+const OWN: [&str; 3] = ["find", "delete", "clone"];
+/// What the printed functions name themselves.
+const LOCALS: [&str; 3] = ["cluster", "server_name", "arguments"];
+
+/// Parameters of a client's function.
+#[derive(Default)]
+struct Parameters {
+    /// The lifetime of borrowed objects, if there are any.
+    generics: Tokens,
+    declared: Vec<Tokens>,
+    /// The closure that encodes them.
+    write: Tokens,
+    /// As an example passes them.
+    shown: Vec<String>,
+}
+
+impl Service<'_> {
+    /// The public methods for all of whose types Rust has one.
+    pub(super) fn methods(&self, class: ClassId) -> Vec<MethodId> {
+        let mut methods = self.program.public_methods(class);
+        methods.retain(|&id| {
+            let method = self.program.method(id);
+            self.emitter.is_plain(method.result) && self.takes_plain(&method.body)
+        });
+        methods
+    }
+
+    /// The same of constructors.
+    pub(super) fn constructors(&self, class: ClassId) -> Vec<ConstructorId> {
+        let mut constructors = self.program.class(class).constructors.clone();
+        constructors.retain(|&id| {
+            let constructor = self.program.constructor(id);
+            constructor.is_public && self.takes_plain(&constructor.body)
+        });
+        constructors
+    }
+
+    fn takes_plain(&self, body: &Body) -> bool {
+        let mut parameters = body.locals.iter().take(body.parameters);
+        parameters.all(|local| self.emitter.is_plain(local.ty))
+    }
+
+    pub(super) fn client(&self, id: ClassId) -> Tokens {
+        let (name, about) = (&self.classes[id.index()], self.about_client(id));
+        let path = &self.emitter.class_path(id, elsewhere());
+        let mut taken = OWN.map(str::to_owned).to_vec();
+        let constructors = self.constructors(id).into_iter();
+        let created: Tokens = constructors.map(|id| self.create(id, &mut taken)).collect();
+        let (methods, variants) = (self.methods(id).into_iter(), self.variants(id));
+        let methods: Tokens = methods
+            .map(|method| self.method(id, method, &variants, &mut taken))
+            .collect();
+        rust! {
+            #about
+            #[derive(Clone, Debug)]
+            pub struct #name {
+                remote: generated::Remote<#path>,
+            }
+
+            impl #name {
+                #created
+
+                /// The server of this name, if there is one.
+                pub async fn find(cluster: &embed::Cluster, server_name: &str) -> Result<Option<Self>, embed::Failure> {
+                    embed::find(cluster, server_name).await
+                }
+
+                /// Deletes the server with all its state.
+                pub async fn delete(self) -> Result<(), embed::Failure> {
+                    self.remote.delete().await
+                }
+
+                #methods
+            }
+
+            #[doc(hidden)]
+            impl embed::Client for #name {
+                type Class = #path;
+
+                fn of(cluster: embed::Cluster, server: Ref<#path>) -> Self {
+                    let remote = generated::Remote { cluster, server };
+                    Self { remote }
+                }
+            }
+
+            impl generated::Copied for #name {
+                type Class = #path;
+
+                fn copy(server: &Ref<#path>, from: &mut generated::Copying<'_>) -> Outcome<Self> {
+                    let remote = generated::Remote::of(server, from)?;
+                    Ok(Self { remote })
+                }
+
+                fn make(&self, _: &mut Context) -> Outcome<Ref<#path>> {
+                    Ok(self.remote.server.clone())
+                }
+            }
+        }
+    }
+
+    /// A line of Rust that gets a client.
+    pub(super) fn example_of_finding(&self, class: ClassId) -> String {
+        let (client, name) = (
+            self.classes[class.index()].as_str(),
+            &self.program.class(class).name,
+        );
+        let Some(&id) = self.constructors(class).first() else {
+            return format!("let client = {client}::find(&cluster, \"{name}\").await?.unwrap();");
+        };
+        let mut arguments = vec![format!("&cluster, \"{name}\"")];
+        arguments.extend(self.parameters(&self.program.constructor(id).body).shown);
+        let (create, arguments) = (self.emitter.create_name(id), arguments.join(", "));
+        format!("let client = {client}::find_or_{create}({arguments}).tolerance(1).await?;")
+    }
+
+    fn about_client(&self, id: ClassId) -> Tokens {
+        let class = self.program.class(id);
+        let (own, name, example) = (
+            class.documentation.join("\n"),
+            &class.name,
+            self.example_of_finding(id),
+        );
+        let mut text = format!(
+            "{own}\n\nA client of a server of class `{name}`; cheap to clone.\n\n```ignore\n{example}\n```"
+        );
+        let methods = self.methods(id);
+        let missing = self
+            .program
+            .public_methods(id)
+            .into_iter()
+            .filter(|id| !methods.contains(id));
+        let missing: Vec<&str> = missing
+            .map(|id| self.program.method(id).name.as_str())
+            .collect();
+        if !missing.is_empty() {
+            let missing = missing.join("`, `");
+            text += &format!(
+                "\n\nNot here, because Rust has nothing for some of their types: `{missing}`."
+            );
+        }
+        documentation(text.trim_start().lines())
+    }
+
+    fn create(&self, id: ConstructorId, taken: &mut Vec<String>) -> Tokens {
+        let constructor = self.program.constructor(id);
+        let Parameters {
+            generics,
+            declared,
+            write,
+            ..
+        } = &self.parameters(&constructor.body);
+        let path = &self.emitter.class_path(constructor.class, elsewhere());
+        let call = &self.emitter.constructor_call(id);
+        let name = self.emitter.create_name(id);
+        let create = ident(&unique(&name, taken));
+        let find_or_create = ident(&unique(&format!("find_or_{name}"), taken));
+        let docs = &crate::emit::item::documentation(&constructor.documentation);
+        let after = |first: Tokens| commas([first].into_iter().chain(declared.clone()));
+        let named = after(rust!(cluster: &embed::Cluster, server_name: &str));
+        let unnamed = after(rust!(cluster: &embed::Cluster));
+        rust! {
+            /// The server of this name. If there is none, it is created with the properties before
+            /// `.await`. Waits up to a minute for the cluster and for enough hosts.
+            #docs
+            pub fn #find_or_create #generics(#named) -> embed::Creation<Self> {
+                embed::Creation::with(cluster, Some(server_name), #path::#call, #write)
+            }
+
+            /// Creates a server; its properties go before `.await`.
+            #docs
+            pub fn #create #generics(#unnamed) -> embed::Creation<Self> {
+                embed::Creation::with(cluster, None, #path::#call, #write)
+            }
+        }
+    }
+
+    fn method(
+        &self,
+        class: ClassId,
+        id: MethodId,
+        variants: &[(ClassId, Name)],
+        taken: &mut Vec<String>,
+    ) -> Tokens {
+        let method = self.program.method(id);
+        let Parameters {
+            generics,
+            declared,
+            write,
+            shown,
+        } = self.parameters(&method.body);
+        let name = match method.overload {
+            0 => snake(&method.name),
+            other => format!("{}_{}", snake(&method.name), other + 1),
+        };
+        let (name, errors) = (ident(&unique(&name, taken)), &self.errors[&class]);
+        let example = format!("client.{}({})", name.as_str(), shown.join(", "));
+        let about = self.about_method(id, &example, errors.as_str(), variants);
+        let declared = commas([rust!(&self)].into_iter().chain(declared));
+        let (value, owned) = (
+            self.emitter.ty(method.result, elsewhere()),
+            self.owned(method.result),
+        );
+        let result = match method.result {
+            Type::Class(_) => rust!(Option<#owned>),
+            _ => owned,
+        };
+        let owner = self.emitter.class_path(method.class, elsewhere());
+        let (call, source) = (self.emitter.method_call(id), string(&method.name));
+        rust! {
+            #about
+            pub fn #name #generics(#declared) -> Call<#result, #errors> {
+                self.remote.call::<#value, _, _>(#source, #owner::#call, #write)
+            }
+        }
+    }
+
+    fn about_method(
+        &self,
+        id: MethodId,
+        call: &str,
+        errors: &str,
+        variants: &[(ClassId, Name)],
+    ) -> Tokens {
+        let method = self.program.method(id);
+        let mut text = method.documentation.join("\n");
+        let raised = variants
+            .iter()
+            .filter(|(class, _)| self.raises.by(id).any(|other| other == *class));
+        let raised = raised.map(|(_, name)| format!("\n- [`{errors}::{}`]", name.as_str()));
+        let conditions = method.pre.iter().map(|pre| {
+            let condition = pre.text.split_whitespace().collect::<Vec<_>>().join(" ");
+            format!("\n- [`{errors}::PreconditionFailed`] unless `{condition}`")
+        });
+        let raised: String = raised.chain(conditions).collect();
+        if !raised.is_empty() {
+            text += &format!("\n\n# Errors\nBesides those of every call:{raised}");
+        }
+        let result = if method.result == Type::Void {
+            ""
+        } else {
+            "let result = "
+        };
+        let once = if method.reads_only() {
+            ""
+        } else {
+            ".request_id(key)"
+        };
+        text += &format!("\n\n# Example\n```ignore\n{result}{call}{once}.await?;\n```");
+        documentation(text.trim_start().lines())
+    }
+
+    fn parameters(&self, body: &Body) -> Parameters {
+        let (mut all, mut pushed) = (Parameters::default(), rust!());
+        let mut taken = LOCALS.map(str::to_owned).to_vec();
+        for local in body.locals.iter().take(body.parameters) {
+            let name = &ident(&unique(&snake(&local.name), &mut taken));
+            let owned = self.owned(local.ty);
+            let (ty, passed, borrow) = match local.ty {
+                Type::String => (rust!(impl std::convert::AsRef<str>), rust!(&#name), ""),
+                Type::List(id) | Type::Bag(id) => {
+                    let item = self.owned(self.program.types.at(id));
+                    (rust!(&[#item]), rust!(#name), "&")
+                }
+                Type::Set(_) | Type::Map(..) => (rust!(&#owned), rust!(#name), "&"),
+                Type::Class(_) => {
+                    all.generics = rust!(<'a>);
+                    (
+                        rust!(impl std::convert::Into<Option<&'a #owned>>),
+                        rust!(&#name.into()),
+                        "&",
+                    )
+                }
+                _ => (owned, rust!(&#name), ""),
+            };
+            let value = self.emitter.ty(local.ty, elsewhere());
+            pushed.append(rust!(arguments.push::<#value>(#passed)?;));
+            all.declared.push(rust!(#name: #ty));
+            all.shown.push(format!("{borrow}{}", name.as_str()));
+        }
+        all.write = if pushed.is_empty() {
+            rust!(|_| Ok(()))
+        } else {
+            rust!(|arguments| { #pushed Ok(()) })
+        };
+        all
+    }
+}

@@ -1,0 +1,109 @@
+//! The enum of what the calls to a server class can end with.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use super::Service;
+use crate::emit::client::unique;
+use crate::emit::item;
+use crate::emit::name::ident;
+use crate::format::{Name, Tokens, documentation, rust, string};
+use crate::ir::ClassId;
+
+impl Service<'_> {
+    /// The exceptions of the program's own that the methods of a class raise, with their variants;
+    /// derived classes before their bases.
+    pub(super) fn variants(&self, class: ClassId) -> Vec<(ClassId, Name)> {
+        let methods = self.methods(class).into_iter();
+        let raised: BTreeSet<ClassId> = methods.flat_map(|id| self.raises.by(id)).collect();
+        // The names of the other fixed variants are reserved for all classes.
+        let mut taken = vec!["Other".to_owned()];
+        let named = |id: ClassId| {
+            (
+                id,
+                ident(&unique(self.classes[id.index()].as_str(), &mut taken)),
+            )
+        };
+        let mut variants: Vec<_> = raised.into_iter().map(named).collect();
+        variants.sort_by_key(|(id, _)| Reverse(self.program.ancestry(*id).count()));
+        variants
+    }
+
+    pub(super) fn error_enum(&self, class: ClassId) -> Tokens {
+        let name = &self.errors[&class];
+        let client = self.classes[class.index()].as_str();
+        let about =
+            documentation([format!("Why a call of a [`{client}`] gave no result.").as_str()]);
+        let (mut declared, mut caught, mut shown) = (rust!(), rust!(), rust!());
+        for (id, variant) in &self.variants(class) {
+            let (class, data) = (self.program.class(*id), &self.classes[id.index()]);
+            let (docs, source) = (
+                item::documentation(&class.documentation),
+                string(&class.name),
+            );
+            declared.append(rust!(#docs #variant(#data),));
+            caught.append(rust! {
+                if let Some(exception) = from.caught(raised) {
+                    return Some(Self::#variant(exception));
+                }
+            });
+            shown.append(rust!(Self::#variant(exception) => generated::describe(#source, &exception.message, f),));
+        }
+        let traits = traits(name, shown);
+        rust! {
+            #about
+            #[derive(Clone, Debug, PartialEq)]
+            pub enum #name {
+                #declared
+                /// A `pre (…)` does not hold, or the request id is that of another call.
+                PreconditionFailed(embed::Failure),
+                /// The server is unavailable or gone. The call changed nothing there, and never will.
+                ServerFailed(embed::Failure),
+                /// The call may have been executed, or may still be. Repeat it with the same request
+                /// id, or ask `settle` of the cluster.
+                OutcomeUnknown(embed::Failure),
+                /// Any other exception, such as `arithmetic_error`.
+                Other(embed::Failure),
+            }
+
+            impl generated::Exceptions for #name {
+                fn caught(raised: &Raised, from: &mut generated::Copying<'_>) -> Option<Self> {
+                    #caught
+                    None
+                }
+            }
+
+            #traits
+        }
+    }
+}
+
+/// What makes the enum an error; `shown` are the arms for the program's own exceptions.
+fn traits(name: &Name, shown: Tokens) -> Tokens {
+    rust! {
+        impl std::convert::From<embed::Failure> for #name {
+            fn from(failure: embed::Failure) -> Self {
+                match generated::Kind::of(&failure) {
+                    generated::Kind::PreconditionFailed => Self::PreconditionFailed(failure),
+                    generated::Kind::ServerFailed => Self::ServerFailed(failure),
+                    generated::Kind::OutcomeUnknown => Self::OutcomeUnknown(failure),
+                    generated::Kind::Other => Self::Other(failure),
+                }
+            }
+        }
+
+        impl std::fmt::Display for #name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                match self {
+                    #shown
+                    Self::PreconditionFailed(failure) => failure.fmt(f),
+                    Self::ServerFailed(failure) => failure.fmt(f),
+                    Self::OutcomeUnknown(failure) => generated::describe("outcome_unknown", &failure.message, f),
+                    Self::Other(failure) => failure.fmt(f),
+                }
+            }
+        }
+
+        impl std::error::Error for #name {}
+    }
+}

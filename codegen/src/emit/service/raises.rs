@@ -1,0 +1,163 @@
+//! Which exceptions of the program's own can leave a method: those that it throws, or that leave
+//! what it calls, and that it does not catch. This is an upper bound.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::ir::{
+    Block, CallTarget, ClassId, ClassKind, ConstructorId, Expr, ExprKind, FunctionId, MethodId,
+    Program, Stmt, StmtKind, Type,
+};
+
+type Classes = BTreeSet<ClassId>;
+
+/// What exceptions come from: code, or none for the results of futures, which may be those of any
+/// method that is invoked.
+type Source = Option<CallTarget>;
+
+#[derive(Default)]
+pub(super) struct Raises {
+    classes: BTreeMap<Source, Classes>,
+    /// What is to be looked at again when a source raises more.
+    users: BTreeMap<Source, BTreeSet<CallTarget>>,
+    open: BTreeSet<CallTarget>,
+}
+
+/// One look at one piece of code.
+struct Walk<'a> {
+    program: &'a Program,
+    all: &'a mut Raises,
+    target: CallTarget,
+    leaving: Classes,
+    /// What `throw;` throws here.
+    caught: Classes,
+}
+
+impl Raises {
+    pub(super) fn of(program: &Program) -> Self {
+        let functions = (0..program.functions.len()).map(FunctionId::at);
+        let methods = (0..program.methods.len()).map(MethodId::at);
+        let constructors = (0..program.constructors.len()).map(ConstructorId::at);
+        let mut all = Self::default();
+        all.open.extend(functions.map(CallTarget::Function));
+        all.open.extend(methods.map(CallTarget::Method));
+        all.open.extend(constructors.map(CallTarget::Constructor));
+        while let Some(target) = all.open.pop_first() {
+            let mut walk = Walk {
+                program,
+                all: &mut all,
+                target,
+                leaving: Classes::new(),
+                caught: Classes::new(),
+            };
+            program
+                .conditions_of(target)
+                .for_each(|expr| walk.expr(expr));
+            walk.block(&program.body_of(target).block);
+            let mut leaving = walk.leaving;
+            leaving.retain(|&id| program.class(id).kind == ClassKind::Ordinary);
+            all.add(Some(target), &leaving);
+            // Who calls a method may run what overrides it.
+            let mut overrider = target;
+            while let CallTarget::Method(id) = overrider
+                && let Some(base) = program.method(id).overrides
+            {
+                overrider = CallTarget::Method(base);
+                all.add(Some(overrider), &leaving);
+            }
+        }
+        all
+    }
+
+    /// Those of a method, and of what overrides it.
+    pub(super) fn by(&self, method: MethodId) -> impl Iterator<Item = ClassId> {
+        self.classes
+            .get(&Some(CallTarget::Method(method)))
+            .into_iter()
+            .flatten()
+            .copied()
+    }
+
+    fn add(&mut self, source: Source, more: &Classes) {
+        let known = self.classes.entry(source).or_default();
+        if !more.is_subset(known) {
+            known.extend(more);
+            self.open
+                .extend(self.users.get(&source).into_iter().flatten());
+        }
+    }
+}
+
+impl Walk<'_> {
+    fn raised_by(&mut self, source: Source) -> Classes {
+        self.all
+            .users
+            .entry(source)
+            .or_default()
+            .insert(self.target);
+        self.all.classes.get(&source).cloned().unwrap_or_default()
+    }
+
+    fn block(&mut self, block: &Block) {
+        block.statements.iter().for_each(|stmt| self.stmt(stmt));
+    }
+
+    fn stmt(&mut self, stmt: &Stmt) {
+        stmt.expressions(&mut |expr| self.expr(expr));
+        match &stmt.kind {
+            StmtKind::Try { body, catches } => {
+                let before = std::mem::take(&mut self.leaving);
+                self.block(body);
+                let mut uncaught = std::mem::replace(&mut self.leaving, before);
+                let outer = std::mem::take(&mut self.caught);
+                for catch in catches {
+                    let is_caught = |id: &ClassId| self.program.derives_from(*id, catch.class);
+                    (self.caught, uncaught) = uncaught.into_iter().partition(is_caught);
+                    self.block(&catch.body);
+                }
+                self.caught = outer;
+                return self.leaving.extend(uncaught);
+            }
+            StmtKind::Throw(thrown) => self.throw(thrown),
+            StmtKind::Rethrow => self.leaving.extend(&self.caught),
+            StmtKind::For { init, step, .. } => {
+                init.iter().chain(step).for_each(|stmt| self.stmt(stmt))
+            }
+            _ => {}
+        }
+        stmt.blocks(&mut |block| self.block(block));
+    }
+
+    fn throw(&mut self, thrown: &Expr) {
+        match (&thrown.kind, thrown.ty) {
+            (ExprKind::Convert(_, inner), _) => self.throw(inner),
+            (ExprKind::New { .. }, Type::Class(id)) => self.leaving.extend([id]),
+            (_, Type::Class(id)) => self.leaving.extend(self.program.family(id)),
+            _ => {}
+        }
+    }
+
+    fn expr(&mut self, expr: &Expr) {
+        expr.operands(&mut |operand| self.expr(operand));
+        let source = match &expr.kind {
+            ExprKind::Call(id, _) => Some(CallTarget::Function(*id)),
+            ExprKind::CallMethod { method, .. } => Some(CallTarget::Method(*method)),
+            ExprKind::New { constructor, .. } => Some(CallTarget::Constructor(*constructor)),
+            ExprKind::Server(creation) => Some(CallTarget::Constructor(creation.constructor)),
+            ExprKind::FutureResult(_) => None,
+            ExprKind::Invoke { method, .. } => {
+                let later = self.raised_by(Some(CallTarget::Method(*method)));
+                return self.all.add(None, &later);
+            }
+            ExprKind::Accept(accept) => {
+                let timeout = accept
+                    .timeout
+                    .iter()
+                    .filter_map(|timeout| timeout.block.as_ref());
+                return timeout.for_each(|block| self.block(block));
+            }
+            _ => return,
+        };
+        let raised = self.raised_by(source);
+        self.leaving.extend(raised);
+    }
+}

@@ -1,0 +1,155 @@
+//! Which Rust type stands for a type of the language, and the structs that stand for objects.
+
+use std::collections::BTreeSet;
+
+use super::Service;
+use crate::emit::external::elsewhere;
+use crate::emit::item;
+use crate::format::{Tokens, commas, documentation, rust};
+use crate::ir::{ClassId, ClassKind, FieldId, Type};
+
+impl Service<'_> {
+    /// The type of results and elements.
+    pub(super) fn owned(&self, ty: Type) -> Tokens {
+        let inner = |id| self.owned(self.program.types.at(id));
+        match ty {
+            Type::Timestamp => rust!(std::time::SystemTime),
+            Type::Interval | Type::Time => rust!(std::time::Duration),
+            Type::Enum(id) => {
+                let name = &self.enums[id.index()];
+                rust!(#name)
+            }
+            Type::Class(id) => {
+                let name = &self.classes[id.index()];
+                rust!(#name)
+            }
+            Type::List(id) | Type::Bag(id) => {
+                let item = inner(id);
+                rust!(Vec<#item>)
+            }
+            Type::Set(id) => {
+                let item = inner(id);
+                rust!(std::collections::BTreeSet<#item>)
+            }
+            Type::Map(key, value) => {
+                let (key, value) = (inner(key), inner(value));
+                rust!(std::collections::BTreeMap<#key, #value>)
+            }
+            _ => self.emitter.data_type(ty),
+        }
+    }
+
+    /// Adds the classes whose objects the client of a server class passes.
+    pub(super) fn passed_by(&self, class: ClassId, passed: &mut BTreeSet<ClassId>) {
+        let methods = self.methods(class);
+        let methods = methods.iter().map(|&id| self.program.method(id));
+        let constructors = self.constructors(class).into_iter();
+        let bodies = constructors.map(|id| &self.program.constructor(id).body);
+        let bodies = bodies.chain(methods.clone().map(|method| &method.body));
+        let parameters = bodies.flat_map(|body| body.locals.iter().take(body.parameters));
+        let mut open: Vec<Type> = parameters.map(|local| local.ty).collect();
+        open.extend(methods.map(|method| method.result));
+        open.extend(self.variants(class).iter().map(|(id, _)| Type::Class(*id)));
+        while let Some(ty) = open.pop() {
+            open.extend(self.program.types.element(ty));
+            if let Type::Class(id) = ty
+                && self.program.class(id).kind == ClassKind::Ordinary
+                && passed.insert(id)
+            {
+                open.extend(self.fields(id).iter().map(|&id| self.program.field(id).ty));
+            }
+        }
+    }
+
+    /// The attributes that a struct has: it is data, so none that name servers.
+    fn fields(&self, class: ClassId) -> Vec<FieldId> {
+        let mut fields = self.emitter.all_fields(class);
+        fields.retain(|&id| !self.emitter.holds_server(self.program.field(id).ty));
+        fields
+    }
+
+    pub(super) fn structure(&self, id: ClassId) -> Tokens {
+        let (name, class) = (&self.classes[id.index()], self.program.class(id));
+        let docs = if class.documentation.is_empty() {
+            documentation([format!("A copy of an object of class `{}`.", class.name).as_str()])
+        } else {
+            item::documentation(&class.documentation)
+        };
+        let (mut declared, mut zeros) = (rust!(), Vec::new());
+        for id in self.fields(id) {
+            let (name, field) = (
+                &self.emitter.names.fields[id.index()],
+                self.program.field(id),
+            );
+            let (docs, ty) = (
+                item::documentation(&field.documentation),
+                self.owned(field.ty),
+            );
+            declared.append(match field.ty {
+                Type::Class(_) => rust!(#docs pub #name: Option<Box<#ty>>,),
+                _ => rust!(#docs pub #name: #ty,),
+            });
+            zeros.push(match field.ty {
+                Type::Timestamp => rust!(#name: std::time::UNIX_EPOCH),
+                _ => rust!(#name: Default::default()),
+            });
+        }
+        let (derives, zeros, copied) = (
+            self.emitter.derives.attribute(),
+            commas(zeros),
+            self.copied(id),
+        );
+        rust! {
+            #docs
+            #[derive(Clone, Debug, PartialEq)]
+            #derives
+            pub struct #name { #declared }
+
+            impl Default for #name {
+                fn default() -> Self {
+                    Self { #zeros }
+                }
+            }
+
+            #copied
+        }
+    }
+
+    /// How a struct is made of an object, and an object of it.
+    fn copied(&self, class: ClassId) -> Tokens {
+        let (mut read, mut written) = (Vec::new(), rust!());
+        for id in self.fields(class) {
+            let (name, owner) = (
+                &self.emitter.names.fields[id.index()],
+                self.program.field(id).class,
+            );
+            let bases = self.program.ancestry(class).take_while(|&id| id != owner);
+            let bases: Tokens = bases.map(|_| rust!(base.)).collect();
+            read.push(rust!(#name: from.copy(&object.#bases #name)?));
+            let owner = self.emitter.class_path(owner, elsewhere());
+            let constant = &self.emitter.names.field_constants[id.index()];
+            written.append(rust! {
+                let value = generated::ToValue::to_value(&self.#name, cx)?;
+                object.set(#owner::#constant, value, cx)?;
+            });
+        }
+        let (name, read) = (&self.classes[class.index()], commas(read));
+        let path = self.emitter.class_path(class, elsewhere());
+        rust! {
+            impl generated::Copied for #name {
+                type Class = #path;
+
+                fn copy(object: &Ref<Self::Class>, from: &mut generated::Copying<'_>) -> Outcome<Self> {
+                    let object = std::clone::Clone::clone(object.read(from.cx)?);
+                    Ok(Self { #read })
+                }
+
+                fn make(&self, cx: &mut Context) -> Outcome<Ref<Self::Class>> {
+                    let object: Ref<Self::Class> = cx.create(Default::default());
+                    #written
+                    Ok(object)
+                }
+            }
+        }
+    }
+}

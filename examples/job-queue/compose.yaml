@@ -1,0 +1,24 @@
+x-instance: &instance
+  build: { context: ../.., dockerfile: examples/job-queue/Dockerfile }
+  restart: unless-stopped
+
+x-peers: &peers a=a:4000,b=b:4000,c=c:4000
+
+services:
+  a:
+    <<: *instance
+    environment: { NAME: a, PEERS: *peers }
+    ports: ["127.0.0.1:8081:8080"]
+    volumes: ["a:/data"]
+  b:
+    <<: *instance
+    environment: { NAME: b, PEERS: *peers }
+    ports: ["127.0.0.1:8082:8080"]
+    volumes: ["b:/data"]
+  c:
+    <<: *instance
+    environment: { NAME: c, PEERS: *peers }
+    ports: ["127.0.0.1:8083:8080"]
+    volumes: ["c:/data"]
+
+volumes: { a: {}, b: {}, c: {} }

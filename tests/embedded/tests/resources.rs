@@ -1,0 +1,49 @@
+//! Hosts leave nothing behind in their process. A target of its own, for it counts all threads.
+#![expect(clippy::unwrap_used, reason = "it is a test")]
+
+use bank::{AccountClient, Cluster, TellerClient};
+use std::time::{Duration, Instant};
+
+cmsl_runtime::include!("bank");
+
+fn threads_and_files() -> [usize; 2] {
+    ["/proc/self/task", "/proc/self/fd"].map(|folder| std::fs::read_dir(folder).unwrap().count())
+}
+
+/// Leaves a method behind that waits for another server.
+async fn work(cluster: &Cluster) {
+    let account = AccountClient::find_or_create(cluster, "account")
+        .await
+        .unwrap();
+    let teller = TellerClient::find_or_create(cluster, "teller")
+        .await
+        .unwrap();
+    let call = teller.pay(&[account], Duration::from_secs(1));
+    call.timeout(Duration::from_millis(300)).await.unwrap_err();
+}
+
+#[tokio::test]
+async fn real_and_simulated_hosts_give_back_their_threads_and_files() {
+    let before = threads_and_files();
+    {
+        let data = tempfile::tempdir().unwrap();
+        let host = bank::host("a")
+            .listen("127.0.0.1:0")
+            .metrics("127.0.0.1:0")
+            .data(data.path());
+        let node = host.init().spawn().await.unwrap();
+        work(&node).await;
+        node.stop().await.unwrap();
+        let simulated = bank::testing::cluster(3).await;
+        work(&simulated).await;
+        simulated
+            .hosts()
+            .iter()
+            .for_each(|host| simulated.kill(host));
+    }
+    let start = Instant::now();
+    while threads_and_files() != before && start.elapsed() < Duration::from_secs(20) {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    assert_eq!(threads_and_files(), before);
+}

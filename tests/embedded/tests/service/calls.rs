@@ -1,0 +1,130 @@
+//! Timeouts, request ids and cancellation.
+
+use crate::bank::{AccountError, Settled, TellerClient, testing};
+use crate::{SECOND, account};
+
+#[tokio::test]
+async fn a_timeout_says_whether_the_call_may_have_been_executed() {
+    let cluster = testing::cluster(3).await;
+    let account = account(&cluster).await;
+    let start = cluster.now();
+    let late = account.add_slowly(5, 3 * SECOND).timeout(SECOND).await;
+    assert_eq!(
+        cluster.now().duration_since(start).unwrap().as_millis(),
+        1000
+    );
+    let Err(AccountError::OutcomeUnknown(call)) = late else {
+        panic!("{late:?}")
+    };
+    let read = account.sum().timeout(SECOND).await;
+    assert!(
+        matches!(read, Err(AccountError::ServerFailed(_))),
+        "{read:?}"
+    );
+    assert_eq!(account.add(1).await, Ok(6));
+    assert_eq!(cluster.settle(&call).await, Ok(Settled::Executed));
+}
+
+#[tokio::test]
+async fn a_call_that_waits_for_a_session_is_not_sent_after_its_timeout() {
+    let cluster = testing::cluster(3).await;
+    let account = account(&cluster).await;
+    let busy: Vec<_> = (0..32)
+        .map(|_| tokio::spawn(account.add_slowly(1, SECOND)))
+        .collect();
+    cluster.advance(SECOND / 10).await;
+    let late = account.add(100).timeout(SECOND / 10).await;
+    assert!(
+        matches!(late, Err(AccountError::ServerFailed(_))),
+        "{late:?}"
+    );
+    for call in busy {
+        call.await.unwrap().unwrap();
+    }
+    assert_eq!(account.sum().await, Ok(32));
+}
+
+#[tokio::test]
+async fn a_long_timeout_outlasts_a_cluster_that_is_down() {
+    let cluster = testing::cluster(3).await;
+    let account = account(&cluster).await;
+    account.add(1).await.unwrap();
+    cluster.hosts().iter().for_each(|host| cluster.kill(host));
+    // One has a session, and one must open it.
+    let calls = [(); 2].map(|()| tokio::spawn(account.add(1).timeout(60 * SECOND)));
+    cluster.advance(30 * SECOND).await;
+    cluster
+        .hosts()
+        .iter()
+        .for_each(|host| cluster.restart(host));
+    for call in calls {
+        call.await.unwrap().unwrap();
+    }
+    assert_eq!(account.sum().await, Ok(3));
+}
+
+#[tokio::test]
+async fn a_dropped_call_goes_on_if_it_was_sent_and_only_then() {
+    let cluster = testing::cluster(3).await;
+    let account = account(&cluster).await;
+    account.add(1).await.unwrap();
+    drop(account.add(100));
+    // It gets nowhere unless somebody sends it again.
+    cluster.kill(&cluster.leader("account").await);
+    tokio::select! {
+        _ = account.add(10) => panic!("there is no leader yet"),
+        () = cluster.advance(SECOND / 1000) => {}
+    }
+    cluster.advance(3 * SECOND).await;
+    assert_eq!(account.sum().await, Ok(11));
+}
+
+#[tokio::test]
+async fn a_request_id_is_for_one_call() {
+    let cluster = testing::cluster(3).await;
+    let account = account(&cluster).await;
+    let twice = tokio::join!(
+        account.add(5).request_id("a"),
+        account.add(5).request_id("a")
+    );
+    assert_eq!(twice, (Ok(5), Ok(5)));
+    let other = account.add(6).request_id("a").await;
+    assert!(
+        matches!(other, Err(AccountError::PreconditionFailed(_))),
+        "{other:?}"
+    );
+    assert_eq!(account.sum().request_id("a").await, Ok(5));
+}
+
+#[tokio::test]
+async fn impatient_repetitions_run_once_among_faults_also_through_another_server() {
+    let mut repeated = 0;
+    for seed in 1..=20 {
+        let cluster = testing::cluster(3).seed(seed).random_faults().await;
+        let all = [account(&cluster).await];
+        let teller = TellerClient::find_or_create(&cluster, "teller")
+            .tolerance(1)
+            .await
+            .unwrap();
+        let pay = |number: i64| {
+            teller
+                .pay(&all, SECOND / 10)
+                .request_id(number.to_le_bytes())
+        };
+        for number in 1..=50 {
+            let first = pay(number)
+                .timeout(SECOND / 250 * u32::try_from(number).unwrap())
+                .await;
+            repeated += i32::from(first.is_err());
+            assert_eq!(pay(number).await, Ok(number));
+        }
+        cluster
+            .hosts()
+            .iter()
+            .for_each(|host| cluster.restart(host));
+        assert_eq!(pay(1).timeout(60 * SECOND).await, Ok(1));
+        assert_eq!(all[0].sum().await, Ok(50));
+        cluster.finish();
+    }
+    assert!((200..800).contains(&repeated), "{repeated}");
+}

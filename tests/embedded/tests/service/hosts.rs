@@ -1,0 +1,200 @@
+//! Real hosts within this process.
+
+use crate::account;
+use crate::bank::{self, AccountClient};
+use cmsl_runtime::embed::Node;
+use cmsl_runtime::kernel::commands;
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+/// Each test has an address of its own, so that no other takes a port while it is free.
+fn addresses(test: u8) -> [SocketAddr; 3] {
+    let ports = [(); 3].map(|()| TcpListener::bind(format!("127.0.20.{test}:0")).unwrap());
+    ports.map(|port| port.local_addr().unwrap())
+}
+
+async fn start(number: usize, at: [SocketAddr; 3], data: &Path) -> Node {
+    let peers = format!("h0={}, h1={},\nh2={},", at[0], at[1], at[2]);
+    let host = bank::host(format!("h{number}"))
+        .listen(at[number])
+        .peers(peers);
+    host.data(data.join(number.to_string()))
+        .log("warnings")
+        .spawn()
+        .await
+        .unwrap()
+}
+
+async fn ready(node: &Node) {
+    let start = Instant::now();
+    while let Err(why) = node.ready().await {
+        assert!(start.elapsed() < Duration::from_secs(30), "{why}");
+        node.sleep(Duration::from_millis(20)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hosts_stop_and_start_in_turn_and_no_call_fails() {
+    let (at, data) = (addresses(1), tempfile::tempdir().unwrap());
+    let mut nodes = Vec::new();
+    for number in 0..3 {
+        nodes.push(start(number, at, data.path()).await);
+    }
+    let (account, is_over) = (account(&nodes[0]).await, Arc::new(AtomicBool::new(false)));
+    let callers = [(); 8].map(|()| {
+        let (account, is_over) = (account.clone(), Arc::clone(&is_over));
+        tokio::spawn(async move {
+            let mut sums = Vec::new();
+            while !is_over.load(Ordering::Relaxed) {
+                sums.push(account.add(1).await.unwrap());
+            }
+            sums
+        })
+    });
+    for number in [0, 1, 2, 0, 1, 2] {
+        nodes[number].stop().await.unwrap();
+        assert!(nodes[number].ready().await.is_err());
+        nodes[number] = start(number, at, data.path()).await;
+        ready(&nodes[number]).await;
+    }
+    is_over.store(true, Ordering::Relaxed);
+    let mut sums = Vec::new();
+    for caller in callers {
+        sums.extend(caller.await.unwrap());
+    }
+    sums.sort_unstable();
+    assert!(sums.into_iter().eq(1..=account.sum().await.unwrap()));
+    for node in nodes {
+        node.stop().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn hosts_with_keys_are_founded_joined_and_started_again() {
+    let (at, data) = (addresses(2), tempfile::tempdir().unwrap());
+    let host = |name: &str| {
+        bank::host(name)
+            .data(data.path().join(name))
+            .log("warnings")
+    };
+    let mut nodes = vec![host("a").listen(at[0]).init().spawn().await.unwrap()];
+    let first = bank::Cluster::clone(&nodes[0]);
+    let waiting = tokio::spawn(async move { account(&first).await });
+    for (name, at) in [("b", at[1]), ("c", at[2])] {
+        let file = data.path().join("invitation");
+        std::fs::write(
+            &file,
+            commands::invite(&data.path().join("a"), name, None).unwrap(),
+        )
+        .unwrap();
+        nodes.push(host(name).listen(at).join(file).spawn().await.unwrap());
+    }
+    let early = waiting.await.unwrap();
+    assert_eq!(account(&nodes[2]).await.add(1).await, Ok(1));
+    for node in &nodes {
+        ready(node).await;
+    }
+    nodes[0].stop().await.unwrap();
+    // Its host was alone when it began.
+    assert_eq!(early.add(1).await, Ok(2));
+    nodes[0] = host("a").spawn().await.unwrap();
+    assert_eq!(account(&nodes[0]).await.add(1).await, Ok(3));
+    for node in nodes {
+        node.stop().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn what_keeps_a_host_from_starting_is_named() {
+    let (at, data) = (addresses(3), tempfile::tempdir().unwrap());
+    let (used, empty) = (data.path().join("0"), data.path().join("empty"));
+    let host = || bank::host("h0").listen(at[0]).log("warnings");
+    let running = host().data(&used).init().spawn().await.unwrap();
+    ready(&running).await;
+    for (host, expected) in [
+        (host(), "host h0: .data() is missing"),
+        (
+            host().data(&empty),
+            "A new host needs .peers(), .init() or .join()",
+        ),
+        (
+            host().data(&empty).peers("b=127.0.0.1:1"),
+            ".peers() does not contain h0",
+        ),
+        (
+            host().data(&empty).peers("h0=127.0.0.1:1").init(),
+            "exclude each other",
+        ),
+        (host().data(&empty).init(), "the port is in use"),
+        (host().data(&used), "in use"),
+        (bank::host("b").data(&used), "is that of host h0"),
+    ] {
+        let why = host.spawn().await.unwrap_err().to_string();
+        assert!(why.contains(expected), "{why}");
+    }
+    running.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_host_whose_disk_fails_ends_and_the_process_goes_on() {
+    let (at, data) = (addresses(4), tempfile::tempdir().unwrap());
+    let mut nodes = Vec::new();
+    for number in 0..3 {
+        nodes.push(start(number, at, data.path()).await);
+    }
+    ready(&nodes[0]).await;
+    std::fs::rename(data.path().join("0"), data.path().join("gone")).unwrap();
+    std::fs::write(data.path().join("0"), "no folder").unwrap();
+    assert_eq!(account(&nodes[0]).await.add(1).await, Ok(1));
+    let why = tokio::time::timeout(Duration::from_secs(30), nodes[0].failed())
+        .await
+        .unwrap();
+    assert_eq!(nodes[0].stop().await, Err(why));
+}
+
+#[test]
+fn a_client_carries_large_values_on_one_runtime_after_the_other() {
+    let (at, data) = (addresses(5), tempfile::tempdir().unwrap());
+    let runtime = || tokio::runtime::Runtime::new().unwrap();
+    let host = bank::host("a")
+        .listen(at[0])
+        .data(data.path())
+        .init()
+        .log("warnings");
+    let node = runtime().block_on(host.spawn()).unwrap();
+    let account = runtime()
+        .block_on(AccountClient::create(&node).into_future())
+        .unwrap();
+    let bytes = vec![7; 900_000];
+    for _ in 0..2 {
+        assert!(runtime().block_on(account.bytes(&bytes)).unwrap() == bytes);
+    }
+    let why = runtime()
+        .block_on(account.bytes(&bytes.repeat(2)))
+        .unwrap_err();
+    assert!(why.to_string().starts_with("resource_exhausted"), "{why}");
+}
+
+#[tokio::test]
+async fn a_host_that_stops_answers_the_call_that_it_has_begun() {
+    let (at, data) = (addresses(6), tempfile::tempdir().unwrap());
+    let host = bank::host("a")
+        .listen(at[0])
+        .data(data.path())
+        .log("warnings");
+    let node = host.init().spawn().await.unwrap();
+    let account = AccountClient::create(&node).name("slow").await.unwrap();
+    let call = tokio::spawn(account.add_slowly(1, Duration::from_secs(2)));
+    while !commands::status(data.path(), commands::Shown::Json)
+        .unwrap()
+        .contains("add_slowly")
+    {
+        assert!(!call.is_finished());
+        node.sleep(Duration::from_millis(10)).await;
+    }
+    node.stop().await.unwrap();
+    assert_eq!(call.await.unwrap(), Ok(1));
+}

@@ -1,0 +1,23 @@
+//! The module that a Rust service includes.
+#![expect(clippy::unwrap_used, reason = "it is a test")]
+
+mod calls;
+mod hosts;
+mod observed;
+mod simulated;
+mod types;
+
+use bank::{AccountClient, Cluster};
+use std::time::Duration;
+
+cmsl_runtime::include!("bank");
+cmsl_runtime::include!("values");
+
+const SECOND: Duration = Duration::from_secs(1);
+
+async fn account(cluster: &Cluster) -> AccountClient {
+    AccountClient::find_or_create(cluster, "account")
+        .tolerance(1)
+        .await
+        .unwrap()
+}

@@ -1,0 +1,90 @@
+//! What a test can do to simulated hosts.
+
+use crate::bank::{AccountClient, AccountError, testing};
+use crate::{SECOND, account};
+
+async fn trace(seed: u64) -> (u64, Vec<i64>) {
+    let cluster = testing::cluster(3).seed(seed).random_faults().await;
+    let account = account(&cluster).await;
+    let calls: Vec<_> = (0..200)
+        .map(|_| tokio::spawn(account.add_slowly(1, SECOND / 50)))
+        .collect();
+    let mut sums = Vec::new();
+    for call in calls {
+        sums.push(call.await.unwrap().unwrap());
+    }
+    (cluster.finish().trace, sums)
+}
+
+#[tokio::test]
+async fn a_seed_gives_the_same_run_of_many_tasks() {
+    let first = trace(7).await;
+    assert_eq!(first, trace(7).await);
+    assert_ne!(first.0, trace(8).await.0);
+}
+
+#[tokio::test]
+async fn a_leader_that_is_cut_off_is_replaced_and_catches_up() {
+    let cluster = testing::cluster(3).await;
+    let account = account(&cluster).await;
+    account.add(1).await.unwrap();
+    let first = cluster.leader("account").await;
+    cluster.cut(&first);
+    assert_eq!(account.add(1).await, Ok(2));
+    let second = cluster.leader("account").await;
+    assert_ne!(first, second);
+    cluster.kill(&second);
+    assert!(matches!(
+        account.sum().await,
+        Err(AccountError::ServerFailed(_))
+    ));
+    cluster.heal();
+    assert_eq!(account.add(1).await, Ok(3));
+    assert_eq!(cluster.finish().struck.len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn methods_see_the_time_that_the_test_lets_pass() {
+    let cluster = testing::cluster(1).await;
+    let account = AccountClient::create(&cluster).await.unwrap();
+    let start = cluster.now();
+    cluster.advance(600 * SECOND).await;
+    let passed = account
+        .clock()
+        .await
+        .unwrap()
+        .duration_since(start)
+        .unwrap();
+    assert!((600..660).contains(&passed.as_secs()), "{passed:?}");
+}
+
+#[tokio::test]
+async fn instances_that_start_together_get_one_server_which_is_durable() {
+    let cluster = testing::cluster(3).await;
+    let (one, other) = tokio::join!(account(&cluster), account(&cluster));
+    one.add(1).await.unwrap();
+    cluster
+        .hosts()
+        .iter()
+        .for_each(|host| cluster.restart(host));
+    assert_eq!(other.add(1).await, Ok(2));
+}
+
+#[tokio::test]
+async fn a_test_that_fails_leaves_its_picture() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("run.svg");
+    let cluster = testing::cluster(3).picture(&file).await;
+    let failing = tokio::spawn(async move {
+        cluster.cut_between("host1", "host2");
+        account(&cluster).await;
+        cluster.kill("host4");
+    });
+    let why = failing.await.unwrap_err().to_string();
+    assert!(why.contains("only host1, host2, host3"), "{why}");
+    assert!(
+        std::fs::read_to_string(file)
+            .unwrap()
+            .contains("bank, seed")
+    );
+}

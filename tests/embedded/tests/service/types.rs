@@ -1,0 +1,119 @@
+//! Values and exceptions, there and back.
+
+use crate::bank::{self, AccountError, Grade, Node, TellerClient, TellerError};
+use crate::values::{self, Colour, EchoClient, Item};
+use crate::{SECOND, account};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, UNIX_EPOCH};
+
+/// The match is complete: what the method catches has no variant.
+fn shown(error: AccountError) -> String {
+    match error {
+        AccountError::Overdrawn(overdrawn) => format!("by {}", overdrawn.by),
+        AccountError::Refused(refused) => refused.message,
+        AccountError::Other_(_) => "the program's other".to_owned(),
+        AccountError::PreconditionFailed(failure) => failure.position,
+        AccountError::Other(failure) => failure.class,
+        AccountError::ServerFailed(failure) | AccountError::OutcomeUnknown(failure) => {
+            panic!("{failure}")
+        }
+    }
+}
+
+#[tokio::test]
+async fn exceptions_are_variants_with_their_attributes() {
+    let cluster = bank::testing::cluster(3).await;
+    let account = account(&cluster).await;
+    for (amount, expected) in [
+        (7, "by 7"),
+        (0, "nothing"),
+        (1, "the program's other"),
+        (i64::MIN, "arithmetic_error"),
+    ] {
+        assert_eq!(shown(account.take(amount).await.unwrap_err()), expected);
+    }
+    let position = shown(account.add(0).await.unwrap_err());
+    assert!(
+        position.starts_with("tests/service/bank.cmsl:34:"),
+        "{position}"
+    );
+    let teller = TellerClient::create(&cluster).await.unwrap();
+    let passed_on = teller.collect(&account, 3).await.unwrap_err();
+    assert_eq!(passed_on.to_string(), "overdrawn: too much");
+    assert!(matches!(passed_on, TellerError::Overdrawn(overdrawn) if overdrawn.by == 3));
+}
+
+#[tokio::test]
+async fn times_are_those_of_rust_or_an_exception() {
+    let cluster = bank::testing::cluster(3).await;
+    let account = account(&cluster).await;
+    let (before, after) = (UNIX_EPOCH - SECOND, UNIX_EPOCH + Duration::from_nanos(1));
+    assert_eq!(
+        account.between(before, after).await,
+        Ok(Duration::new(1, 1))
+    );
+    assert_eq!(
+        shown(account.between(after, before).await.unwrap_err()),
+        "bad_cast"
+    );
+    let endless = account.add_slowly(1, Duration::MAX).await.unwrap_err();
+    assert_eq!(
+        endless.to_string(),
+        "arithmetic_error: an interval has at most 292 years"
+    );
+    let node = Node {
+        level: Grade::Gold,
+        since: after,
+        term: SECOND,
+        bytes: vec![0, 255],
+    };
+    let json = serde_json::to_string(&account.same(&node).await.unwrap()).unwrap();
+    assert_eq!(serde_json::from_str::<Node>(&json).unwrap(), node);
+}
+
+#[tokio::test]
+async fn collections_objects_and_servers_come_back_as_they_went() {
+    let cluster = values::testing::cluster(1).await;
+    let echo = EchoClient::create(&cluster, "hello").await.unwrap();
+    assert_eq!(echo.char_of('ß').await, Ok('ß'));
+    assert_eq!(echo.r#type(1, 2, 3).await, Ok(6));
+    assert_eq!(
+        echo.timestamp_of(UNIX_EPOCH - SECOND).await,
+        Ok(UNIX_EPOCH - SECOND)
+    );
+    let lists = vec![vec!["a".to_owned()], Vec::new()];
+    assert_eq!(echo.lists(&lists).await, Ok(lists));
+    let maps = BTreeMap::from([(Colour::Blue, vec![1.5]), (Colour::Green, Vec::new())]);
+    assert_eq!(echo.maps(&maps).await, Ok(maps));
+    let sets = BTreeSet::from(["x".to_owned(), "y".to_owned()]);
+    assert_eq!(echo.sets(&sets).await, Ok(sets));
+    assert_eq!(echo.bags(&[3, 1, 3]).await, Ok(vec![1, 3, 3]));
+    let part = Item {
+        prices: BTreeMap::from([("euro".to_owned(), 2.5)]),
+        marks: BTreeSet::from(['a', 'b']),
+        counts: vec![1, 1],
+        ..Item::default()
+    };
+    // More than a heap has before it collects.
+    let whole = Item {
+        next: Some(Box::new(part.clone())),
+        parts: vec![part.clone(); 10_000],
+        ..Item::default()
+    };
+    assert_eq!(echo.both(&part, &whole).await, Ok(vec![part, whole]));
+    assert_eq!(echo.first(None).await, Ok(None));
+    let passed = echo.other(&echo).await.unwrap().unwrap();
+    assert_eq!(passed.greet("you").await.unwrap(), "hello you");
+    assert!(
+        echo.local()
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("no server")
+    );
+    passed.delete().await.unwrap();
+    assert!(matches!(
+        echo.int_of(1).await,
+        Err(values::EchoError::ServerFailed(_))
+    ));
+}
