@@ -35,7 +35,7 @@ mod tracer;
 mod unknown;
 
 pub use call::{Answer, Arguments, Call, Many, Parameters, answer};
-pub(crate) use call::{decode_reply, decode_reply_with, raised, too_large};
+pub(crate) use call::{decode_reply, decode_reply_with, is_refusal, raised, too_large};
 pub use class::{Attribute, Class, ClassInfo, Field, Object};
 pub use context::{Code, Context, host, print, println, sleep};
 pub(crate) use definition::texts_of;
@@ -69,7 +69,12 @@ use crate::identity::{HostId, ServerId};
 use crate::limits::CallLimits;
 use crate::message::Digest;
 use crate::program::ServerClass;
+use crate::protocol::executive::Config;
 use std::fmt;
+
+/// The change and the answer of a method that called servers may have so many bytes together: such
+/// a method must have its command.
+pub(crate) const EFFECT_BYTES_MAX: usize = Config::SIZE_FACTOR << 20;
 
 /// What one execution of a call gave: the command that replicas vote on.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -47,7 +47,8 @@ fn post(address: &str, path: &str, key: &str) -> String {
 #[test]
 fn a_request_that_is_sent_twice_runs_once_whichever_instance_dies() {
     let data = tempfile::tempdir().unwrap();
-    let ports = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    // An address of its own, so that nobody else takes a port while it is free.
+    let ports = [(); 3].map(|()| TcpListener::bind("127.0.21.1:0").unwrap());
     let at = ports.map(|port| port.local_addr().unwrap().to_string());
     let start = |number: usize| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_job-queue"));
@@ -57,7 +58,7 @@ fn a_request_that_is_sent_twice_runs_once_whichever_instance_dies() {
         command.env("PEERS", format!("h0={},h1={},h2={}", at[0], at[1], at[2]));
         command
             .env("DATA", data.path().join(number.to_string()))
-            .env("HTTP", "127.0.0.2:0");
+            .env("HTTP", "127.0.0.1:0");
         Instance(command.stdout(Stdio::piped()).spawn().unwrap())
     };
     let mut instances = [0, 1, 2].map(start);

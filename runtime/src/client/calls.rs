@@ -337,6 +337,15 @@ impl Client {
         }
     }
 
+    /// Keeps an idle session connected, if it has servers that would end without that.
+    pub(super) fn stay_present(&mut self) {
+        if !self.owned.is_empty() {
+            self.poll();
+            let hosts: Vec<HostId> = self.hosts.iter().map(|host| host.id).collect();
+            hosts.into_iter().for_each(|host| self.dial(host));
+        }
+    }
+
     /// Ends the session: the servers without a name that it created stop.
     pub fn end(&mut self) {
         let owned = std::mem::take(&mut self.owned);

@@ -222,6 +222,13 @@ impl Connector {
         self.stopped.store(true, Ordering::Relaxed);
     }
 
+    /// For who is idle for long: its servers without a name stay when hosts are started again.
+    pub(crate) fn stay_present(&self) {
+        if let Some(client) = &mut self.lock().client {
+            client.stay_present();
+        }
+    }
+
     /// Ends the session, if there is one: servers without a name stop.
     pub fn end(&self) {
         let client = self.lock().client.take();

@@ -24,11 +24,14 @@ use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 use tokio::io::Interest;
 use watch::Watch;
+
+/// An idle client is told of no more attempts to connect that failed.
+const UNREAD_MAX: usize = 64;
 
 /// Names one dialed address of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,7 +81,7 @@ pub(super) struct Sockets {
     links: BTreeMap<LinkId, Link>,
     events: VecDeque<(LinkId, LinkEvent)>,
     dialed: Receiver<(LinkId, Dialed)>,
-    dialers: Sender<(LinkId, Dialed)>,
+    dialers: SyncSender<(LinkId, Dialed)>,
     /// Before the bell, which must outlive it.
     watch: Watch,
     /// Rings when something was dialed: the end that waits, and the one that dialers get.
@@ -174,7 +177,7 @@ impl Links for Sockets {
 
 impl Sockets {
     pub(super) fn new(name: String, access: Arc<Access>, clock: WallClock) -> io::Result<Self> {
-        let (dialers, dialed) = channel();
+        let (dialers, dialed) = sync_channel(UNREAD_MAX);
         let (waiting, ringing) = UnixStream::pair()?;
         waiting.set_nonblocking(true)?;
         ringing.set_nonblocking(true)?;
@@ -195,9 +198,12 @@ impl Sockets {
     fn start_dialer(&mut self, id: LinkId, link: &Link) {
         let identity = Identity::outside(Role::Client, &self.name);
         let (dialers, bell) = (self.dialers.clone(), Arc::clone(&self.bell.1));
-        let tell = move |dialed| {
+        let tell = move |dialed: Dialed| {
             // A client that is gone needs no news, and a bell that is full rings already.
-            let _ = dialers.send((id, dialed));
+            match dialed {
+                Ok(_) => drop(dialers.send((id, dialed))),
+                Err(_) => drop(dialers.try_send((id, dialed))),
+            }
             let _ = io::Write::write(&mut &*bell, &[1]);
         };
         let (address, unwanted) = (link.address, Arc::clone(&link.unwanted));

@@ -15,7 +15,7 @@ pub(crate) enum Progress {
 }
 
 impl Client {
-    /// Sends a call. With a `timeout` its server does not count as unavailable before that.
+    /// Sends a call. With a `timeout` it goes on until it is given up.
     pub(crate) fn begin(
         &mut self,
         (server, method, args): (ServerId, u64, &[u8]),
@@ -24,7 +24,7 @@ impl Client {
     ) -> Result<Ticket, CallError> {
         self.session.resume(self.clock.now());
         self.session
-            .set_patience(timeout.unwrap_or(self.unavailable_after));
+            .set_patience(timeout.map_or(self.unavailable_after, |_| Duration::MAX));
         let Some(id) = request_id.filter(|_| !is_read_only(method)) else {
             return self.invoke(server, method, args);
         };

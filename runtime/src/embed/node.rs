@@ -245,10 +245,11 @@ impl Node {
     }
 
     /// Hands over what this host leads, and stops it. Its port and its data folder are free then.
-    /// Clients go on with the other hosts.
+    /// Clients go on with the other hosts. A method that does not end within 5 s is left to the
+    /// next leader.
     ///
     /// # Errors
-    /// If it had failed, or one of its methods does not end within 10 s.
+    /// If it had failed, or one of its methods still runs after 10 s.
     pub async fn stop(&self) -> Result<(), HostError> {
         self.kernel.stop();
         self.kernel

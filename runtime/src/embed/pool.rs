@@ -20,6 +20,9 @@ pub(super) type Job = Box<dyn FnOnce(&mut Context) + Send>;
 /// How long the end waits for calls that still run.
 const FAREWELL: Duration = Duration::from_secs(2);
 
+/// How often an idle session looks after its connections.
+const IDLE: Duration = Duration::from_secs(1);
+
 pub(super) struct Pool {
     code: &'static Code,
     route: Route,
@@ -77,14 +80,14 @@ impl Pool {
         let (addresses, access) = (self.route)();
         let connector = Connector::with_access(addresses, access);
         let mut cx = Context::of_main(self.code, &[], connector.clone(), random_bits());
-        while let Some(job) = self.next() {
+        while let Some(job) = self.next(&connector) {
             job(&mut cx);
         }
         connector.end();
     }
 
     /// The next job; none when the pool is closed.
-    fn next(&self) -> Option<Job> {
+    fn next(&self, connector: &Connector) -> Option<Job> {
         let mut state = self.lock();
         loop {
             if let Some(job) = state.jobs.pop_front() {
@@ -94,11 +97,17 @@ impl Pool {
                 return None;
             }
             state.idle += 1;
-            state = self
+            let waited;
+            (state, waited) = self
                 .work
-                .wait(state)
+                .wait_timeout(state, IDLE)
                 .unwrap_or_else(PoisonError::into_inner);
             state.idle -= 1;
+            if waited.timed_out() {
+                drop(state);
+                connector.stay_present();
+                state = self.lock();
+            }
         }
     }
 

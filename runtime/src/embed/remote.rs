@@ -8,6 +8,7 @@ use super::sessions::Request;
 use crate::client::Reply;
 use crate::object::{
     Class, Context, Encoder, Outcome, Predefined, Raised, Ref, decode_reply_with, delete,
+    is_refusal,
 };
 use crate::value::Value;
 use std::fmt;
@@ -25,6 +26,9 @@ pub struct Remote<C> {
 pub trait Exceptions: From<Failure> + Send + 'static {
     /// The variant of an exception of the program's own, if there is one.
     fn caught(raised: &Raised, from: &mut Copying<'_>) -> Option<Self>;
+
+    /// The variant for all other exceptions.
+    fn other(failure: Failure) -> Self;
 }
 
 /// The arguments of a call, while they are written.
@@ -113,6 +117,7 @@ fn decode<V, T: FromValue<V>, E: Exceptions>(
     reply: Outcome<Reply>,
     cluster: &Cluster,
 ) -> Result<T, E> {
+    let is_answered = reply.is_ok();
     cluster.with_context(|cx| {
         let read = reply.and_then(|reply| decode_reply_with(&reply.body, T::decode, cx));
         let mut from = Copying {
@@ -131,7 +136,18 @@ fn decode<V, T: FromValue<V>, E: Exceptions>(
             Err(raised) => raised,
         };
         let raised = raised.of_the_runtime();
-        Err(E::caught(&raised, &mut from).unwrap_or_else(|| Failure::of(&raised, cx).into()))
+        if let Some(own) = E::caught(&raised, &mut from) {
+            return Err(own);
+        }
+        let failure = Failure::of(&raised, cx);
+        // Then it is another server that failed, which the method called.
+        let is_inner =
+            is_answered && raised.is_of(Predefined::ServerFailed) && !is_refusal(&failure.message);
+        Err(if is_inner {
+            E::other(failure)
+        } else {
+            failure.into()
+        })
     })
 }
 

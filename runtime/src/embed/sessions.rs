@@ -73,8 +73,6 @@ impl Sessions {
         backend: &Backend,
         deadline: Time,
     ) -> Result<Session, CallError> {
-        let late =
-            |why: &str| CallError::ServerFailed(format!("the call was not sent in time: {why}"));
         let place = backend
             .wait(deadline, Arc::clone(&self.places).acquire_owned())
             .await;
@@ -132,12 +130,19 @@ impl Session {
     }
 }
 
+fn late(why: &str) -> CallError {
+    CallError::ServerFailed(format!("the call was not sent in time: {why}"))
+}
+
 async fn exchange(
     (client, timer): &mut (Client, Timer),
     request: &Request,
     backend: &Backend,
     deadline: Time,
 ) -> Result<Reply, CallError> {
+    if backend.now() >= deadline {
+        return Err(late("its timeout was over"));
+    }
     let call = (request.server, request.method, request.arguments.as_slice());
     let ticket = client.begin(call, request.id.as_ref(), request.timeout)?;
     loop {

@@ -12,8 +12,7 @@ use crate::call::{Call, SETTLE, with_names};
 use crate::client::{Connector, Nested};
 use crate::identity::{HostId, ServerId};
 use crate::limits::CallLimits;
-use crate::object::{self, Environment, Execution, Service, Verdict};
-use crate::protocol::executive::Config;
+use crate::object::{self, EFFECT_BYTES_MAX, Environment, Execution, Service, Verdict};
 use crate::protocol::{self, Bytes, Journaled, Step, Ticket};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,10 +50,6 @@ pub(super) struct Journal {
     pub(super) told: Option<Box<Journaled>>,
     pub(super) gate: Arc<StepGate>,
 }
-
-/// The change and the answer of a method that called servers may have so many bytes together: such
-/// a method must have its command.
-const EFFECT_BYTES_MAX: usize = Config::SIZE_FACTOR << 20;
 
 /// What the reply to a call begins with that was given up instead of executed; others begin with
 /// whether the method raised.

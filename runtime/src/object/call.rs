@@ -129,9 +129,7 @@ impl<'a> Call<'a> {
         self.is_unreadable.set(arguments.is_err());
         match arguments {
             Ok(arguments) => Ok(arguments),
-            Err(damaged) => Err(Raised::server_failed(format!(
-                "a call cannot be read: {damaged}"
-            ))),
+            Err(damaged) => Err(Raised::server_failed(format!("{UNREADABLE}: {damaged}"))),
         }
     }
 
@@ -140,10 +138,16 @@ impl<'a> Call<'a> {
     #[track_caller]
     pub fn unknown(&self) -> Raised {
         self.is_unknown.set(true);
-        Raised::server_failed(
-            "the program that the hosts run has no such method, or one with other types",
-        )
+        Raised::server_failed(UNKNOWN)
     }
+}
+
+const UNREADABLE: &str = "a call cannot be read";
+const UNKNOWN: &str = "the program that the hosts run has no such method, or one with other types";
+
+/// Whether a server says by this message that it has not begun the method.
+pub(crate) fn is_refusal(message: &str) -> bool {
+    message == UNKNOWN || message.starts_with(UNREADABLE)
 }
 
 /// An encoded result.
@@ -249,6 +253,10 @@ pub(crate) fn decode_reply_with<T>(reply: &[u8], read: Read<T>, cx: &mut Context
         parse_reply(&mut decoder, read).and_then(|parsed| decoder.finish().map(|()| parsed));
     match parsed {
         Ok(outcome) => outcome,
+        Err(damaged) if reply.first() == Some(&EXCEPTION) => Err(Raised::predefined(
+            Predefined::BadCast,
+            format!("the method raised an exception that cannot be read here: {damaged}"),
+        )),
         // `server_failed` would say that it was not executed.
         Err(damaged) => Err(Raised::predefined(
             Predefined::BadCast,
@@ -279,5 +287,24 @@ fn parse_reply<T>(decoder: &mut Decoder<'_>, read: Read<T>) -> Result<Outcome<T>
             Ok(Err(Raised::at(cause, position)))
         }
         _ => Err(Damaged::new("neither a result nor an exception")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::object::Code;
+
+    #[test]
+    fn an_exception_that_cannot_be_read_is_not_taken_for_a_result() {
+        static CODE: Code = Code {
+            classes: &[],
+            positions: &[],
+        };
+        let cx = &mut Context::of_replica(&CODE);
+        for (tag, said) in [(EXCEPTION, "raised an exception"), (RESULT, "was executed")] {
+            let why = decode_reply::<i64>(&[tag], cx).unwrap_err().to_string();
+            assert!(why.contains(said), "{why}");
+        }
     }
 }

@@ -4,14 +4,14 @@
 //! call runs as one transaction: it completes and its delta is logged, or it raises and nothing has
 //! changed.
 
-use super::call::{Answer, Call, encode_raised};
+use super::call::{Answer, Call, encode_raised, too_large};
 use super::class::Class;
 use super::context::{Code, Context};
 use super::exception::{Cause, Outcome, Position, Predefined, Raised};
 use super::reference::Ref;
 use super::replies::{Replies, Reply};
 use super::unknown::leaving;
-use super::{Damaged, Environment, Execution, Frozen, Service, Summary, Verdict};
+use super::{Damaged, EFFECT_BYTES_MAX, Environment, Execution, Frozen, Service, Summary, Verdict};
 use crate::limits::{self, Exceeded};
 use std::sync::Arc;
 
@@ -156,8 +156,21 @@ impl<T: Served> Service for ServerObject<T> {
         let mut execution = self.transaction(call, environment);
         // What this program cannot begin, a later one may.
         let id = id.filter(|_| !self.has_refused);
-        self.replies
-            .push(id.map(|id| Reply::add_to(&mut execution, id, call)));
+        let mut reply = id.map(|id| Reply::add_to(&mut execution, id, call));
+        if let Some(id) = id
+            && execution.delta.len() + execution.reply.len() > EFFECT_BYTES_MAX
+        {
+            // It has run, and may have called other servers: its id is used.
+            self.context.heap_mut().undo_newest();
+            self.context.heap_mut().push_empty_record();
+            execution = Execution {
+                delta: Vec::new(),
+                reply: too_large(),
+                verdict: Verdict::Raised,
+            };
+            reply = Some(Reply::add_to(&mut execution, id, call));
+        }
+        self.replies.push(reply);
         execution
     }
 

@@ -57,7 +57,8 @@ impl Service<'_> {
                 #declared
                 /// A `pre (…)` does not hold, or the request id is that of another call.
                 PreconditionFailed(embed::Failure),
-                /// The server is unavailable or gone. The call changed nothing there, and never will.
+                /// The server is unavailable or gone. This call was not executed, and never will
+                /// be; an earlier one with the same request id may have been.
                 ServerFailed(embed::Failure),
                 /// The call may have been executed, or may still be. Repeat it with the same request
                 /// id, or ask `settle` of the cluster.
@@ -70,6 +71,10 @@ impl Service<'_> {
                 fn caught(raised: &Raised, from: &mut generated::Copying<'_>) -> Option<Self> {
                     #caught
                     None
+                }
+
+                fn other(failure: embed::Failure) -> Self {
+                    Self::Other(failure)
                 }
             }
 

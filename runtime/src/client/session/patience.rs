@@ -23,6 +23,7 @@ impl Session {
         if now.since(stream.alive) > super::PROBE + super::TIMEOUT {
             why = format!("{why}: {}", silence::reason(stream, &self.known));
         }
+        stream.silent = now.since(stream.spoken);
         for given_up in stream.fail_all(fresh, false) {
             self.answer(given_up.ticket, Err(failed(server, given_up, why.clone())));
         }

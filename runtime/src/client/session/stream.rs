@@ -107,6 +107,9 @@ pub(super) struct Stream {
     pub spoken: Time,
     /// Whether the target was asked since.
     pub probed: bool,
+    /// For how long it had been silent when the last request was given up: that counts on, or
+    /// requests with short timeouts would never leave it.
+    pub silent: Duration,
 }
 
 impl Stream {
@@ -134,6 +137,7 @@ impl Stream {
             alive: now,
             spoken: now,
             probed: false,
+            silent: Duration::ZERO,
         }
     }
 
@@ -155,7 +159,7 @@ impl Stream {
     pub(super) fn push(&mut self, ticket: Ticket, kind: Kind, call: Vec<u8>, now: Time) -> u64 {
         if self.is_idle() {
             self.alive = now;
-            self.spoken = now;
+            self.spoken = now - std::mem::take(&mut self.silent);
             self.probed = false;
         }
         let request = Pending {

@@ -107,10 +107,18 @@ pub(super) fn launch(
         .enable_all()
         .build()
         .map_err(StartError::System)?;
-    match start(program, options, (folder, standing), &runtime, ending) {
+    match start(
+        program,
+        options,
+        (folder, standing),
+        &runtime,
+        Arc::clone(&ending),
+    ) {
         Ok(running) => Ok((runtime, running)),
         Err(error) => {
-            runtime.shutdown_background();
+            // Whoever tries again at once finds the port free.
+            let _ = ending.end();
+            runtime.shutdown_timeout(Duration::from_secs(1));
             Err(error)
         }
     }

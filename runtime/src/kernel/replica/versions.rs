@@ -82,6 +82,10 @@ impl Replica {
                 self.becomes_outdated(around, inner);
                 Ok(())
             }
+            Err(what) if what.is_unfit => Err(format!(
+                "{}: {what}. If a later text of the program has stored this, start that one instead",
+                self.entry.id
+            )),
             Err(what) => Err(format!("{}: {what}", self.entry.id)),
         }
     }

@@ -1,7 +1,8 @@
 //! Timeouts, request ids and cancellation.
 
-use crate::bank::{AccountError, Settled, TellerClient, testing};
+use crate::bank::{AccountClient, AccountError, Settled, TellerClient, TellerError, testing};
 use crate::{SECOND, account};
+use std::time::Duration;
 
 #[tokio::test]
 async fn a_timeout_says_whether_the_call_may_have_been_executed() {
@@ -127,4 +128,48 @@ async fn impatient_repetitions_run_once_among_faults_also_through_another_server
         cluster.finish();
     }
     assert!((200..800).contains(&repeated), "{repeated}");
+}
+
+#[tokio::test]
+async fn calls_with_short_timeouts_leave_a_silent_leader() {
+    let cluster = testing::cluster(3).await;
+    let account = account(&cluster).await;
+    account.add(1).await.unwrap();
+    cluster.cut(&cluster.leader("account").await);
+    let mut failed = 0;
+    while account.add(1).timeout(SECOND / 10).await.is_err() {
+        failed += 1;
+        assert!(failed < 20);
+    }
+}
+
+#[tokio::test]
+async fn a_call_whose_time_is_over_is_not_sent() {
+    let cluster = testing::cluster(3).await;
+    let account = account(&cluster).await;
+    account.add(1).await.unwrap();
+    let late = account.add(1).timeout(Duration::ZERO).await;
+    assert!(
+        matches!(late, Err(AccountError::ServerFailed(_))),
+        "{late:?}"
+    );
+    assert_eq!(account.sum().await, Ok(1));
+}
+
+#[tokio::test]
+async fn a_method_that_fails_after_calling_others_counts_as_executed() {
+    let cluster = testing::cluster(3).await;
+    let all = [
+        account(&cluster).await,
+        AccountClient::create(&cluster).await.unwrap(),
+    ];
+    all[1].clone().delete().await.unwrap();
+    let teller = TellerClient::create(&cluster).await.unwrap();
+    for _ in 0..2 {
+        let large = teller.pay_with_receipt(&all[0]).request_id("large").await;
+        assert!(matches!(large, Err(TellerError::Other(_))));
+    }
+    assert_eq!(all[0].sum().await, Ok(1));
+    let half = teller.pay(&all, Duration::ZERO).await;
+    assert!(matches!(half, Err(TellerError::Other(_))), "{half:?}");
 }

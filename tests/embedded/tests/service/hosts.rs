@@ -198,3 +198,21 @@ async fn a_host_that_stops_answers_the_call_that_it_has_begun() {
     node.stop().await.unwrap();
     assert_eq!(call.await.unwrap(), Ok(1));
 }
+
+#[tokio::test]
+#[ignore = "takes long"]
+async fn a_server_without_a_name_stays_with_its_idle_creator_when_hosts_restart() {
+    let (at, data) = (addresses(7), tempfile::tempdir().unwrap());
+    let host = || {
+        bank::host("a")
+            .listen(at[0])
+            .data(data.path())
+            .log("warnings")
+    };
+    let node = host().init().spawn().await.unwrap();
+    let account = AccountClient::create(&node).await.unwrap();
+    node.stop().await.unwrap();
+    let node = host().spawn().await.unwrap();
+    node.sleep(Duration::from_secs(63)).await;
+    assert_eq!(account.add(1).await, Ok(1));
+}
