@@ -1,5 +1,5 @@
-//! The module that `cmsl_runtime::include!` gives to a Rust service: its host, a typed client and an
-//! enum of errors for each server class, and a struct for each class that these pass.
+//! The module that `cmsl_runtime::include!` gives to a Rust service: its host, a typed client and
+//! an enum of errors for each server class, and a struct for each class that these pass.
 //!
 //! The program itself stands in a hidden module inside, so its names are in nobody's way.
 
@@ -105,8 +105,8 @@ fn entries() -> Tokens {
             embed::Connect::new(program::client::CODE)
         }
 
-        /// If this process was started as `BIN kernel …`, for a backup or a status for example, does
-        /// that and does not return. Belongs at the beginning of `main`.
+        /// If this process was started as `BIN kernel …`, for a backup or a status for example,
+        /// does that and does not return. Belongs at the beginning of `main`.
         pub fn host_if_asked() {
             embed::host_if_asked(program::client::PROGRAM);
         }

@@ -89,8 +89,8 @@ impl Sessions {
                 });
             }
             let route = Arc::clone(&self.route);
-            // It keeps the place, so that there are no more such threads than sessions. If this call
-            // cannot wait for it, the next one has the session.
+            // It keeps the place, so that there are no more such threads than sessions. If this
+            // call cannot wait for it, the next one has the session.
             let opening = backend.spawn(move || {
                 let (addresses, access) = route();
                 let opened = Client::connect_with(&addresses, access);

@@ -1,8 +1,8 @@
 //! Simulated clusters for the tests of a Rust service: no processes, no ports, no files.
 //!
 //! The hosts are those of `cmsl sim`. Their time is virtual, and passes only while the test waits
-//! for the cluster. On a runtime with one thread, as `#[tokio::test]` has, a seed gives the same run
-//! each time.
+//! for the cluster. On a runtime with one thread, as `#[tokio::test]` has, a seed gives the same
+//! run each time.
 
 mod simulation;
 
@@ -84,15 +84,15 @@ impl TestClusterBuilder {
         self
     }
 
-    /// Hosts, networks and disks fail every few seconds, as in `cmsl sim`: never more at a time than
-    /// the servers tolerate.
+    /// Hosts, networks and disks fail every few seconds, as in `cmsl sim`: never more at a time
+    /// than the servers tolerate.
     pub fn random_faults(mut self) -> Self {
         self.faults = Faults::Drawn;
         self
     }
 
-    /// Draws the messages of the last seconds into this SVG file, at [`TestCluster::finish`] or when
-    /// the test fails.
+    /// Draws the messages of the last seconds into this SVG file, at [`TestCluster::finish`] or
+    /// when the test fails.
     pub fn picture(mut self, file: impl Into<PathBuf>) -> Self {
         self.picture = Some(file.into());
         self
@@ -137,8 +137,8 @@ impl IntoFuture for TestClusterBuilder {
     }
 }
 
-/// Simulated hosts. It stands for its [`Cluster`] wherever one is asked for; the test is a client on
-/// a machine of its own.
+/// Simulated hosts. It stands for its [`Cluster`] wherever one is asked for; the test is a client
+/// on a machine of its own.
 ///
 /// If the test fails, the seed and all faults are printed. The methods panic if there is no host of
 /// the name, or the simulator finds that replicas differ.

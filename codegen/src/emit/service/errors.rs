@@ -60,8 +60,8 @@ impl Service<'_> {
                 /// The server is unavailable or gone. This call was not executed, and never will
                 /// be; an earlier one with the same request id may have been.
                 ServerFailed(embed::Failure),
-                /// The call may have been executed, or may still be. Repeat it with the same request
-                /// id, or ask `settle` of the cluster.
+                /// The call may have been executed, or may still be. Repeat it with the same
+                /// request id, or ask `settle` of the cluster.
                 OutcomeUnknown(embed::Failure),
                 /// Any other exception, such as `arithmetic_error`.
                 Other(embed::Failure),

@@ -36,6 +36,20 @@ impl Connections {
         });
     }
 
+    fn client_joined(&self, client: ClientId, connection: &Connection) {
+        let session = session_of(&connection.peer().identity.host);
+        let rights = connection.peer().rights;
+        self.0.core().clients.insert(client, connection.clone());
+        self.0.dispatch(move |core, now, effects| {
+            let event = Event::ClientJoined {
+                client,
+                session,
+                rights,
+            };
+            core.handle(event, now, effects);
+        });
+    }
+
     fn other(&self, connection: &Connection) -> Other {
         let identity = &connection.peer().identity;
         match identity.role {
@@ -98,19 +112,7 @@ impl Handler for Connections {
                     old.close();
                 }
             }
-            Other::Client(client) => {
-                let session = session_of(&connection.peer().identity.host);
-                let rights = connection.peer().rights;
-                self.0.core().clients.insert(client, connection.clone());
-                self.0.dispatch(move |core, now, effects| {
-                    let event = Event::ClientJoined {
-                        client,
-                        session,
-                        rights,
-                    };
-                    core.handle(event, now, effects);
-                });
-            }
+            Other::Client(client) => self.client_joined(client, connection),
             Other::Stranger => {
                 let Peer {
                     identity, address, ..
