@@ -4,6 +4,7 @@
 //! when its lifeline does, and a cluster that is dropped kills what still runs.
 
 mod addresses;
+mod control;
 mod folder;
 mod host;
 mod lifeline;

@@ -1,12 +1,12 @@
 //! Main, from its start to its end: signals, kills and restarts meanwhile.
 
-use super::{Cluster, lifeline};
+use super::{Cluster, control, lifeline};
 use crate::failure::{Failure, STATUS_AROUND};
 use crate::schedule::{Act, Step, Who};
 use crate::{say, status};
 use cmsl_runtime::signals::is_ignored;
 use lifeline::Lifeline;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, getpid, kill_process};
 use signal_hook::consts::signal::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::{Handle, Signals};
 use std::collections::VecDeque;
@@ -69,6 +69,8 @@ struct Watch {
     main: Child,
     started: Instant,
     steps: VecDeque<Step>,
+    /// What main asks for meanwhile.
+    orders: Receiver<Step>,
     /// The host that was last killed as leader.
     last_leader: Option<String>,
     /// A signal that asked the run to end, and when main is killed if it does not.
@@ -86,6 +88,18 @@ impl Cluster {
     ) -> Result<u8, Failure> {
         let arrivals = Arrivals::listen()?;
         let lifeline = Lifeline::open()?;
+        let (order, orders) = channel();
+        let names = self
+            .hosts
+            .iter()
+            .map(|host| host.name().to_owned())
+            .collect();
+        let control = control::open(names, move |step| {
+            // The run looks at its processes, and at this, when that signal comes; or it is over.
+            let _ = order.send(step);
+            let _ = kill_process(getpid(), Signal::CHILD);
+        })
+        .map_err(|why| Failure::world(format!("cannot listen on the loopback interface: {why}")))?;
         say::note("cluster", self.address_list());
         let main = Command::new(&self.executable)
             // Whatever the arguments are, they are main's.
@@ -93,6 +107,7 @@ impl Cluster {
             .args(arguments)
             .env("CMSL_CLUSTER", self.address_list())
             .env(lifeline::VARIABLE, lifeline.address().to_string())
+            .env(control::VARIABLE, control)
             .envs(folder.map(|folder| ("CMSL_FOLDER", folder)))
             .spawn();
         let main = match main {
@@ -107,6 +122,7 @@ impl Cluster {
             main,
             started: Instant::now(),
             steps: steps.into(),
+            orders,
             last_leader: None,
             ending: None,
         };
@@ -168,6 +184,9 @@ impl Watch {
     }
 
     fn take_due_steps(&mut self) -> Result<(), Failure> {
+        for (place, step) in self.orders.try_iter().enumerate() {
+            self.steps.insert(place, step);
+        }
         while let Some(step) = self.steps.front().cloned() {
             if self.started.elapsed() < step.after() {
                 break;

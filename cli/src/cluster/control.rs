@@ -1,0 +1,56 @@
+//! Where main may ask for a host of its run to be killed or started again, to show that it
+//! survives.
+//!
+//! An order is one line over loopback, `TOKEN kill HOST` or `TOKEN restart HOST`. Only main is told
+//! the token.
+
+use crate::schedule::{Act, Step, Who};
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::time::Duration;
+
+/// The environment variable that has `TOKEN@ADDRESS`.
+pub const VARIABLE: &str = "CMSL_CONTROL";
+const ORDER_BYTES_MAX: u64 = 1024;
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Takes orders about these hosts for as long as this process runs; gives the variable's value.
+pub fn open(hosts: Vec<String>, obey: impl Fn(Step) + Send + 'static) -> io::Result<String> {
+    let mut random = [0; 16];
+    File::open("/dev/urandom")?.read_exact(&mut random)?;
+    let token = u128::from_le_bytes(random);
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let value = format!("{token:032x}@{}", listener.local_addr()?);
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().map_while(Result::ok) {
+            let step = order(&stream, token, &hosts);
+            let answer = if step.is_some() { "ok\n" } else { "refused\n" };
+            step.into_iter().for_each(&obey);
+            // Whoever went away needs no answer.
+            let _ = stream.write_all(answer.as_bytes());
+        }
+    });
+    Ok(value)
+}
+
+fn order(stream: &TcpStream, token: u128, hosts: &[String]) -> Option<Step> {
+    stream.set_read_timeout(Some(TIMEOUT)).ok()?;
+    let line = BufReader::new(stream.take(ORDER_BYTES_MAX))
+        .lines()
+        .next()?
+        .ok()?;
+    let mut words = line.splitn(3, ' ');
+    let (given, what, name) = (words.next()?, words.next()?, words.next()?);
+    let who = Who::Host(hosts.iter().find(|host| *host == name)?.clone());
+    let act = Act {
+        who,
+        after: Duration::ZERO,
+    };
+    match what {
+        _ if u128::from_str_radix(given, 16) != Ok(token) => None,
+        "kill" => Some(Step::Kill(act)),
+        "restart" => Some(Step::Restart(act)),
+        _ => None,
+    }
+}
