@@ -1,14 +1,13 @@
 //! The feed formats, byte by byte: what receivers write, in pieces of any size, and garbage.
 
-#[path = "../../examples/air-traffic-control/src/externs/frame.rs"]
-mod frame;
-#[path = "../../examples/air-traffic-control/src/externs/sbs.rs"]
-mod sbs;
+use crate::frame::{Format, Frame, Item, Message, Splitter, Stamp};
 
-use frame::{Corrupt, Format, Frame, Message, Splitter, beast};
+fn beast(time: i64, payload: &[u8]) -> Vec<u8> {
+    crate::beast::write(time, &Message::ModeS(payload.to_vec())).unwrap()
+}
 
 /// Everything that a splitter finds when the bytes come in pieces of `size`.
-fn split(format: &str, bytes: &[u8], size: usize) -> Vec<Result<Frame, Corrupt>> {
+fn split(format: &str, bytes: &[u8], size: usize) -> Vec<Result<Frame, Item>> {
     let mut splitter = Splitter::new(Format::named(format).unwrap());
     let mut found = Vec::new();
     for piece in bytes.chunks(size) {
@@ -18,11 +17,17 @@ fn split(format: &str, bytes: &[u8], size: usize) -> Vec<Result<Frame, Corrupt>>
     splitter.finish();
     found.extend(std::iter::from_fn(|| splitter.next()));
     found
+        .into_iter()
+        .map(|item| match item {
+            Item::Frame(frame) => Ok(frame),
+            other => Err(other),
+        })
+        .collect()
 }
 
-fn mode_s(time: Option<i64>, payload: &[u8]) -> Result<Frame, Corrupt> {
+fn mode_s(time: Option<i64>, payload: &[u8]) -> Result<Frame, Item> {
     Ok(Frame {
-        time,
+        stamp: time.map(|time| Stamp::Ticks(time * 12)),
         message: Message::ModeS(payload.to_vec()),
     })
 }
@@ -88,15 +93,15 @@ fn an_sbs_position_with_its_time() {
     let line = b"MSG,3,1,1,A4F1D0,1,2021/05/01,12:00:00.250,2021/05/01,12:00:00.260,,35000,,,33.9,-118.4,,,0,0,0,0\n";
     let found = split("sbs", line, 10);
     let Ok(Frame {
-        time,
+        stamp,
         message: Message::Sbs(message),
     }) = &found[0]
     else {
         panic!("{found:?}");
     };
-    assert_eq!(*time, Some(1_619_870_400_250_000));
+    assert_eq!(*stamp, Some(Stamp::Micros(1_619_870_400_250_000)));
     assert_eq!(message.address, 0xa4_f1d0);
-    assert_eq!(message.altitude, Some(35_000));
+    assert_eq!(message.altitude.unwrap().feet, 35_000);
     assert_eq!(message.place, Some((33.9, -118.4)));
 }
 
@@ -108,16 +113,16 @@ fn sbs_lines_out_of_range_are_corrupt() {
         "MSG,3,1,1,A4F1D0FF,1,2021/05/01,12:00:00.250,,,,,,,,,,,,,,",
         "MSG,3,1,1,A4F1D0,1,2021/05/01,12:00:00.250,,,,,,,133.9,-118.4,,,,,,",
         "MSG,3",
-        "\u{0}",
+        "?",
     ] {
         assert!(split("sbs", line.as_bytes(), 64)[0].is_err(), "{line}");
     }
 }
 
 #[test]
-fn random_bytes_never_panic_any_format() {
+fn random_bytes_give_the_same_in_pieces_of_any_size() {
     let mut state = 88_172_645_463_325_252_u64;
-    for format in ["avr", "beast", "sbs"] {
+    for format in ["auto", "avr", "beast", "sbs"] {
         let bytes: Vec<u8> = (0..50_000)
             .map(|_| {
                 state ^= state << 13;
@@ -134,7 +139,7 @@ fn random_bytes_never_panic_any_format() {
             })
             .collect();
         for size in [1, 13, 4096] {
-            let _ = split(format, &bytes, size);
+            assert!(split(format, &bytes, size) == split(format, &bytes, 7));
         }
     }
 }

@@ -3,9 +3,9 @@
 use cmsl_tests::{Cmsl, Outcome, build_by, repository, watching_stalls};
 use serde_json::Value;
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Child, Command};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// One run at a time: on a small machine several would measure each other's load.
 pub fn turn() -> MutexGuard<'static, ()> {
@@ -61,7 +61,8 @@ pub fn cluster(flags: &[&str], words: &[&str]) -> Account {
     }
 }
 
-fn once(flags: &[&str], words: &[&str]) -> Account {
+/// One such run.
+pub fn once(flags: &[&str], words: &[&str]) -> Account {
     let _turn = turn();
     let data = tempfile::tempdir().unwrap();
     let outcome = Cmsl::new(["run"])
@@ -147,6 +148,7 @@ impl Account {
             "aircraft",
             "lost",
             "duplicates",
+            "track_hash",
         ] {
             assert_eq!(self.object[key], expected[key], "{key}: {}", self.all);
         }
@@ -156,7 +158,6 @@ impl Account {
             "{}",
             self.all
         );
-        assert_eq!(self.text("track_hash").len(), 16, "{}", self.all);
         assert!(!self.text("state_hash").contains("differs"), "{}", self.all);
         assert!(self.gap_s() > 0.0, "{}", self.all);
     }
@@ -177,5 +178,27 @@ impl Account {
     pub fn assert_gap_below(&self, seconds: f64) {
         let excused = self.stood_still.as_secs_f64();
         assert!(self.gap_s() - excused <= seconds, "{}", self.all);
+    }
+}
+
+/// Looks again and again until there is something.
+pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+    let start = Instant::now();
+    loop {
+        if let Some(found) = look() {
+            return found;
+        }
+        assert!(start.elapsed() < Duration::from_secs(60), "no {what}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// A process that ends with the test.
+pub struct Ended(pub Child);
+
+impl Drop for Ended {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }

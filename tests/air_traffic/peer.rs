@@ -1,20 +1,10 @@
 //! Receivers as peers: our own replay as a stand-in, and Debian's `dump1090-mutability`.
 
-use crate::harness::{Account, program, sample};
+use crate::harness::{Account, Ended, program, sample};
 use std::io::{BufRead, BufReader};
 use std::net::{TcpListener, TcpStream};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-
-/// A process that ends with the test.
-struct Ended(Child);
-
-impl Drop for Ended {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 /// What the program makes of a live feed that ends when the connection does, or after a time.
 fn heard(words: &[&str]) -> Account {

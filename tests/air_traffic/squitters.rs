@@ -1,18 +1,12 @@
 //! The decoder of extended squitters: messages that the literature decodes, too, and every place on
 //! earth.
 
-#[path = "../../examples/air-traffic-control/src/externs/position.rs"]
-mod position;
-#[path = "../../examples/air-traffic-control/src/externs/pulses.rs"]
-mod pulses;
-#[path = "../../examples/air-traffic-control/src/externs/squitter.rs"]
-mod squitter;
-
-use position::{Half, Parity, place};
-use squitter::{Message, squitter};
+use crate::position::{Half, Parity, place};
+use crate::pulses;
+use crate::squitter::{Message, Vertical, squitter};
 use std::f64::consts::PI;
 
-fn bytes(digits: &str) -> Vec<u8> {
+pub fn bytes(digits: &str) -> Vec<u8> {
     (0..digits.len())
         .step_by(2)
         .map(|at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap())
@@ -27,7 +21,7 @@ fn half_of(digits: &str) -> (Half, Option<i32>) {
     let Message::Position { half, altitude } = said(digits) else {
         panic!("no position: {digits}");
     };
-    (half, altitude)
+    (half, altitude.map(|altitude| altitude.feet))
 }
 
 #[test]
@@ -59,7 +53,15 @@ fn what_is_damaged_or_no_squitter_is_none() {
 
 /// A squitter with these 56 bits of message and the checksum that belongs to it.
 fn sealed(message: u64) -> Vec<u8> {
-    let frame = (0x8d48_40d6_u128 << 80) | (u128::from(message) << 24);
+    with_checksum(bytes(&format!("8D4840D6{message:014X}")))
+}
+
+/// The first eleven bytes of a squitter, and the three that belong to them.
+pub fn with_checksum(body: Vec<u8>) -> Vec<u8> {
+    let frame = body
+        .into_iter()
+        .fold(0, |sum, byte| sum << 8 | u128::from(byte))
+        << 24;
     // Long division by the 25 bits of the divisor.
     let rest = (24..112).rev().fold(frame, |rest, bit| {
         if rest >> bit & 1 == 1 {
@@ -99,17 +101,25 @@ fn velocities_over_ground() {
         speed,
         angle,
         climb,
+        above,
     } = said("8D485020994409940838175B284F")
     else {
         panic!("no velocity");
     };
     assert_eq!((speed * 100.0).round(), 15_920.0);
     assert_eq!((angle * 100.0).round(), 18_288.0);
-    assert_eq!(climb, Some(-832));
+    let geometric = |feet| {
+        Some(Vertical {
+            feet,
+            is_geometric: true,
+        })
+    };
+    assert_eq!((climb, above), (geometric(-832), Some(550)));
     let still = Message::Velocity {
         speed: 0.0,
         angle: 0.0,
-        climb: Some(0),
+        climb: geometric(0),
+        above: None,
     };
     assert_eq!(said("8D4840D699040180200400C16D0D"), still);
 }

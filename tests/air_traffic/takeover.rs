@@ -1,6 +1,6 @@
 //! A `main` is lost, and its sensors go on hearing a live feed beside those of the next one.
 
-use crate::harness::{Account, alone, program, sample, turn};
+use crate::harness::{Account, alone, program, sample, turn, until};
 use cmsl_tests::programs::Hosts;
 use flate2::read::GzDecoder;
 use std::fs::{self, File};
@@ -8,10 +8,8 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 const SENSORS: usize = 3;
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The beginning of the sample, as lines with times.
 fn timed_lines() -> Vec<String> {
@@ -21,17 +19,6 @@ fn timed_lines() -> Vec<String> {
         format!("@{ticks:012X}{}\n", &line.unwrap()[1..])
     });
     timed.collect()
-}
-
-fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(start.elapsed() < PATIENCE, "no {what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 fn sensors_at(receiver: &TcpListener) -> [TcpStream; SENSORS] {

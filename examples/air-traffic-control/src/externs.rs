@@ -2,22 +2,35 @@
 //! terminal.
 
 mod audit;
+mod avr;
+mod beast;
+mod date;
 mod decode;
 mod feed;
 mod frame;
 mod journal;
+mod notes;
 mod position;
 mod pulses;
+mod reader;
 mod replay;
 mod sbs;
 mod source;
+mod spool;
 mod squitter;
+mod survey;
+mod system;
+mod timeline;
+mod unpack;
 mod web;
 
 pub use audit::{account_for, account_of, failovers, shows_replicas};
 pub use feed::Feed;
 pub use journal::{Journal, journal_text, keep_journal};
 pub use replay::replay;
+pub use spool::shared_place;
+pub use survey::place_elsewhere;
+pub use system::{is_up, leader_of};
 pub use web::Publisher;
 
 use cmsl_runtime::Outside;
@@ -68,9 +81,22 @@ pub fn feed_trouble(outside: &mut Outside, place: &str, format: &str) -> String 
             format!("`{place}` has no port; write tcp://HOST:PORT")
         };
     }
-    source::Source::open(outside, place, true)
-        .err()
-        .unwrap_or_default()
+    if place == source::SAMPLE || spool::is_pipe(place) {
+        return String::new();
+    }
+    let why = outside.open(place).err();
+    why.map_or_else(String::new, |why| {
+        format!("cannot read the feed `{place}`: {why}")
+    })
+}
+
+/// A text as JSON has it.
+pub fn quoted(text: &str) -> String {
+    let escaped = text.chars().map(|char| match char {
+        '"' | '\\' | '\0'..' ' => format!("\\u{:04x}", u32::from(char)),
+        _ => char.to_string(),
+    });
+    format!("\"{}\"", escaped.collect::<String>())
 }
 
 /// A new folder for the journals of one run.

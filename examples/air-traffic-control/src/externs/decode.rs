@@ -9,7 +9,7 @@
 use super::frame::Message;
 use super::position::{self, Parity};
 use super::sbs::SbsMessage;
-use super::squitter::{self, squitter};
+use super::squitter::{self, Origin, Squitter, Vertical, squitter};
 use cmsl_runtime::value::math;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,27 +17,35 @@ use std::collections::{BTreeMap, BTreeSet};
 const PAIR_MICROSECONDS_MAX: i64 = 10_000_000;
 
 /// A position farther from the antenna is an error of the air, in nautical miles.
-const RANGE_NM_MAX: f64 = 300.0;
+pub const RANGE_NM_MAX: f64 = 300.0;
+
+/// Sets addresses that are none of ICAO apart from those that are.
+const NOT_ICAO: u32 = 1 << 24;
 
 /// One thing learnt from a message.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Fact {
-    /// Where the aircraft is: degrees, and feet where the message says so.
-    Fix {
-        latitude: f64,
-        longitude: f64,
-        altitude: Option<i32>,
-    },
+    /// Where the aircraft is: latitude and longitude, and how high where the message says so.
+    Fix((f64, f64), Option<Vertical>),
+    /// Only how high.
+    Height(Vertical),
     /// What it is called.
     Identity(String),
-    /// Knots over ground, degrees, feet a minute.
-    Velocity { speed: f64, angle: f64, climb: i32 },
+    /// Knots over ground and degrees; its climb; its geometric height above the barometric one.
+    Velocity((f64, f64), Option<Vertical>, Option<i32>),
     /// Its transponder code, the four octal digits read as a decimal number.
     Squawk(i32),
 }
 
+/// What one message says about one aircraft.
+pub struct Decoded {
+    pub address: u32,
+    pub origin: Origin,
+    pub facts: Vec<Fact>,
+}
+
 /// What the feed held, counted once.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub struct Counts {
     /// Valid extended squitters.
     pub squitters: i64,
@@ -49,6 +57,8 @@ pub struct Counts {
     pub callsigns: BTreeSet<u32>,
     /// Addresses with a fix.
     pub aircraft: BTreeSet<u32>,
+    /// The first position that was too far from the antenna.
+    pub out_of_range: Option<(f64, f64)>,
 }
 
 /// The newest half of a parity, and when it was heard.
@@ -56,15 +66,15 @@ type Half = Option<(i64, position::Half)>;
 
 /// The decoder of one feed.
 pub struct Decoder {
-    antenna: (f64, f64),
+    antenna: Option<(f64, f64)>,
     halves: BTreeMap<u32, [Half; 2]>,
     /// What the feed held so far.
     pub counts: Counts,
 }
 
 impl Decoder {
-    /// A decoder for an antenna at this latitude and longitude.
-    pub fn new(antenna: (f64, f64)) -> Self {
+    /// A decoder for an antenna at this latitude and longitude; without one, for the whole earth.
+    pub fn new(antenna: Option<(f64, f64)>) -> Self {
         Self {
             antenna,
             halves: BTreeMap::new(),
@@ -72,26 +82,34 @@ impl Decoder {
         }
     }
 
-    /// What a message heard at `time` (microseconds) says about which address.
-    pub fn decode(&mut self, time: i64, message: &Message) -> Option<(u32, Fact)> {
+    /// What a message heard at `time` (microseconds) says.
+    pub fn decode(&mut self, time: i64, message: &Message) -> Option<Decoded> {
         match message {
             Message::ModeS(frame) => self.squitter(time, frame),
-            Message::Sbs(message) => self.decoded(message),
+            Message::Mlat(frame) => Some(Decoded {
+                origin: Origin::Mlat,
+                ..self.squitter(time, frame)?
+            }),
+            Message::Sbs(message) => Some(self.decoded(message)),
             Message::Other => None,
         }
     }
 
-    fn squitter(&mut self, time: i64, frame: &[u8]) -> Option<(u32, Fact)> {
-        let squitter = squitter(frame)?;
-        let address = squitter.address;
+    fn squitter(&mut self, time: i64, frame: &[u8]) -> Option<Decoded> {
+        let Squitter {
+            address,
+            origin,
+            message,
+        } = squitter(frame)?;
+        let address = if origin.is_icao() {
+            address
+        } else {
+            address | NOT_ICAO
+        };
         self.counts.squitters += 1;
         self.counts.addresses.insert(address);
-        let fact = match squitter.message {
-            squitter::Message::Identity(callsign) => {
-                let callsign = printable(&callsign)?;
-                self.counts.callsigns.insert(address);
-                Fact::Identity(callsign)
-            }
+        let fact = match message {
+            squitter::Message::Identity(callsign) => self.identity(address, &callsign)?,
             squitter::Message::Position { half, altitude } => {
                 let place = self.place(time, address, half)?;
                 self.fix(address, place, altitude)?
@@ -100,16 +118,17 @@ impl Decoder {
                 speed,
                 angle,
                 climb,
-            } => Fact::Velocity {
-                speed,
-                angle,
-                climb: climb.unwrap_or(0),
-            },
+                above,
+            } => Fact::Velocity((speed, angle), climb, above),
             // 0000 is what a transponder sends that was never told a code.
             squitter::Message::Squawk(0) | squitter::Message::Other => return None,
             squitter::Message::Squawk(code) => Fact::Squawk(code),
         };
-        Some((address, fact))
+        Some(Decoded {
+            address,
+            origin,
+            facts: vec![fact],
+        })
     }
 
     /// Keeps a half, and gives the place if the other one was heard not long ago.
@@ -127,42 +146,61 @@ impl Decoder {
         position::place(other, half)
     }
 
-    fn fix(&mut self, address: u32, place: (f64, f64), altitude: Option<i32>) -> Option<Fact> {
-        if distance_nm(self.antenna, place) > RANGE_NM_MAX {
+    fn identity(&mut self, address: u32, callsign: &str) -> Option<Fact> {
+        let callsign = printable(callsign)?;
+        self.counts.callsigns.insert(address);
+        Some(Fact::Identity(callsign))
+    }
+
+    fn fix(&mut self, address: u32, place: (f64, f64), altitude: Option<Vertical>) -> Option<Fact> {
+        if self
+            .antenna
+            .is_some_and(|antenna| distance_nm(antenna, place) > RANGE_NM_MAX)
+        {
+            self.counts.out_of_range.get_or_insert(place);
             return None;
         }
         self.counts.fixes += 1;
         self.counts.aircraft.insert(address);
-        Some(Fact::Fix {
-            latitude: place.0,
-            longitude: place.1,
-            altitude,
-        })
+        Some(Fact::Fix(place, altitude))
     }
 
-    /// A message that the receiver decoded: types 1 to 4 are extended squitters.
-    fn decoded(&mut self, message: &SbsMessage) -> Option<(u32, Fact)> {
-        let address = message.address;
-        if (1..=4).contains(&message.kind) {
+    /// A message that the receiver decoded. Whatever its type, each field counts that it has.
+    fn decoded(&mut self, message: &SbsMessage) -> Decoded {
+        let address = if message.is_icao {
+            message.address
+        } else {
+            message.address | NOT_ICAO
+        };
+        let is_squitter = (1..=4).contains(&message.kind);
+        if is_squitter {
             self.counts.squitters += 1;
             self.counts.addresses.insert(address);
         }
-        let fact = match message.kind {
-            1 => {
-                let callsign = printable(message.callsign.as_deref()?)?;
-                self.counts.callsigns.insert(address);
-                Fact::Identity(callsign)
-            }
-            3 => self.fix(address, message.place?, message.altitude)?,
-            4 => Fact::Velocity {
-                speed: message.speed?,
-                angle: message.angle?,
-                climb: message.climb.unwrap_or(0),
-            },
-            6 => Fact::Squawk(message.squawk?),
-            _ => return None,
+        let origin = match (message.is_mlat, message.is_icao, is_squitter) {
+            (true, ..) => Origin::Mlat,
+            (_, false, _) => Origin::Other,
+            (_, true, true) => Origin::AdsbIcao,
+            (_, true, false) => Origin::ModeS,
         };
-        Some((address, fact))
+        let motion = message.speed.zip(message.angle);
+        let facts = [
+            match message.place {
+                Some(place) => self.fix(address, place, message.altitude),
+                None => message.altitude.map(Fact::Height),
+            },
+            message
+                .callsign
+                .as_ref()
+                .and_then(|callsign| self.identity(address, callsign)),
+            motion.map(|motion| Fact::Velocity(motion, message.climb, None)),
+            message.squawk.map(Fact::Squawk),
+        ];
+        Decoded {
+            address,
+            origin,
+            facts: facts.into_iter().flatten().collect(),
+        }
     }
 }
 

@@ -2,14 +2,14 @@
 //!
 //! The same file gives the same reports with the same numbers, whoever reads it and however fast.
 //! That is what lets two sensors watch one feed, and a sensor take up the work of one that died.
-//! A frame of a file without times is heard at its line's number divided by the rate.
 
-use super::decode::{Decoder, Fact, bearing_deg, distance_nm};
-use super::frame::{Format, Frame, Splitter};
-use super::source::{Piece, Source, now_microseconds};
-use crate::data::{FeedFacts, FeedOptions, Point, Report};
+use super::decode::{Decoded, Decoder, Fact, RANGE_NM_MAX, bearing_deg, distance_nm};
+use super::reader::{Heard, Reader};
+use super::source::{SAMPLE, now_microseconds};
+use super::squitter::Vertical;
+use crate::data::{FeedFacts, FeedOptions, Note, Point, Report};
 use cmsl_runtime::Outside;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The kinds of reports, as the enum `report_kind` of the program has them.
@@ -21,6 +21,7 @@ mod kind {
     pub const PLOT: i32 = 4;
     pub const SECTOR: i32 = 5;
     pub const END: i32 = 6;
+    pub const HEIGHT: i32 = 7;
 }
 
 /// An altitude that is not known, as the program writes it.
@@ -39,86 +40,87 @@ const SECTOR: i64 = 500_000;
 const RANGE_STEPS_PER_NM: f64 = 16.0;
 const BEARING_STEPS: f64 = 4096.0;
 
-/// The most reports that one reading returns; the rest stays for the next.
-const REPORTS_MAX: usize = 512;
+/// The most frames that one reading covers. All sensors go through a dense feed at the same pace
+/// so.
+const FRAMES_MAX: usize = 1024;
 
 /// An open feed with its decoder.
 pub struct Feed {
     outside: Outside,
     options: FeedOptions,
-    source: Source,
-    splitter: Splitter,
+    reader: Reader,
     decoder: Decoder,
     started: Duration,
-    ends: Option<Duration>,
-    clock: Clock,
-    waiting: VecDeque<Report>,
-    held: Option<(i64, Frame)>,
+    waiting: Vec<Report>,
+    held: Option<Heard>,
+    /// The time of the last message.
+    latest: i64,
+    /// The last reading left frames that were due.
+    is_behind: bool,
     sequence: i64,
-    facts: FeedFacts,
     plotted: BTreeMap<u32, i64>,
     sector: Option<i64>,
-    source_ended: bool,
     end_reported: bool,
-}
-
-/// The feed's time: never backwards.
-#[derive(Default)]
-struct Clock {
-    latest: i64,
-    arrival: i64,
-    shift: i64,
 }
 
 impl Feed {
     /// Opens a feed; reports up to number `options.after` are read and not handed out.
     pub fn new(outside: &mut Outside, options: &FeedOptions) -> Result<Self, String> {
-        let format = Format::named(&options.format)?;
-        if !(options.rate.is_finite() && options.rate > 0.0) {
-            return Err(format!(
-                "a feed has more than {} frames a second",
-                options.rate
-            ));
-        }
-        let source = Source::open(outside, &options.place, options.once)?;
-        // Live reports have no past to read again: numbering goes on where it was.
-        let sequence = if source.is_live() { options.after } else { 0 };
-        let limit = (options.seconds > 0.0).then(|| Duration::from_secs_f64(options.seconds));
-        let started = outside.monotonic();
+        let reader = Reader::open(outside, options)?;
         Ok(Self {
+            // Live reports have no past to read again: numbering goes on where it was.
+            sequence: if reader.is_live() { options.after } else { 0 },
             outside: outside.clone(),
-            source,
-            splitter: Splitter::new(format),
-            decoder: Decoder::new((options.latitude, options.longitude)),
-            started,
-            ends: limit.and_then(|limit| started.checked_add(limit)),
-            clock: Clock::default(),
-            waiting: VecDeque::new(),
+            options: options.clone(),
+            reader,
+            decoder: Decoder::new(Some((options.latitude, options.longitude))),
+            started: outside.monotonic(),
+            waiting: Vec::new(),
             held: None,
-            sequence,
-            facts: FeedFacts::default(),
+            latest: 0,
+            is_behind: false,
             plotted: BTreeMap::new(),
             sector: None,
-            source_ended: false,
             end_reported: false,
-            options: options.clone(),
         })
     }
 
     /// The reports that are due after `seconds` of waiting; the last of a feed is its end.
-    pub fn read(&mut self, seconds: f64) -> Result<Vec<Report>, String> {
+    pub fn read(&mut self, seconds: f64) -> Vec<Report> {
         let wait = Duration::try_from_secs_f64(seconds).unwrap_or_default();
         let deadline = self.outside.monotonic() + wait;
-        if self.waiting.len() < REPORTS_MAX {
-            self.advance(deadline)?;
+        let due = if !self.reader.is_live() && self.options.speed > 0.0 {
+            if !self.is_behind {
+                self.outside.sleep(wait);
+            }
+            (self.elapsed_s() * 1e6 * self.options.speed) as i64
+        } else if self.reader.is_live() {
+            i64::MAX
+        } else {
+            self.held = self.held.take().or_else(|| self.reader.next(deadline));
+            self.held
+                .as_ref()
+                .map_or(0, |held| held.played + UNPACED_STEP)
+        };
+        let is_over = self.options.seconds > 0.0 && self.elapsed_s() >= self.options.seconds;
+        if is_over {
+            self.reader.stop();
         }
-        let count = self.waiting.len().min(REPORTS_MAX);
-        Ok(self.waiting.drain(..count).collect())
+        self.is_behind = !self.end_reported && (0..FRAMES_MAX).all(|_| self.advance(due, deadline));
+        if self.reader.has_ended || (is_over && !self.is_behind) {
+            self.report_end();
+        }
+        std::mem::take(&mut self.waiting)
     }
 
     /// Whether the end has been handed out.
     pub fn at_end(&self) -> bool {
-        self.end_reported && self.waiting.is_empty()
+        self.end_reported
+    }
+
+    /// Whether more is due already.
+    pub fn is_behind(&self) -> bool {
+        self.is_behind
     }
 
     /// What the feed held so far.
@@ -131,157 +133,82 @@ impl Feed {
             callsigns: length(counts.callsigns.len()),
             fixes: counts.fixes,
             aircraft: length(counts.aircraft.len()),
-            last_time: self.clock.latest,
-            ..self.facts.clone()
+            last_time: self.latest,
+            ..self.reader.facts.clone()
         }
     }
 
-    /// Decodes what is due by `deadline`.
-    fn advance(&mut self, deadline: Duration) -> Result<(), String> {
-        let live = self.source.is_live();
-        let paced = self.options.speed > 0.0 && !live;
-        if paced {
-            let now = self.outside.monotonic();
-            self.outside.sleep(deadline.saturating_sub(now));
+    /// What there is to say about it since the last time.
+    pub fn notes(&mut self) -> Vec<Note> {
+        // Its rate is known, and what lies out of range in it is an error of the air.
+        if self.options.place == SAMPLE {
+            return Vec::new();
         }
-        let due = if live {
-            i64::MAX
-        } else if paced {
-            self.paced_time()
-        } else {
-            self.clock.latest.saturating_add(UNPACED_STEP)
-        };
-        while self.waiting.len() < REPORTS_MAX {
-            if let Some((time, frame)) = self.held.take() {
-                if time > due {
-                    self.held = Some((time, frame));
-                    return Ok(());
-                }
-                self.hear(time, &frame);
-            } else if let Some(item) = self.splitter.next() {
-                self.facts.frames += 1;
-                match item {
-                    Ok(frame) => self.held = Some((self.time_of(&frame), frame)),
-                    Err(corrupt) => self.count_corrupt(corrupt.0),
-                }
-            } else if self.source_ended
-                || self.ends.is_some_and(|end| self.outside.monotonic() >= end)
-            {
-                self.report_end();
-                return Ok(());
-            } else {
-                match self.source.next(&self.outside, deadline)? {
-                    Piece::Bytes(bytes, arrival) => {
-                        self.clock.arrival = arrival;
-                        self.splitter.push(&bytes);
-                    }
-                    Piece::Connected => {
-                        self.splitter = Splitter::new(Format::named(&self.options.format)?)
-                    }
-                    Piece::Nothing if self.outside.monotonic() >= deadline => return Ok(()),
-                    Piece::Nothing => {}
-                    Piece::End => {
-                        self.source_ended = true;
-                        self.splitter.finish();
-                    }
-                }
+        if let Some((latitude, longitude)) = self.decoder.counts.out_of_range {
+            let text = format_args!(
+                "positions more than {RANGE_NM_MAX} NM from the antenna are left out, the first at \
+                 {latitude:.2},{longitude:.2}; --antenna LAT,LON says where it stands"
+            );
+            self.reader.notes.add("range", text);
+        }
+        self.reader.notes.take()
+    }
+
+    /// Decodes the next frame; false if none is due, or comes until `deadline`.
+    fn advance(&mut self, due: i64, deadline: Duration) -> bool {
+        match self.held.take().or_else(|| self.reader.next(deadline)) {
+            Some(heard) if heard.played <= due => {
+                self.hear(&heard);
+                return true;
             }
+            Some(heard) => self.held = Some(heard),
+            // Real time passes under an empty sky, too.
+            None => self.reader.now().into_iter().for_each(|now| self.turn(now)),
         }
-        Ok(())
+        false
     }
 
-    /// How far the feed should have got by now: from the common start of all sensors, if there is
-    /// one.
-    fn paced_time(&self) -> i64 {
-        let elapsed = if self.options.origin > 0 {
-            (now_microseconds(&self.outside) - self.options.origin).max(0) as f64
+    /// Seconds since the common start of all sensors, if there is one.
+    fn elapsed_s(&self) -> f64 {
+        if self.options.origin > 0 {
+            (now_microseconds(&self.outside) - self.options.origin).max(0) as f64 / 1e6
         } else {
-            (self.outside.monotonic() - self.started).as_micros() as f64
-        };
-        (elapsed * self.options.speed) as i64
-    }
-
-    fn time_of(&mut self, frame: &Frame) -> i64 {
-        let time = match frame.time {
-            Some(time) => time,
-            None if self.source.is_live() => self.clock.arrival,
-            None => {
-                let line = (self.facts.frames - 1) as f64;
-                (line / self.options.rate * 1e6).round() as i64
-            }
-        };
-        // A receiver that started again counts from zero: go on from where it was. Small steps back
-        // are frames that overtook each other.
-        let time = time.saturating_add(self.clock.shift);
-        if time + ROTATION < self.clock.latest {
-            self.clock.shift += self.clock.latest - time;
-        }
-        self.clock.latest = self.clock.latest.max(time);
-        self.clock.latest
-    }
-
-    fn count_corrupt(&mut self, shown: String) {
-        self.facts.corrupted += 1;
-        if self.facts.corrupted == 1 {
-            self.facts.first_corrupted = self.facts.frames;
-            self.facts.corrupted_text = shown;
+            (self.outside.monotonic() - self.started).as_secs_f64()
         }
     }
 
-    fn hear(&mut self, time: i64, frame: &Frame) {
-        let fact = self.decoder.decode(time, &frame.message);
+    fn hear(&mut self, heard: &Heard) {
+        let time = heard.time;
+        self.latest = time;
         if self.options.radar {
             self.turn(time);
-            if let Some((
-                address,
-                Fact::Fix {
-                    latitude,
-                    longitude,
-                    ..
-                },
-            )) = fact
-            {
-                self.plot(time, address, (latitude, longitude));
-            }
+        }
+        let Some(Decoded {
+            address,
+            origin,
+            facts,
+        }) = self.decoder.decode(time, &heard.message)
+        else {
             return;
-        }
-        let Some((address, fact)) = fact else { return };
-        let mut report = Report {
-            address: i32::try_from(address).unwrap_or(0),
-            place: place(time, 0.0, 0.0, NO_ALTITUDE),
-            ..Report::default()
         };
-        match fact {
-            Fact::Fix {
-                latitude,
-                longitude,
-                altitude,
-            } => {
-                report.kind = kind::FIX;
-                report.place = place(time, latitude, longitude, altitude.unwrap_or(NO_ALTITUDE));
-            }
-            Fact::Identity(callsign) => {
-                report.kind = kind::IDENTITY;
-                report.callsign = callsign;
-            }
-            Fact::Velocity {
-                speed,
-                angle,
-                climb,
-            } => {
-                report.kind = kind::VELOCITY;
-                (report.speed, report.angle, report.climb) = (speed, angle, climb);
-            }
-            Fact::Squawk(code) => {
-                report.kind = kind::SQUAWK;
-                report.squawk = code;
+        for (index, fact) in facts.into_iter().enumerate() {
+            match fact {
+                Fact::Fix(position, _) if self.options.radar => self.plot(time, address, position),
+                _ if self.options.radar => {}
+                fact => self.number(Report {
+                    address: i32::try_from(address).unwrap_or(0),
+                    source: origin as i32,
+                    same_message: index > 0,
+                    own_time: self.reader.has_own_times(),
+                    ..report_of(time, fact)
+                }),
             }
         }
-        self.number(report);
     }
 
     /// The radar turns: where it points is a report, so that silence is a silence of the sensor.
     fn turn(&mut self, time: i64) {
+        self.latest = time;
         let sector = time / SECTOR;
         if self
             .sector
@@ -325,7 +252,7 @@ impl Feed {
             return;
         }
         self.end_reported = true;
-        let place = place(self.clock.latest, 0.0, 0.0, NO_ALTITUDE);
+        let place = place(self.latest, 0.0, 0.0, NO_ALTITUDE);
         self.number(Report {
             kind: kind::END,
             place,
@@ -338,8 +265,44 @@ impl Feed {
         if self.sequence > self.options.after {
             report.sensor = self.options.sensor;
             report.sequence = self.sequence;
-            self.waiting.push_back(report);
+            self.waiting.push(report);
         }
+    }
+}
+
+fn report_of(time: i64, fact: Fact) -> Report {
+    let feet = |vertical: Option<Vertical>, is_geometric: bool| {
+        vertical
+            .filter(|vertical| vertical.is_geometric == is_geometric)
+            .map_or(NO_ALTITUDE, |vertical| vertical.feet)
+    };
+    let at = |kind: i32, (latitude, longitude): (f64, f64), altitude: Option<Vertical>| Report {
+        kind,
+        place: place(time, latitude, longitude, feet(altitude, false)),
+        geometric: feet(altitude, true),
+        ..Report::default()
+    };
+    let nowhere = |kind: i32| at(kind, (0.0, 0.0), None);
+    match fact {
+        Fact::Fix(position, altitude) => at(kind::FIX, position, altitude),
+        Fact::Height(altitude) => at(kind::HEIGHT, (0.0, 0.0), Some(altitude)),
+        Fact::Identity(callsign) => Report {
+            callsign,
+            ..nowhere(kind::IDENTITY)
+        },
+        Fact::Velocity((speed, angle), climb, above) => Report {
+            speed,
+            angle,
+            climb: climb.map_or(0, |climb| climb.feet),
+            // The order of the program's enum `rate_kind`.
+            climb_kind: climb.map_or(0, |climb| 1 + i32::from(climb.is_geometric)),
+            geometric: above.unwrap_or(NO_ALTITUDE),
+            ..nowhere(kind::VELOCITY)
+        },
+        Fact::Squawk(squawk) => Report {
+            squawk,
+            ..nowhere(kind::SQUAWK)
+        },
     }
 }
 

@@ -1,23 +1,28 @@
-//! Bytes of a feed to frames: the three formats that receivers speak.
+//! Bytes of a feed to frames, in whichever of the formats that receivers speak.
 //!
 //! A `Splitter` takes bytes in pieces of any size, from a file or from a socket, and gives one item
 //! for each frame. Whatever cannot be a frame is an item too, so that it is counted and shown; the
-//! splitter then goes on with the next one. It holds at most one unfinished frame.
+//! splitter then goes on with the next one. The items do not depend on where the pieces end.
 
+use super::avr;
+use super::beast::{self, Found};
 use super::sbs::{self, SbsMessage};
 
 /// A line longer than this is no frame of any format.
 const LINE_BYTES_MAX: usize = 1024;
-
-/// Beast's escape and start byte.
-const ESCAPE: u8 = 0x1a;
+/// So much is shown of what is no frame.
+const SHOWN_BYTES: usize = 40;
+/// What dump1090 prints below a frame begins with one of these.
+const DESCRIPTIONS: [&str; 6] = ["CRC:", "RSSI:", "Score:", "Time:", "DF", "hex:"];
 
 /// How the frames are written down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
-    /// `*hex;`, or `@` with six bytes of time before the frame; port 30002.
+    /// The first frame tells.
+    Any,
+    /// Frames as hexadecimal text; port 30002.
     Avr,
-    /// Binary with a 12 MHz time; port 30005.
+    /// Binary with the receiver's time; port 30005.
     Beast,
     /// Decoded messages as comma-separated values; port 30003.
     Sbs,
@@ -26,12 +31,13 @@ pub enum Format {
 impl Format {
     /// The format with this name.
     pub fn named(name: &str) -> Result<Self, String> {
-        match name {
-            "avr" => Ok(Self::Avr),
+        match name.to_ascii_lowercase().as_str() {
+            "auto" => Ok(Self::Any),
+            "avr" | "raw" => Ok(Self::Avr),
             "beast" => Ok(Self::Beast),
-            "sbs" => Ok(Self::Sbs),
-            other => Err(format!(
-                "`{other}` is no feed format; avr, beast and sbs are"
+            "sbs" | "basestation" => Ok(Self::Sbs),
+            _ => Err(format!(
+                "`{name}` is no feed format; avr, beast and sbs are"
             )),
         }
     }
@@ -42,24 +48,49 @@ impl Format {
 pub enum Message {
     /// A Mode S frame of 7 or 14 bytes.
     ModeS(Vec<u8>),
+    /// One that was made up for a position which several receivers have measured.
+    Mlat(Vec<u8>),
     /// A message that the receiver has decoded already.
     Sbs(SbsMessage),
-    /// A frame of another kind (Mode A/C, receiver status).
+    /// A frame of another kind (Mode A/C, heartbeat, receiver status).
     Other,
+}
+
+/// The time of a frame, as the feed has it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stamp {
+    /// 48 bits of a receiver: a count at 12 MHz, or a GPS time of day.
+    Ticks(i64),
+    /// Microseconds: since 1970, or since any other beginning.
+    Micros(i64),
+    /// Microseconds since midnight, on a date of which day and month cannot be told apart.
+    Ambiguous(i64),
 }
 
 /// One frame.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Frame {
-    /// When it was heard, in microseconds of the receiver's clock, where the feed says so.
-    pub time: Option<i64>,
-    /// What was heard.
+    pub stamp: Option<Stamp>,
     pub message: Message,
 }
 
-/// A piece of a feed that is no frame, as text to show.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Corrupt(pub String);
+impl Frame {
+    /// One that says nothing about aircraft, and so nothing about the time either.
+    pub const OTHER: Self = Self {
+        stamp: None,
+        message: Message::Other,
+    };
+}
+
+/// A piece of a feed.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Item {
+    Frame(Frame),
+    /// The time of the frame before.
+    Stamp(Stamp),
+    /// What is no frame, as text to show.
+    Corrupt(String),
+}
 
 /// Finds the frames in a stream of bytes.
 #[derive(Debug)]
@@ -67,7 +98,16 @@ pub struct Splitter {
     format: Format,
     buffer: Vec<u8>,
     position: usize,
-    in_long_line: bool,
+    /// The line so far; in Beast, the beginning of what is no frame.
+    line: String,
+    /// A line was a frame: this is text.
+    has_lines: bool,
+    /// A line was a frame or corrupt: no header follows.
+    has_begun: bool,
+    in_description: bool,
+    /// The fields of the longest SBS line.
+    fields_max: usize,
+    is_finished: bool,
 }
 
 impl Splitter {
@@ -77,7 +117,12 @@ impl Splitter {
             format,
             buffer: Vec::new(),
             position: 0,
-            in_long_line: false,
+            line: String::new(),
+            has_lines: false,
+            has_begun: false,
+            in_description: false,
+            fields_max: 0,
+            is_finished: false,
         }
     }
 
@@ -90,172 +135,124 @@ impl Splitter {
 
     /// Says that no bytes follow: an unfinished line is a line.
     pub fn finish(&mut self) {
-        if self.format != Format::Beast && self.position < self.buffer.len() {
-            self.buffer.push(b'\n');
-        }
+        self.is_finished = true;
     }
 
-    /// The next frame, if it is there as a whole.
-    pub fn next(&mut self) -> Option<Result<Frame, Corrupt>> {
-        match self.format {
-            Format::Beast => self.next_beast(),
-            Format::Avr | Format::Sbs => self.next_line(),
-        }
-    }
-
-    fn rest(&self) -> &[u8] {
-        self.buffer.get(self.position..).unwrap_or_default()
-    }
-
-    fn next_line(&mut self) -> Option<Result<Frame, Corrupt>> {
-        loop {
-            let rest = self.rest();
-            let Some(length) = rest.iter().position(|byte| *byte == b'\n') else {
-                if rest.len() > LINE_BYTES_MAX {
-                    let shown = corrupt(rest);
-                    self.position = self.buffer.len();
-                    let first = !std::mem::replace(&mut self.in_long_line, true);
-                    return first.then_some(Err(shown));
+    /// The next item, if it is there as a whole.
+    pub fn next(&mut self) -> Option<Item> {
+        while let Some(rest @ &[byte, ..]) = self.buffer.get(self.position..) {
+            let may_be_beast =
+                self.format == Format::Beast || (self.format == Format::Any && !self.has_lines);
+            match if may_be_beast {
+                beast::read(rest)
+            } else {
+                Found::Nothing
+            } {
+                Found::Unfinished if !self.is_finished => return None,
+                Found::Frame(..) if !self.line.is_empty() => return Some(self.corrupt()),
+                Found::Frame(length, frame) => {
+                    self.format = Format::Beast;
+                    self.position += length;
+                    if let Some(frame) = frame {
+                        return Some(Item::Frame(frame));
+                    }
                 }
-                return None;
-            };
-            let line = rest.get(..length).unwrap_or_default().trim_ascii();
-            let item = match self.format {
-                _ if line.is_empty() => None,
-                Format::Sbs => Some(sbs::parse(line).ok_or_else(|| corrupt(line))),
-                _ => Some(avr(line).ok_or_else(|| corrupt(line))),
-            };
-            self.position += length + 1;
-            let tail_of_long_line = std::mem::take(&mut self.in_long_line);
-            if let Some(item) = item
-                && !tail_of_long_line
-            {
-                return Some(item);
+                Found::Unfinished | Found::Nothing => {
+                    self.position += 1;
+                    if let Some(item) = self.take(byte) {
+                        return Some(item);
+                    }
+                }
             }
+        }
+        if !self.is_finished || self.line.is_empty() {
+            return None;
+        }
+        // A number that is cut is a number still.
+        let is_cut = self.fields_max >= sbs::FIELDS
+            && self.line.starts_with("MSG")
+            && fields(&self.line).len() < sbs::FIELDS;
+        if self.format == Format::Beast || is_cut {
+            Some(self.corrupt())
+        } else {
+            self.end_line()
         }
     }
 
-    fn next_beast(&mut self) -> Option<Result<Frame, Corrupt>> {
-        let rest = self.rest();
-        let start = rest.iter().position(|byte| *byte == ESCAPE);
-        match start {
-            None if rest.is_empty() => return None,
-            None => {
-                let shown = corrupt(rest);
-                self.position = self.buffer.len();
-                return Some(Err(shown));
-            }
-            Some(0) => {}
-            Some(before) => {
-                let shown = corrupt(rest.get(..before).unwrap_or_default());
-                self.position += before;
-                return Some(Err(shown));
-            }
+    /// Takes a byte that is no part of a Beast frame. All text that counts is ASCII: without zeros,
+    /// byte order marks and no-break spaces, UTF-8 and UTF-16 are alike.
+    fn take(&mut self, byte: u8) -> Option<Item> {
+        match byte {
+            b'\n' | b'\r' if self.format != Format::Beast => return self.end_line(),
+            _ if self.line.len() > LINE_BYTES_MAX => {}
+            b'\t' | b' '..=b'~' => self.line.push(char::from(byte)),
+            _ if self.format == Format::Beast => self.line.push('.'),
+            0 | 0xa0 | 0xbb | 0xbf | 0xc2 | 0xef | 0xfe | 0xff => {}
+            _ => self.line.push('?'),
         }
-        let kind = *rest.get(1)?;
-        let payload = match kind {
-            b'1' => 2,
-            b'2' => 7,
-            b'3' | b'4' => 14,
-            _ => {
-                let shown = corrupt(rest.get(..2).unwrap_or_default());
-                self.position += 2;
-                return Some(Err(shown));
-            }
-        };
-        let mut body = Vec::with_capacity(7 + payload);
-        let mut at = 2;
-        while body.len() < 7 + payload {
-            let byte = *rest.get(at)?;
-            if byte == ESCAPE && *rest.get(at + 1)? != ESCAPE {
-                // The next frame begins inside this one: a piece was lost on the way.
-                let shown = corrupt(rest.get(..at).unwrap_or_default());
-                self.position += at;
-                return Some(Err(shown));
-            }
-            at += if byte == ESCAPE { 2 } else { 1 };
-            body.push(byte);
-        }
-        self.position += at;
-        let (time, payload) = body.split_at_checked(7)?;
-        let ticks = time
+        None
+    }
+
+    fn end_line(&mut self) -> Option<Item> {
+        let line = self.line.trim();
+        let is_comment = ["#", "//", "sep="]
             .iter()
-            .take(6)
-            .fold(0_i64, |sum, byte| (sum << 8) | i64::from(*byte));
-        let message = match kind {
-            b'2' | b'3' => Message::ModeS(payload.to_vec()),
-            _ => Message::Other,
+            .any(|mark| line.starts_with(mark));
+        let item = if line.is_empty() || is_comment {
+            None
+        } else if let Some((frame, fields)) = self.frame(line) {
+            (self.has_lines, self.has_begun, self.in_description) = (true, true, false);
+            self.fields_max = self.fields_max.max(fields);
+            Some(Item::Frame(frame))
+        } else if (self.in_description && !line.starts_with(avr::MARKS))
+            || (self.has_lines && DESCRIPTIONS.iter().any(|word| line.starts_with(word)))
+        {
+            self.in_description = true;
+            avr::described_time(line).map(Item::Stamp)
+        } else if !std::mem::replace(&mut self.has_begun, true) && is_header(line) {
+            None
+        } else {
+            Some(self.corrupt())
         };
-        Some(Ok(Frame {
-            time: (ticks > 0).then_some(ticks / 12),
-            message,
-        }))
+        self.line.clear();
+        item
+    }
+
+    /// The frame in a line, and how many fields that has.
+    fn frame(&self, line: &str) -> Option<(Frame, usize)> {
+        let fields = (line.len() <= LINE_BYTES_MAX).then(|| fields(line))?;
+        let frame = match self.format {
+            Format::Avr => avr::parse(&fields),
+            Format::Sbs => sbs::parse(&fields),
+            Format::Any | Format::Beast => sbs::parse(&fields).or_else(|| avr::parse(&fields)),
+        };
+        Some((frame?, fields.len()))
+    }
+
+    fn corrupt(&mut self) -> Item {
+        self.line.truncate(SHOWN_BYTES);
+        Item::Corrupt(std::mem::take(&mut self.line))
     }
 }
 
-/// One line of AVR text.
-fn avr(line: &[u8]) -> Option<Frame> {
-    let (first, rest) = line.split_first()?;
-    let digits = rest.strip_suffix(b";")?;
-    let bytes = hexadecimal(digits)?;
-    let (time, frame) = match first {
-        b'*' => (None, bytes.as_slice()),
-        b'@' => {
-            let (time, frame) = bytes.split_at_checked(6)?;
-            let ticks = time
-                .iter()
-                .fold(0_i64, |sum, byte| (sum << 8) | i64::from(*byte));
-            (Some(ticks / 12), frame)
-        }
-        _ => return None,
-    };
-    let message = match frame.len() {
-        2 => Message::Other,
-        7 | 14 => Message::ModeS(frame.to_vec()),
-        _ => return None,
-    };
-    Some(Frame { time, message })
+/// The names of columns.
+fn is_header(line: &str) -> bool {
+    let names = fields(line);
+    let is_name = |name: &&str| name.starts_with(|first: char| first.is_ascii_alphabetic());
+    names.len() > 1 && names.iter().all(is_name)
 }
 
-fn hexadecimal(digits: &[u8]) -> Option<Vec<u8>> {
-    if !digits.len().is_multiple_of(2) {
-        return None;
-    }
-    let value = |digit: u8| {
-        char::from(digit)
-            .to_digit(16)
-            .and_then(|value| u8::try_from(value).ok())
-    };
-    digits
-        .chunks_exact(2)
-        .map(|pair| match pair {
-            [high, low] => Some(value(*high)? << 4 | value(*low)?),
-            _ => None,
-        })
-        .collect()
-}
-
-/// The beginning of what is no frame, as printable text.
-fn corrupt(bytes: &[u8]) -> Corrupt {
-    let shown: String = String::from_utf8_lossy(bytes)
-        .chars()
-        .take(40)
-        .map(|letter| if letter.is_control() { '.' } else { letter })
-        .collect();
-    Corrupt(shown)
-}
-
-/// A frame as Beast binary, with a time in microseconds.
-pub fn beast(time: i64, payload: &[u8]) -> Vec<u8> {
-    let kind = if payload.len() == 7 { b'2' } else { b'3' };
-    let ticks = time.saturating_mul(12).to_be_bytes();
-    let mut bytes = vec![ESCAPE, kind];
-    // The low 48 bits of the time, a middling signal level, the frame; escapes are doubled.
-    for byte in ticks.iter().skip(2).chain(&[0x60]).chain(payload) {
-        bytes.push(*byte);
-        if *byte == ESCAPE {
-            bytes.push(ESCAPE);
-        }
-    }
-    bytes
+/// The fields of a line, without quotes. Between semicolons and tabs a comma is a decimal mark.
+fn fields(line: &str) -> Vec<&str> {
+    let inner = line.trim_end_matches([';', '"', ' ', ',']);
+    let separator = ['\t', ';']
+        .into_iter()
+        .find(|mark| inner.contains(*mark))
+        .unwrap_or(',');
+    let mut is_quoted = false;
+    let parts = line.split(|char| {
+        is_quoted ^= char == '"';
+        char == separator && !is_quoted
+    });
+    parts.map(|field| field.trim_matches(['"', ' '])).collect()
 }

@@ -6,10 +6,15 @@
 //! since 1970.
 
 use super::source::now_microseconds;
+use crate::data::Tally;
 use cmsl_runtime::Outside;
 use cmsl_runtime::outside::FileWriter;
+use std::collections::VecDeque;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+
+/// The times of so many batches are kept.
+const WAITS_KEPT: usize = 100;
 
 fn path_of(folder: &str, sensor: i32, generation: i32) -> PathBuf {
     Path::new(folder).join(format!("sensor-{sensor}-{generation}.journal"))
@@ -38,6 +43,10 @@ pub fn keep_journal(
 pub struct Journal {
     file: FileWriter,
     outside: Outside,
+    tally: Tally,
+    /// When the last batch left, and how long those before it waited, in microseconds.
+    left: i64,
+    waits: VecDeque<i64>,
 }
 
 impl Journal {
@@ -55,29 +64,59 @@ impl Journal {
         outside.create_folder(folder).map_err(failed)?;
         let file = outside.append(&path).map_err(failed)?;
         let outside = outside.clone();
-        let mut journal = Self { file, outside };
+        let tally = Tally {
+            acknowledged: after,
+            ..Tally::default()
+        };
+        let mut journal = Self {
+            file,
+            outside,
+            tally,
+            left: 0,
+            waits: VecDeque::new(),
+        };
         journal.line(&format!("sensor {sensor} {after}"))?;
         Ok(journal)
     }
 
     /// A batch leaves for the first time.
     pub fn sent(&mut self, first: i64, last: i64, digest: i64) -> Result<(), String> {
-        self.line(&format!(
-            "sent {first} {last} {digest} {}",
-            now_microseconds(&self.outside)
-        ))
+        (self.tally.sent, self.left) = (last, now_microseconds(&self.outside));
+        self.line(&format!("sent {first} {last} {digest} {}", self.left))
     }
 
     /// A batch leaves once more.
     pub fn resent(&mut self, first: i64, last: i64) -> Result<(), String> {
         let now = now_microseconds(&self.outside);
+        self.tally.resent += last - first + 1;
         self.line(&format!("resent {first} {last} {now}"))
     }
 
     /// All reports up to `last` are acknowledged.
     pub fn acknowledged(&mut self, last: i64) -> Result<(), String> {
         let now = now_microseconds(&self.outside);
+        self.tally.acknowledged = last;
+        self.waits.truncate(WAITS_KEPT - 1);
+        self.waits.push_front(now - self.left);
         self.line(&format!("acknowledged {last} {now}"))
+    }
+
+    /// The sensor's own counts, and how long its last batches waited.
+    pub fn counts(&self) -> Tally {
+        let mut waits = Vec::from(self.waits.clone());
+        waits.sort_unstable();
+        let at = |percent: usize| {
+            waits
+                .get(waits.len().saturating_sub(1) * percent / 100)
+                .copied()
+                .unwrap_or(0)
+        };
+        Tally {
+            p50: at(50),
+            p99: at(99),
+            longest: at(100),
+            ..self.tally
+        }
     }
 
     /// The sensor has done its work.

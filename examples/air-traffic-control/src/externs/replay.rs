@@ -3,29 +3,22 @@
 //! With `tcp://HOST:PORT` it connects there, as to the input port of a decoder; with `:PORT` or
 //! `listen://HOST:PORT` it waits for clients and plays the whole recording to each.
 
-use super::frame::{Format, Message, Splitter, beast};
-use super::source::{Piece, Source};
+use super::beast;
+use super::reader::Reader;
+use crate::data::FeedOptions;
 use cmsl_runtime::Outside;
 use cmsl_runtime::outside::Connection;
-use std::io::Write;
+use std::io::{BufWriter, Write};
 use std::time::Duration;
 
 /// How long a decoder may take to open its port.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Frames are sent in groups of this much feed time, in microseconds.
-const STEP: i64 = 20_000;
+/// Frames are sent in groups of this much time.
+const STEP: Duration = Duration::from_millis(5);
 
-/// Plays `place` and returns how many frames went out; as a server it returns never.
-pub fn replay(
-    outside: &mut Outside,
-    place: &str,
-    format: &str,
-    rate: f64,
-    speed: f64,
-    to: &str,
-) -> Result<i64, String> {
-    let format = Format::named(format)?;
+/// Plays a feed and returns how many frames went out; as a server it returns never.
+pub fn replay(outside: &mut Outside, options: &FeedOptions, to: &str) -> Result<i64, String> {
     if let Some(address) = to
         .strip_prefix("listen://")
         .or_else(|| to.strip_prefix(':').map(|_| to))
@@ -44,10 +37,11 @@ pub fn replay(
         );
         loop {
             let stream = listener.accept().map_err(|why| why.to_string())?;
-            let place = place.to_owned();
+            let options = options.clone();
             let play = move |outside: &mut Outside| {
-                // A client that goes away in the middle is its own business.
-                let _ = play(outside, &place, format, rate, speed, stream);
+                if let Err(why) = play(outside, &options, stream) {
+                    eprintln!("replay: {why}");
+                }
             };
             outside
                 .spawn("replay", play)
@@ -65,62 +59,34 @@ pub fn replay(
             Err(_) => outside.sleep(Duration::from_millis(50)),
         }
     };
-    play(outside, place, format, rate, speed, stream)
+    play(outside, options, stream)
 }
 
-fn play(
-    outside: &mut Outside,
-    place: &str,
-    format: Format,
-    rate: f64,
-    speed: f64,
-    mut stream: Connection,
-) -> Result<i64, String> {
-    let mut source = Source::open(outside, place, true)?;
-    let mut splitter = Splitter::new(format);
-    let begun = outside.monotonic();
-    let (mut lines, mut sent, mut step) = (0_i64, 0, 0);
-    let mut bytes = Vec::new();
-    loop {
-        while let Some(item) = splitter.next() {
-            lines += 1;
-            let Ok(frame) = item else { continue };
-            // A tick of zero means "no time", so the recording begins one microsecond late.
-            let computed = ((lines - 1) as f64 / rate * 1e6).round() as i64;
-            let time = frame.time.unwrap_or(computed).max(1);
-            if let Message::ModeS(payload) = &frame.message {
-                bytes.extend(beast(time, payload));
-                sent += 1;
-            }
-            if time / STEP > step {
-                step = time / STEP;
-                stream
-                    .write_all(&bytes)
-                    .map_err(|why| format!("the client went away: {why}"))?;
-                bytes.clear();
-                if speed > 0.0 {
-                    let due = Duration::from_secs_f64(time as f64 / 1e6 / speed);
-                    let elapsed = outside.monotonic() - begun;
-                    outside.sleep(due.saturating_sub(elapsed));
-                }
-            }
+fn play(outside: &mut Outside, options: &FeedOptions, stream: Connection) -> Result<i64, String> {
+    let mut reader = Reader::open(outside, options)?;
+    let (mut stream, begun, mut sent) = (BufWriter::new(stream), outside.monotonic(), 0);
+    let gone = |why| format!("the client went away: {why}");
+    while !reader.has_ended {
+        let Some(heard) = reader.next(outside.monotonic() + STEP) else {
+            stream.flush().map_err(gone)?;
+            continue;
+        };
+        // At full speed that is no duration.
+        let due = Duration::try_from_secs_f64(heard.played as f64 / 1e6 / options.speed);
+        let early = due
+            .unwrap_or_default()
+            .saturating_sub(outside.monotonic() - begun);
+        if early > STEP {
+            stream.flush().map_err(gone)?;
+            outside.sleep(early);
         }
-        match source.next(outside, Duration::ZERO)? {
-            Piece::Bytes(piece, _) => splitter.push(&piece),
-            Piece::End => break,
-            Piece::Connected | Piece::Nothing => {}
-        }
-        if bytes.len() > 1 << 20 {
-            stream
-                .write_all(&bytes)
-                .map_err(|why| format!("the client went away: {why}"))?;
-            bytes.clear();
+        if let Some(bytes) = beast::write(heard.time, &heard.message) {
+            stream.write_all(&bytes).map_err(gone)?;
+            sent += 1;
         }
     }
-    splitter.finish();
-    stream
-        .write_all(&bytes)
-        .and_then(|()| stream.flush())
-        .map_err(|why| why.to_string())?;
+    if sent == 0 {
+        return Err("the feed has no Mode S frames: --replay needs AVR or Beast".to_owned());
+    }
     Ok(sent)
 }

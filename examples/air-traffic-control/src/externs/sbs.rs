@@ -2,114 +2,115 @@
 //!
 //! `MSG,3,1,1,A4F1D0,1,2021/05/01,12:00:00.250,2021/05/01,12:00:00.260,,35000,,,33.9,-118.4,,,,,,`
 
+use super::date;
 use super::frame::{Frame, Message};
+use super::squitter::Vertical;
+
+/// A whole `MSG` line has so many fields.
+pub const FIELDS: usize = 22;
 
 /// The fields that the sensor uses; absent ones are empty in the line.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct SbsMessage {
-    /// Transmission type, 1 to 8.
+    /// Transmission type, 1 to 8; 0 for a line that only has a callsign.
     pub kind: u8,
     /// The aircraft's 24-bit address.
     pub address: u32,
+    /// Whether that is one which ICAO has given out.
+    pub is_icao: bool,
+    /// Whether receivers have measured the position.
+    pub is_mlat: bool,
     /// Callsign.
     pub callsign: Option<String>,
-    /// Barometric altitude in feet.
-    pub altitude: Option<i32>,
+    /// Feet.
+    pub altitude: Option<Vertical>,
     /// Ground speed in knots.
     pub speed: Option<f64>,
     /// Track angle in degrees.
     pub angle: Option<f64>,
-    /// Position in degrees.
+    /// Position in degrees, if it is one in the air.
     pub place: Option<(f64, f64)>,
     /// Feet a minute.
-    pub climb: Option<i32>,
+    pub climb: Option<Vertical>,
     /// Four octal digits.
     pub squawk: Option<i32>,
 }
 
-/// Reads one line; `None` if it is none of this format.
-pub fn parse(line: &[u8]) -> Option<Frame> {
-    let line = std::str::from_utf8(line).ok()?;
-    let fields: Vec<&str> = line.split(',').map(str::trim).collect();
+/// Reads the fields of a line; `None` if it is none of this format.
+pub fn parse(fields: &[&str]) -> Option<Frame> {
     let field = |index: usize| fields.get(index).copied().filter(|text| !text.is_empty());
-    if fields.first() != Some(&"MSG") {
-        // SEL, ID, AIR, STA and CLK lines are of the format but tell nothing about positions.
-        let known = matches!(*fields.first()?, "SEL" | "ID" | "AIR" | "STA" | "CLK");
-        return known.then_some(Frame {
-            time: None,
-            message: Message::Other,
-        });
-    }
-    if fields.len() < 16 {
-        return None;
-    }
-    let kind: u8 = field(1)?
-        .parse()
-        .ok()
-        .filter(|kind| (1..=8).contains(kind))?;
-    let address = field(4).and_then(|text| u32::from_str_radix(text, 16).ok())?;
-    let place = match (number(field(14)), number(field(15))) {
-        (Some(latitude), Some(longitude)) if latitude.abs() <= 90.0 && longitude.abs() <= 180.0 => {
-            Some((latitude, longitude))
+    let name = field(0)?.to_ascii_uppercase();
+    let (kind, stamp) = match name.as_str() {
+        "MSG" | "MLAT" if fields.len() >= 8 => {
+            let kind = field(1)?
+                .trim_end_matches(".0")
+                .parse()
+                .ok()
+                .filter(|kind| (1..=8).contains(kind))?;
+            // When it was heard, or else when it was written down.
+            match [7, 9]
+                .into_iter()
+                .find_map(|at| Some((field(at - 1), field(at)?)))
+            {
+                Some((date, time)) => (kind, Some(date::stamp(date.unwrap_or(""), time)?)),
+                None => (kind, None),
+            }
         }
-        (None, None) => None,
+        // The times of these are those of a program that shows aircraft, not of the receiver.
+        "ID" | "SEL" => (0, None),
+        "AIR" | "STA" | "CLK" => return Some(Frame::OTHER),
         _ => return None,
     };
+    let number = |index: usize| field(index).and_then(number);
+    let vertical = |index: usize| field(index).and_then(vertical);
+    let place = match (field(14), field(15)) {
+        (None, None) => None,
+        _ => Some((
+            number(14).filter(|latitude| latitude.abs() <= 90.0)?,
+            number(15).filter(|longitude| longitude.abs() <= 180.0)?,
+        )),
+    };
+    let flies = kind != 2 && !matches!(field(21), Some("-1" | "1"));
+    let address = field(4)?;
     let message = SbsMessage {
         kind,
-        address: (address <= 0xff_ffff).then_some(address)?,
+        address: u32::from_str_radix(address.trim_start_matches('~'), 16)
+            .ok()
+            .filter(|address| *address <= 0xff_ffff)?,
+        is_icao: !address.starts_with('~'),
+        is_mlat: name == "MLAT",
         callsign: field(10).map(str::to_owned),
-        altitude: whole(field(11)),
-        speed: number(field(12)).filter(|speed| (0.0..=4096.0).contains(speed)),
-        angle: number(field(13)).filter(|angle| (0.0..=360.0).contains(angle)),
-        place,
-        climb: whole(field(16)),
-        squawk: whole(field(17)).filter(|squawk| (0..=7777).contains(squawk)),
-    };
-    let time = match (field(6), field(7)) {
-        (Some(date), Some(time)) => Some(microseconds(date, time)?),
-        _ => None,
+        altitude: vertical(11).filter(|_| flies),
+        speed: number(12).filter(|speed| (0.0..=4096.0).contains(speed)),
+        angle: number(13).filter(|angle| (0.0..=360.0).contains(angle)),
+        // Some programs write 0 and 0 for no position.
+        place: place.filter(|place| flies && *place != (0.0, 0.0)),
+        climb: vertical(16),
+        squawk: number(17)
+            .map(|code| code as i32)
+            .filter(|code| (1..=7777).contains(code)),
     };
     Some(Frame {
-        time,
+        stamp,
         message: Message::Sbs(message),
     })
 }
 
-fn number(text: Option<&str>) -> Option<f64> {
-    text?.parse().ok().filter(|number: &f64| number.is_finite())
+fn number(text: &str) -> Option<f64> {
+    text.replace(',', ".")
+        .parse()
+        .ok()
+        .filter(|number: &f64| number.abs() < 1e6)
 }
 
-fn whole(text: Option<&str>) -> Option<i32> {
-    // Some receivers write whole numbers with a fraction.
-    let number = number(text)?;
-    (number.abs() < 1e6).then_some(number as i32)
-}
-
-/// `2021/05/01` and `12:00:00.250` as microseconds since 1970.
-fn microseconds(date: &str, time: &str) -> Option<i64> {
-    let mut date = date.split('/').map(|part| part.parse::<i64>().ok());
-    let (year, month, day) = (date.next()??, date.next()??, date.next()??);
-    let (clock, fraction) = time.split_once('.').unwrap_or((time, ""));
-    let mut clock = clock.split(':').map(|part| part.parse::<i64>().ok());
-    let (hour, minute, second) = (clock.next()??, clock.next()??, clock.next()??);
-    let in_range = (1970..=9999).contains(&year)
-        && (1..=12).contains(&month)
-        && (1..=31).contains(&day)
-        && (0..24).contains(&hour)
-        && (0..60).contains(&minute)
-        && (0..=60).contains(&second);
-    if !in_range || fraction.len() > 6 || !fraction.bytes().all(|digit| digit.is_ascii_digit()) {
-        return None;
-    }
-    let fraction: i64 = format!("{fraction:0<6}").parse().ok()?;
-    // Days since 1970 in the Gregorian calendar, with years that begin in March.
-    let (year, month) = if month > 2 {
-        (year, month - 3)
-    } else {
-        (year - 1, month + 9)
-    };
-    let days = 365 * year + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day - 1;
-    let seconds = (days - 719_468) * 86_400 + hour * 3_600 + minute * 60 + second;
-    Some(seconds * 1_000_000 + fraction)
+fn vertical(text: &str) -> Option<Vertical> {
+    let digits = text.trim_end_matches('H');
+    // Nobody writes feet to the thousandth: `10,000` and `10.000` are ten thousand.
+    let parts = digits.trim_start_matches('-').split_once([',', '.']);
+    let is_grouped = parts.is_some_and(|(high, low)| high.len() <= 2 && low.len() == 3);
+    let feet = number(digits)? * if is_grouped { 1000.0 } else { 1.0 };
+    Some(Vertical {
+        feet: feet.round() as i32,
+        is_geometric: text.ends_with('H'),
+    })
 }

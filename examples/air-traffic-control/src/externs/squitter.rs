@@ -16,7 +16,42 @@ const DIVISOR: u32 = 0xff_f409;
 pub struct Squitter {
     /// The 24-bit address.
     pub address: u32,
+    pub origin: Origin,
     pub message: Message,
+}
+
+/// Who sends, and what kind of address it uses. The program's enum `origin` has the same order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    AdsbIcao,
+    /// ADS-B of something that has no transponder.
+    AdsbIcaoNt,
+    /// ADS-B of another link, repeated by a ground station.
+    AdsrIcao,
+    /// What a ground station's radar sees.
+    TisbIcao,
+    Mlat,
+    ModeS,
+    AdsbOther,
+    AdsrOther,
+    TisbTrackfile,
+    TisbOther,
+    Other,
+}
+
+impl Origin {
+    /// Whether the address is one which ICAO has given out.
+    pub fn is_icao(self) -> bool {
+        (self as u8) < Self::AdsbOther as u8
+    }
+}
+
+/// A height in feet, or its change in a minute.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Vertical {
+    pub feet: i32,
+    /// By satellites, above the ellipsoid; otherwise by the pressure of the air.
+    pub is_geometric: bool,
 }
 
 /// What a squitter says.
@@ -25,12 +60,17 @@ pub enum Message {
     /// Its callsign, without spaces; empty if it has none.
     Identity(String),
     /// Half of where it flies, and the altitude in feet.
-    Position { half: Half, altitude: Option<i32> },
+    Position {
+        half: Half,
+        altitude: Option<Vertical>,
+    },
     /// Over ground: knots, degrees from north, and feet a minute.
     Velocity {
         speed: f64,
         angle: f64,
-        climb: Option<i32>,
+        climb: Option<Vertical>,
+        /// By how many feet the geometric height is above the barometric one.
+        above: Option<i32>,
     },
     /// Its transponder code, the four octal digits read as a decimal number.
     Squawk(i32),
@@ -47,9 +87,28 @@ pub fn squitter(frame: &[u8]) -> Option<Squitter> {
     if !matches!(format >> 3, 17 | 18) || remainder(frame) != 0 {
         return None;
     }
+    let bits = Bits(u64::from_be_bytes([0, m1, m2, m3, m4, m5, m6, m7]));
+    let control = (format >> 3 == 18).then_some(format & 7);
+    let origin = match (control, has_other_address(&bits)) {
+        (None, _) => Origin::AdsbIcao,
+        (Some(0), _) => Origin::AdsbIcaoNt,
+        (Some(1), _) => Origin::AdsbOther,
+        (Some(2), false) => Origin::TisbIcao,
+        (Some(2), true) => Origin::TisbTrackfile,
+        (Some(5), _) => Origin::TisbOther,
+        (Some(6), false) => Origin::AdsrIcao,
+        (Some(6), true) => Origin::AdsrOther,
+        // Coarse TIS-B and the management of ground stations have other layouts.
+        (Some(_), _) => Origin::Other,
+    };
     Some(Squitter {
         address: u32::from_be_bytes([0, a1, a2, a3]),
-        message: message(&Bits(u64::from_be_bytes([0, m1, m2, m3, m4, m5, m6, m7]))),
+        origin,
+        message: if origin == Origin::Other {
+            Message::Other
+        } else {
+            message(&bits)
+        },
     })
 }
 
@@ -80,13 +139,28 @@ impl Bits {
     }
 }
 
+/// The flag by which a ground station says that the address is none of ICAO.
+fn has_other_address(bits: &Bits) -> bool {
+    let flag = match bits.number(1, 5) {
+        5..=8 => 21,
+        9..=18 | 20..=22 => 8,
+        19 => 9,
+        28 | 31 => 56,
+        29 => 51,
+        _ => return false,
+    };
+    bits.number(flag, flag) == 1
+}
+
 fn message(bits: &Bits) -> Message {
     match (bits.number(1, 5), bits.number(6, 8)) {
         (1..=4, _) => Message::Identity(callsign(bits)),
-        // From 20 on it is the height above the ellipsoid, and not that of the air's pressure.
-        (9..=18 | 20..=22, _) => Message::Position {
+        (kind @ (9..=18 | 20..=22), _) => Message::Position {
             half: half(bits),
-            altitude: pulses::altitude(bits.number(9, 20)),
+            altitude: pulses::altitude(bits.number(9, 20)).map(|feet| Vertical {
+                feet,
+                is_geometric: kind >= 20,
+            }),
         },
         (19, 1) => velocity(bits, 1),
         // Faster than sound.
@@ -137,7 +211,11 @@ fn velocity(bits: &Bits, step: i32) -> Message {
     Message::Velocity {
         speed: f64::from(east * east + north * north).sqrt(),
         angle: if angle < 0.0 { angle + 360.0 } else { angle },
-        climb: signed(bits.number(37, 37), bits.number(38, 46)).map(|steps| steps * 64),
+        climb: signed(bits.number(37, 37), bits.number(38, 46)).map(|steps| Vertical {
+            feet: steps * 64,
+            is_geometric: bits.number(36, 36) == 0,
+        }),
+        above: signed(bits.number(49, 49), bits.number(50, 56)).map(|steps| steps * 25),
     }
 }
 

@@ -1,27 +1,65 @@
-//! `aircraft.json` and `receiver.json` for viewers that know readsb: as files, and over HTTP.
+//! The page and its data over HTTP, and readsb's two files in a folder.
 //!
-//! The texts are made by the program; here they are only handed out. The server answers GET of the
-//! two names, whatever folder stands before them, one request a connection.
+//! The texts are made by the program; here they are only handed out, one request a connection.
+//! Hosts can be killed only through a page on loopback, with the token of the run. That is never
+//! served: it is in the address that is printed, behind the `#`.
 
+use super::system::{self, Control};
 use cmsl_runtime::Outside;
-use cmsl_runtime::outside::Connection;
-use std::io::{BufRead, BufReader, Read, Write};
+use cmsl_runtime::outside::{Connection, Listener};
+use std::collections::BTreeMap;
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The longest request head that is read.
-const REQUEST_BYTES_MAX: u64 = 8 * 1024;
+const REQUEST_BYTES_MAX: u64 = 16 * 1024;
+const CONNECTIONS_MAX: usize = 64;
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The hosts are asked no more often, however many look.
+const STATUS_AGE: Duration = Duration::from_millis(400);
 
+/// What viewers of readsb ask for, from any other page.
+const READSB: [&str; 2] = ["aircraft.json", "receiver.json"];
+const JSON: &str = "application/json";
+const SCRIPT: &str = "text/javascript";
+const FILES: [(&str, &str, &str); 6] = [
+    ("", "text/html", include_str!("../../page/index.html")),
+    (
+        "style.css",
+        "text/css",
+        include_str!("../../page/style.css"),
+    ),
+    ("page.js", SCRIPT, include_str!("../../page/page.js")),
+    ("scope.js", SCRIPT, include_str!("../../page/scope.js")),
+    ("system.js", SCRIPT, include_str!("../../page/system.js")),
+    (
+        "coast.json",
+        JSON,
+        include_str!("../../data/coast-los-angeles.json"),
+    ),
+];
+
+/// What all connections share.
 #[derive(Default)]
-struct Texts {
-    aircraft: String,
-    receiver: String,
+struct Site {
+    texts: Mutex<BTreeMap<String, String>>,
+    /// Until when it holds, and its text.
+    status: Mutex<(Duration, String)>,
+    control: Option<Control>,
+    /// The line that tells the user where the page is.
+    address: String,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Hands out the newest texts.
 pub struct Publisher {
-    texts: Arc<Mutex<Texts>>,
+    site: Arc<Site>,
     folder: Option<PathBuf>,
     outside: Outside,
 }
@@ -29,21 +67,12 @@ pub struct Publisher {
 impl Publisher {
     /// Serves on `address` and writes to `folder`; an empty text means neither.
     pub fn new(outside: &mut Outside, address: &str, folder: &str) -> Result<Self, String> {
-        let texts = Arc::new(Mutex::new(Texts::default()));
-        if !address.is_empty() {
-            let listener = outside
-                .listen(address)
-                .map_err(|why| format!("cannot serve on {address}: {why}"))?;
-            let shared = Arc::clone(&texts);
-            outside
-                .spawn("web", move |_| {
-                    while let Ok(stream) = listener.accept() {
-                        // A client that goes away in the middle is its own business.
-                        let _ = answer(stream, &shared);
-                    }
-                })
-                .map_err(|why| why.to_string())?;
-        }
+        let site = match address {
+            "" => Arc::default(),
+            _ => serve(outside, address).map_err(|why| {
+                format!("cannot serve on {address}: {why}; give --http another port, or 0 for any")
+            })?,
+        };
         let folder = (!folder.is_empty()).then(|| PathBuf::from(folder));
         if let Some(folder) = &folder {
             outside
@@ -51,63 +80,145 @@ impl Publisher {
                 .map_err(|why| format!("cannot write to `{}`: {why}", folder.display()))?;
         }
         Ok(Self {
-            texts,
+            site,
             folder,
             outside: outside.clone(),
         })
     }
 
-    /// Replaces both texts.
-    pub fn publish(&mut self, aircraft: &str, receiver: &str) -> Result<(), String> {
-        if let Some(folder) = &self.folder {
-            for (name, text) in [("aircraft.json", aircraft), ("receiver.json", receiver)] {
-                // Beside and renamed, so that a viewer never reads half a file.
-                let beside = folder.join(format!(".{name}.new"));
-                let outside = &self.outside;
-                outside
-                    .write(&beside, text)
-                    .and_then(|()| outside.rename(&beside, folder.join(name)))
-                    .map_err(|why| format!("cannot write {name}: {why}"))?;
-            }
+    /// The line that tells where the page is; empty if there is none.
+    pub fn address(&self) -> String {
+        self.site.address.clone()
+    }
+
+    /// Whether the page can kill hosts.
+    pub fn has_buttons(&self) -> bool {
+        self.site.control.is_some()
+    }
+
+    /// Replaces the text of this name.
+    pub fn publish(&mut self, name: &str, text: &str) -> Result<(), String> {
+        if let Some(folder) = self.folder.as_ref().filter(|_| READSB.contains(&name)) {
+            // Beside and renamed, so that a viewer never reads half a file.
+            let beside = folder.join(format!(".{name}.new"));
+            let outside = &self.outside;
+            outside
+                .write(&beside, text)
+                .and_then(|()| outside.rename(&beside, folder.join(name)))
+                .map_err(|why| format!("cannot write {name}: {why}"))?;
         }
-        let mut texts = self
-            .texts
-            .lock()
-            .map_err(|_| "the web server failed".to_owned())?;
-        aircraft.clone_into(&mut texts.aircraft);
-        receiver.clone_into(&mut texts.receiver);
+        lock(&self.site.texts).insert(name.to_owned(), text.to_owned());
         Ok(())
     }
 }
 
-fn answer(mut stream: Connection, texts: &Mutex<Texts>) -> std::io::Result<()> {
-    stream.set_timeout(Some(Duration::from_secs(5)))?;
-    let mut request = BufReader::new(stream.clone().take(REQUEST_BYTES_MAX));
-    let mut first = String::new();
-    request.read_line(&mut first)?;
-    let mut line = String::new();
-    while request.read_line(&mut line)? > 2 {
-        line.clear();
-    }
-    let mut words = first.split_whitespace();
-    let (method, path) = (
-        words.next().unwrap_or_default(),
-        words.next().unwrap_or_default(),
-    );
-    let name = path
-        .split('?')
-        .next()
-        .and_then(|path| path.rsplit('/').next())
-        .unwrap_or_default();
-    let (status, body) = match (method, name, texts.lock()) {
-        ("GET", "aircraft.json", Ok(texts)) => ("200 OK", texts.aircraft.clone()),
-        ("GET", "receiver.json", Ok(texts)) => ("200 OK", texts.receiver.clone()),
-        _ => ("404 Not Found", "{}".to_owned()),
+fn serve(outside: &Outside, address: &str) -> io::Result<Arc<Site>> {
+    let listener = match address.trim_start_matches(':').parse::<u16>() {
+        Ok(port) => outside.listen(&format!("127.0.0.1:{port}"))?,
+        Err(_) => outside.listen(address)?,
     };
-    write!(
-        stream,
-        "HTTP/1.1 {status}\r\nContent-Type: application/json\r\nAccess-Control-Allow-Origin: *\r\n\
-         Cache-Control: no-store\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
-        body.len()
-    )
+    let address = listener.address()?;
+    let is_loopback = address
+        .parse()
+        .is_ok_and(|at: SocketAddr| at.ip().is_loopback());
+    let control = Control::of(outside).filter(|_| is_loopback);
+    let token = control
+        .as_ref()
+        .map(|control| format!("#{}", control.token));
+    let address = format!("the scope: http://{address}/{}", token.unwrap_or_default());
+    let site = Arc::new(Site {
+        control,
+        address,
+        ..Site::default()
+    });
+    let shared = Arc::clone(&site);
+    outside.spawn("web", move |outside| accept(outside, &listener, &shared))?;
+    Ok(site)
+}
+
+fn accept(outside: &Outside, listener: &Listener, site: &Arc<Site>) {
+    loop {
+        match listener.accept() {
+            Ok(stream) if Arc::strong_count(site) < CONNECTIONS_MAX => {
+                let site = Arc::clone(site);
+                // A client that gets no answer, or goes away in the middle, asks again.
+                let _ = outside.spawn("request", move |outside| drop(site.answer(outside, stream)));
+            }
+            Ok(_) => {}
+            Err(_) => outside.sleep(STATUS_AGE),
+        }
+    }
+}
+
+impl Site {
+    fn answer(&self, outside: &Outside, mut stream: Connection) -> io::Result<()> {
+        stream.set_timeout(Some(TIMEOUT))?;
+        let lines = BufReader::new(stream.clone().take(REQUEST_BYTES_MAX)).lines();
+        let head: Vec<String> = lines
+            .take_while(|line| !matches!(line.as_deref(), Ok("")))
+            .collect::<Result<_, _>>()?;
+        let mut words = head.iter().take(1).flat_map(|line| line.split([' ', '?']));
+        let (method, path) = (
+            words.next().unwrap_or_default(),
+            words.next().unwrap_or_default(),
+        );
+        let (folder, name) = path.rsplit_once('/').unwrap_or_default();
+        let (status, kind, body) = match (method, folder.strip_prefix("/hosts/")) {
+            ("POST", Some(host)) if self.obeys(outside, &head, name, host) => {
+                ("200 OK", JSON, "{}".to_owned())
+            }
+            ("POST", _) => ("403 Forbidden", JSON, "{}".to_owned()),
+            _ => match (method == "GET")
+                .then(|| self.text(outside, name))
+                .flatten()
+            {
+                Some((kind, text)) => ("200 OK", kind, text),
+                None => ("404 Not Found", JSON, "{}".to_owned()),
+            },
+        };
+        let policy = if READSB.contains(&name) {
+            "Access-Control-Allow-Origin: *"
+        } else {
+            "Content-Security-Policy: default-src 'self'; img-src data:; frame-ancestors 'none'"
+        };
+        let answer = format!(
+            "HTTP/1.1 {status}\r\nContent-Type: {kind}; charset=utf-8\r\n{policy}\r\n\
+             X-Content-Type-Options: nosniff\r\nCache-Control: no-store\r\n\
+             Content-Length: {}\r\nConnection: close\r\n\r\n{body}",
+            body.len()
+        );
+        stream.write_all(answer.as_bytes())
+    }
+
+    fn obeys(&self, outside: &Outside, head: &[String], act: &str, host: &str) -> bool {
+        let mut fields = head.iter().filter_map(|line| line.split_once(':'));
+        let token = fields.find(|(name, _)| name.eq_ignore_ascii_case("x-token"));
+        let order = self.control.as_ref().zip(token);
+        order.is_some_and(|(control, (_, token))| {
+            control
+                .order(outside, token.trim(), act, host)
+                .unwrap_or(false)
+        })
+    }
+
+    /// The media type and the text of this name.
+    fn text(&self, outside: &Outside, name: &str) -> Option<(&'static str, String)> {
+        if let Some((_, kind, text)) = FILES.iter().find(|(file, ..)| *file == name) {
+            return Some((kind, (*text).to_owned()));
+        }
+        if name != "system.json" {
+            return Some((JSON, lock(&self.texts).get(name)?.clone()));
+        }
+        let mut known = lock(&self.status);
+        if outside.monotonic() >= known.0 {
+            let cluster =
+                system::status(outside).map_or("null".to_owned(), |status| status.to_json());
+            let text = format!(
+                "{{\"buttons\":{},\"cluster\":{cluster}}}",
+                self.control.is_some()
+            );
+            *known = (outside.monotonic() + STATUS_AGE, text);
+        }
+        Some((JSON, known.1.clone()))
+    }
 }

@@ -1,0 +1,58 @@
+//! A frame as a line of hexadecimal text: `*hex;`, its kin with a time, and `time,hex`.
+
+use super::frame::{Frame, Message, Stamp};
+use super::{beast, date};
+
+/// What stands before the digits. `@` and `%` have a time, `<` a time and a signal level.
+pub const MARKS: [char; 5] = ['*', ':', '@', '%', '<'];
+
+/// Reads the fields of a line; `None` if it is none of this format.
+pub fn parse(fields: &[&str]) -> Option<Frame> {
+    let (first, rest) = fields.split_first()?;
+    if rest.iter().all(|field| field.is_empty()) {
+        return marked(first).or_else(|| {
+            let (time, frame) = first.rsplit_once(' ')?;
+            at(time, &[frame])
+        });
+    }
+    at(first, rest)
+}
+
+/// The Mode S frame in one of the fields, at that time.
+fn at(time: &str, fields: &[&str]) -> Option<Frame> {
+    let stamp = Some(date::moment(time.trim())?);
+    let mut frames = fields.iter().filter_map(|field| marked(field));
+    let frame = frames.find(|frame| frame.message != Message::Other)?;
+    Some(Frame { stamp, ..frame })
+}
+
+fn marked(text: &str) -> Option<Frame> {
+    let digits = text
+        .strip_prefix(MARKS)
+        .unwrap_or(text)
+        .trim_end_matches(';')
+        .trim();
+    let head = match text.chars().next()? {
+        '@' | '%' => 6,
+        '<' => 7,
+        '*' | ':' => 0,
+        // Any four digits would be a Mode A/C frame.
+        _ if digits.len() < 14 => return None,
+        _ => 0,
+    };
+    let digit = |byte: &u8| char::from(*byte).to_digit(16);
+    let bytes = digits.as_bytes().chunks(2).map(|pair| match pair {
+        [high, low] => u8::try_from(digit(high)? << 4 | digit(low)?).ok(),
+        _ => None,
+    });
+    beast::timed(&bytes.collect::<Option<Vec<u8>>>()?, head)
+}
+
+/// The time in a line that dump1090 prints below a frame: `Time: 1234.50us`.
+pub fn described_time(line: &str) -> Option<Stamp> {
+    let (micros, _) = line.strip_prefix("Time:")?.split_once("us")?;
+    let ticks = micros.trim().parse::<f64>().ok()? * 12.0;
+    (1.0..(1_u64 << 48) as f64)
+        .contains(&ticks)
+        .then(|| Stamp::Ticks(ticks.round() as i64))
+}

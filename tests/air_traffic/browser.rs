@@ -1,0 +1,170 @@
+//! Chromium, through WebDriver.
+
+use crate::harness::{Ended, until};
+use serde_json::{Value, json};
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpStream;
+use std::process::{Command, Stdio};
+
+/// Status and body of an answer; `head` is the first line without its version.
+pub fn http(address: &str, head: &str, fields: &str, body: &str) -> io::Result<(u16, String)> {
+    let mut stream = TcpStream::connect(address)?;
+    let length = body.len();
+    let request = format!(
+        "{head} HTTP/1.1\r\nHost: {address}\r\n{fields}Content-Length: {length}\r\n\r\n{body}"
+    );
+    stream.write_all(request.as_bytes())?;
+    let mut answer = BufReader::new(stream);
+    let head: Vec<String> = answer
+        .by_ref()
+        .lines()
+        .map_while(Result::ok)
+        .take_while(|line| !line.is_empty())
+        .collect();
+    let length = head
+        .iter()
+        .find_map(|line| line.strip_prefix("Content-Length:")?.trim().parse().ok());
+    let body = io::read_to_string(answer.take(length.ok_or(io::ErrorKind::InvalidData)?))?;
+    Ok((head[0][9..12].parse().unwrap(), body))
+}
+
+/// What follows a text in the output of a process. The rest is read, so that the process goes on.
+pub fn announced(output: impl io::Read + Send + 'static, text: &str) -> String {
+    let mut lines = BufReader::new(output)
+        .lines()
+        .map_while(Result::ok)
+        .inspect(|line| eprintln!("{line}"));
+    let found = lines.find_map(|line| Some(line.split_once(text)?.1.to_owned()));
+    std::thread::spawn(move || lines.for_each(drop));
+    found.unwrap_or_else(|| panic!("no `{text}`"))
+}
+
+pub struct Browser {
+    address: String,
+    session: String,
+    _driver: Ended,
+}
+
+impl Browser {
+    pub fn start() -> Self {
+        let driver = Command::new("chromedriver")
+            .arg("--port=0")
+            .stdout(Stdio::piped())
+            .spawn();
+        let mut driver = Ended(driver.expect("`apt-get install chromium-driver`"));
+        let port = announced(driver.0.stdout.take().unwrap(), "successfully on port ");
+        let mut browser = Self {
+            address: format!("127.0.0.1:{}", port.trim_end_matches('.')),
+            session: "/session".to_owned(),
+            _driver: driver,
+        };
+        let mut args = vec![
+            "--headless",
+            "--disable-gpu",
+            "--disable-quic",
+            "--disable-dev-shm-usage",
+            "--disable-component-update",
+            "--disable-background-networking",
+            "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+        ];
+        args.extend(
+            rustix::process::geteuid()
+                .is_root()
+                .then_some("--no-sandbox"),
+        );
+        let session = browser.post(
+            "",
+            &json!({"capabilities": {"alwaysMatch": {"goog:chromeOptions": {"args": args}}}}),
+        );
+        browser.session = format!("/session/{}", session["sessionId"].as_str().unwrap());
+        browser.resize(1440, 900);
+        browser
+    }
+
+    pub fn post(&self, path: &str, body: &Value) -> Value {
+        let (status, answer) = http(
+            &self.address,
+            &format!("POST {}{path}", self.session),
+            "",
+            &body.to_string(),
+        )
+        .unwrap();
+        assert_eq!(status, 200, "{answer}");
+        serde_json::from_str::<Value>(&answer).unwrap()["value"].take()
+    }
+
+    fn devtools(&self, command: &str, parameters: &Value) -> Value {
+        self.post(
+            "/goog/cdp/execute",
+            &json!({"cmd": command, "params": parameters}),
+        )
+    }
+
+    pub fn resize(&self, width: u32, height: u32) {
+        let screen = json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600});
+        self.devtools("Emulation.setDeviceMetricsOverride", &screen);
+    }
+
+    /// The value of an expression, or of its promise.
+    pub fn value(&self, expression: &str) -> Value {
+        self.post(
+            "/execute/sync",
+            &json!({"script": format!("return {expression}"), "args": []}),
+        )
+    }
+
+    pub fn text(&self, selector: &str) -> String {
+        let text = self.value(&format!("document.querySelector('{selector}')?.innerText"));
+        text.as_str().unwrap_or_default().to_owned()
+    }
+
+    /// Waits until an element has this in its text.
+    pub fn sees(&self, selector: &str, text: &str) {
+        until(&format!("`{text}` in {selector}"), || {
+            self.text(selector).contains(text).then_some(())
+        });
+    }
+
+    /// Types with the focus on an element.
+    pub fn press(&self, selector: &str, keys: &str) {
+        let found = self.post(
+            "/element",
+            &json!({"using": "css selector", "value": selector}),
+        );
+        let id = found
+            .as_object()
+            .unwrap()
+            .values()
+            .next()
+            .unwrap()
+            .as_str()
+            .unwrap();
+        self.post(&format!("/element/{id}/value"), &json!({"text": keys}));
+    }
+
+    /// Leaves a picture beside the tests' executables, to be looked at.
+    pub fn screenshot(&self, name: &str) {
+        let picture = self.devtools("Page.captureScreenshot", &json!({}));
+        let file =
+            std::fs::File::create(cmsl_tests::beside_tests(&format!("scope-{name}.png"))).unwrap();
+        let mut decoder = Command::new("base64")
+            .arg("-d")
+            .stdin(Stdio::piped())
+            .stdout(file)
+            .spawn()
+            .unwrap();
+        decoder
+            .stdin
+            .take()
+            .unwrap()
+            .write_all(picture["data"].as_str().unwrap().as_bytes())
+            .unwrap();
+        assert!(decoder.wait().unwrap().success());
+    }
+}
+
+impl Drop for Browser {
+    fn drop(&mut self) {
+        let _ = http(&self.address, &format!("DELETE {}", self.session), "", "");
+    }
+}

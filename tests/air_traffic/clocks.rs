@@ -1,0 +1,189 @@
+//! A feed has one time line, whatever clocks are in it.
+
+use crate::harness::{alone, program, turn};
+use crate::scene::{Seen, TICKS, hear, lines, play, recording, sbs};
+use cmsl_tests::Cmsl;
+use std::io::Write as _;
+use std::net::TcpListener;
+use std::time::{Instant, UNIX_EPOCH};
+
+fn stamped(clock: impl Fn(i64) -> i64) -> Seen {
+    play(
+        lines(|ticks, frame| format!("@{:012X}{frame};", clock(ticks))),
+        &[],
+    )
+}
+
+#[test]
+fn other_clocks_in_a_recording_are_told_apart() {
+    let clean = play(recording("base.beast"), &[]);
+    assert_eq!(clean.has_both(191).says("").fixes(), 238);
+    for name in ["heartbeats", "receiver-ids"] {
+        assert_eq!(
+            play(recording(&format!("beast-{name}.beast")), &[])
+                .says("")
+                .hash(),
+            clean.hash()
+        );
+    }
+    for (name, said) in [
+        ("radarcape-clock", "GPS time"),
+        ("two-receivers", "several clocks"),
+    ] {
+        let seen = play(
+            recording(&format!("beast-{name}.beast")),
+            &["--format", "beast"],
+        );
+        assert_eq!(
+            seen.has_both(191)
+                .says(said)
+                .says("1 of 385 frames")
+                .fixes(),
+            238
+        );
+    }
+    let mlat = play(recording("beast-mlat-results.beast"), &[]);
+    assert_eq!(
+        mlat.has_both(191).says("").aircraft("4ca111")["type"],
+        "mlat"
+    );
+    let status = play(recording("sbs-air-sta-lines.sbs"), &[]);
+    assert_eq!(status.has_both(192).says("").json["now"], 1_715_990_429.7);
+}
+
+#[test]
+fn restarts_wraps_stray_times_and_midnight_break_no_track() {
+    let half = 40 * TICKS;
+    stamped(|ticks| {
+        if ticks < half {
+            ticks + 9999 * TICKS
+        } else {
+            ticks - half + 1
+        }
+    })
+    .has_both(191)
+    .says("restart");
+    stamped(|ticks| (ticks - half + 1).rem_euclid(1 << 48))
+        .has_both(191)
+        .says("");
+    for stray in [TICKS, 5000 * TICKS] {
+        stamped(|ticks| if ticks == half { stray } else { ticks })
+            .has_both(191)
+            .says("feed: ");
+    }
+    stamped(|ticks| if ticks % (7 * TICKS) == 0 { 0 } else { ticks })
+        .has_both(191)
+        .says("");
+    stamped(|ticks| (((ticks / TICKS + 86_360) % 86_400) << 30) | (ticks % TICKS * 1000 / 12))
+        .has_both(191)
+        .says("feed: ");
+    let clean = play(sbs(), &[]).hash();
+    assert_eq!(
+        play(sbs().replace("05/18", "05/17"), &[]).says("").hash(),
+        clean
+    );
+    assert_eq!(
+        play(sbs().replacen("2024", "1999", 1), &[])
+            .says("far from")
+            .hash(),
+        clean
+    );
+}
+
+#[test]
+fn a_silence_is_no_other_clock() {
+    let seen = stamped(|ticks| {
+        if ticks < 40 * TICKS {
+            ticks
+        } else {
+            ticks + 600 * TICKS
+        }
+    });
+    seen.has_both(95).says("");
+}
+
+#[test]
+fn a_recording_is_paced_from_its_first_frame() {
+    for (name, fixes) in [
+        ("beast-uptime-3-days-default-speed.beast", 238),
+        ("sbs-recording-default-speed.sbs", 240),
+    ] {
+        let start = Instant::now();
+        assert_eq!(
+            play(recording(name), &["--speed", "20", "--seconds", "20"]).fixes(),
+            fixes
+        );
+        assert!(start.elapsed().as_secs_f64() > 2.9);
+    }
+}
+
+/// Sends the bytes to three sensors at the same time.
+fn receiver(bytes: Vec<u8>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let feed = format!("tcp://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        let sensors = [(); 3].map(|()| listener.accept().unwrap().0);
+        sensors
+            .into_iter()
+            .for_each(|mut sensor| sensor.write_all(&bytes).unwrap());
+    });
+    feed
+}
+
+fn assert_present(seen: &Seen) {
+    let age = UNIX_EPOCH.elapsed().unwrap().as_secs_f64() - seen.json["now"].as_f64().unwrap();
+    assert!((0.0..30.0).contains(&age), "{seen:?}");
+}
+
+#[test]
+fn a_live_feed_has_real_time_and_two_sensors_count_each_message_once() {
+    assert_present(
+        hear(&["--once", "--feed", &receiver(recording("live-now.beast"))]).has_both(191),
+    );
+    let untimed = || {
+        receiver(
+            recording("avr-without-last-newline.avr")
+                .into_iter()
+                .chain(*b"\n")
+                .collect(),
+        )
+    };
+    assert_present(
+        hear(&["--seconds", "3", "--feed", &untimed()])
+            .has_both(191)
+            .says("does not answer"),
+    );
+    let replicated = Seen::of(|folder| {
+        let _turn = turn();
+        let words = [
+            "--",
+            "--seconds",
+            "5",
+            "--write-json",
+            folder,
+            "--feed",
+            &untimed(),
+        ];
+        Cmsl::new(["run"]).arg(program()).args(words).run()
+    });
+    assert_present(replicated.has_both(191).says("does not answer"));
+}
+
+#[test]
+fn a_replay_has_the_last_line_and_does_not_wait_for_the_first() {
+    for name in [
+        "avr-without-last-newline.avr",
+        "beast-uptime-3-days-default-speed.beast",
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let to = format!("tcp://{}", listener.local_addr().unwrap());
+        let feed = format!("air_traffic/recordings/{name}");
+        let outcome = alone([
+            "--feed", &feed, "--rate", "6.4", "--speed", "200", "--replay", &to,
+        ]);
+        assert_eq!(outcome.stdout, "replay: 384 frames\n", "{outcome:?}");
+        let mut sent = Vec::new();
+        std::io::copy(&mut listener.accept().unwrap().0, &mut sent).unwrap();
+        play(sent, &[]).has_both(191);
+    }
+}

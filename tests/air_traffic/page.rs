@@ -1,0 +1,175 @@
+//! The page: in a real browser, and who may press its buttons.
+
+use crate::browser::{Browser, announced, http};
+use crate::harness::{Ended, once, program, turn};
+use crate::scene::play;
+use cmsl_tests::Cmsl;
+use serde_json::json;
+use std::fmt::Write as _;
+use std::path::Path;
+use std::process::Stdio;
+
+const ENTER: &str = "\u{e007}";
+
+/// A run, and the address that it prints.
+fn serve(data: &Path, words: &[&str]) -> (Ended, String) {
+    let mut command = Cmsl::new(["run"])
+        .arg(program())
+        .arg("--data")
+        .arg(data)
+        .args(["--", "--speed", "1", "--http", "0"])
+        .args(words)
+        .into_command();
+    let mut run = Ended(
+        command
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap(),
+    );
+    let address = announced(run.0.stderr.take().unwrap(), "the scope: ");
+    (run, address)
+}
+
+#[test]
+#[ignore = "needs chromium-driver"]
+fn the_leader_is_killed_by_keyboard_and_only_the_twin_loses_anything() {
+    let (_turn, data, browser) = (turn(), tempfile::tempdir().unwrap(), Browser::start());
+    let (run, url) = serve(data.path(), &[]);
+    browser.post("/url", &json!({"url": url}));
+    browser.sees("#alerts", "N661DS / N126DR");
+    browser.sees("#twin-state", ", 0 reports lost");
+    browser.press("#scope", "n+");
+    browser.sees("#selected", " kt");
+
+    // The twin is where the first leader was; on a busy machine another may lead by now.
+    let twin = browser.text("#twin-state")[3..8].to_owned();
+    browser.sees("#hosts", "leader");
+    let mut hosts = vec![browser.text("#hosts .good td"), twin.clone()];
+    hosts.dedup();
+    for host in hosts {
+        browser.press(&format!("[aria-label='Kill {host}']"), ENTER);
+        browser.sees("#log", &format!("{host} is suspected"));
+        if host == twin {
+            browser.sees("#twin-state", "Down with");
+            browser.sees("#failover", " ms");
+            browser.screenshot("killed");
+        }
+        browser.press(&format!("[aria-label='Restart {host}']"), ENTER);
+        browser.sees("#log", &format!("{host} is back"));
+    }
+    browser.sees("#log", "has issued its first commands");
+    browser.sees("#twin-state.alarm", &format!("On {twin}"));
+    assert_eq!(browser.text("#missing"), "0");
+
+    browser.resize(375, 1400);
+    assert_eq!(browser.value("document.documentElement.scrollWidth"), 375);
+    browser.screenshot("phone");
+    assert_eq!(
+        browser.post("/se/log", &json!({"type": "browser"})),
+        json!([])
+    );
+    drop(run);
+    browser.sees("#trouble", "this picture is old");
+}
+
+/// 500 aircraft that say each second where they are; the first has an emergency.
+fn crowd(seconds: i32) -> String {
+    let mut text = String::new();
+    for (second, number) in
+        (0..seconds).flat_map(|second| (0..500).map(move |number| (second, number)))
+    {
+        let latitude = 33.3 + f64::from(number / 25) * 0.06 + f64::from(second) / 1200.0;
+        let (longitude, feet) = (
+            -119.3 + f64::from(number % 25) * 0.07,
+            3000 + number % 37 * 1000,
+        );
+        let (callsign, squawk) = match (second, number) {
+            (0, 0) => ("<img src=x>".to_owned(), "7700"),
+            (0, _) => (format!("CRD{number}"), ""),
+            _ => (String::new(), ""),
+        };
+        let time = format!("12:{:02}:{:02}.{number:03}", second / 60, second % 60);
+        let rest = format!("{callsign},{feet},180,0,{latitude},{longitude},0,{squawk}");
+        writeln!(text, "MSG,3,1,1,A{number:05X},1,2024/05/17,{time},,,{rest}").unwrap();
+    }
+    text
+}
+
+#[test]
+#[ignore = "needs chromium-driver"]
+fn five_hundred_aircraft_are_drawn_in_time_and_their_text_stays_text() {
+    let (_turn, data, browser) = (turn(), tempfile::tempdir().unwrap(), Browser::start());
+    let feed = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&feed, crowd(100)).unwrap();
+    let (_run, url) = serve(data.path(), &["--feed", feed.path().to_str().unwrap()]);
+    browser.post("/url", &json!({"url": url}));
+    browser.sees("#summary", "500 aircraft");
+    browser.sees("#alerts", "EMERGENCY imgsrcx");
+    let markup = "import('/system.js').then((page) => page.item('<b>x</b>').children.length)";
+    assert_eq!(browser.value(markup), 0);
+    // For ten seconds: the time between two frames of the screen, and how many pictures came.
+    let measured = browser.value(
+        "import('/page.js').then(async ({ scope }) => {
+            const [gaps, pictures] = [[], new Set()];
+            for (let last = performance.now(), end = last + 10000; last < end; ) {
+                const now = await new Promise(requestAnimationFrame);
+                gaps.push(now - last);
+                pictures.add(scope.picture.seconds);
+                last = now;
+            }
+            gaps.sort((a, b) => b - a);
+            return { longest: gaps[0], tenth: gaps[9], frames: gaps.length, pictures: pictures.size };
+        })",
+    );
+    println!("500 aircraft for 10 s, times in ms: {measured}");
+    browser.screenshot("crowd");
+    // Twenty frames draw a picture. The bounds leave room for tests that build meanwhile.
+    assert!(
+        measured["tenth"].as_f64() < Some(200.0) && measured["pictures"].as_u64() >= Some(5),
+        "{measured}"
+    );
+}
+
+#[test]
+#[ignore = "takes long"]
+fn five_hundred_aircraft_have_the_same_tracks_replicated_or_not() {
+    let feed = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&feed, crowd(90)).unwrap();
+    let account = once(
+        &[],
+        &["--speed", "max", "--feed", feed.path().to_str().unwrap()],
+    );
+    assert_eq!(
+        account.text("track_hash"),
+        play(crowd(90), &[]).says("").hash(),
+        "{}",
+        account.all()
+    );
+}
+
+#[test]
+fn hosts_are_killed_only_on_loopback_and_with_the_token() {
+    let (_turn, data) = (turn(), tempfile::tempdir().unwrap());
+    let (_run, url) = serve(&data.path().join("near"), &[]);
+    let (address, token) = url["http://".len()..].split_once("/#").unwrap();
+    let ask = |head: &str, token: &str| {
+        http(address, head, &format!("X-Token: {token}\r\n"), "").unwrap()
+    };
+    for wrong in ["", "0", &format!("{token} kill")] {
+        assert_eq!(ask("POST /hosts/host4/kill", wrong).0, 403);
+    }
+    assert_eq!(ask("GET /hosts/host4/kill", token).0, 404);
+    assert_eq!(ask("POST /hosts/host9/kill", token).0, 403);
+    assert!(!ask("GET /", "").1.contains(token) && !ask("GET /system.json", "").1.contains(token));
+    assert_eq!(ask("POST /hosts/host4/kill", token).0, 200);
+
+    let (_run, url) = serve(&data.path().join("open"), &["--http", "0.0.0.0:0"]);
+    let port = url
+        .strip_prefix("http://0.0.0.0:")
+        .unwrap()
+        .strip_suffix('/')
+        .unwrap();
+    let (_, system) = http(&format!("127.0.0.1:{port}"), "GET /system.json", "", "").unwrap();
+    assert!(system.starts_with("{\"buttons\":false"), "{system}");
+}
