@@ -2,7 +2,7 @@
 
 use super::body::{Attempt, BodyEmitter, Scope};
 use crate::format::{Tokens, rust};
-use crate::ir::{Block, Catch, Label, StmtKind};
+use crate::ir::{Block, Catch, Expr, ExprKind, Label, Stmt, StmtKind};
 
 impl BodyEmitter<'_> {
     pub(super) fn attempt(&mut self, body: &Block, catches: &[Catch]) -> Tokens {
@@ -95,7 +95,7 @@ impl Jumps {
                 StmtKind::Continue(label) => self.jump(*label, false, inside),
                 _ => {}
             }
-            for_each_block(&stmt.kind, &mut |label, block| {
+            for_each_block(stmt, &mut |label, block| {
                 inside.extend(label);
                 self.look(block, inside);
                 if label.is_some() {
@@ -114,8 +114,14 @@ impl Jumps {
 
 /// Shows the blocks directly inside a statement, each with the label of the loop or switch that it
 /// is the body of.
-pub(super) fn for_each_block(kind: &StmtKind, each: &mut dyn FnMut(Option<Label>, &Block)) {
-    match kind {
+pub(super) fn for_each_block(stmt: &Stmt, each: &mut dyn FnMut(Option<Label>, &Block)) {
+    stmt.expressions(&mut |expr| for_each_timeout(expr, each));
+    if let StmtKind::For { init, step, .. } = &stmt.kind {
+        init.iter()
+            .chain(step)
+            .for_each(|part| for_each_block(part, each));
+    }
+    match &stmt.kind {
         StmtKind::Block(block) => each(None, block),
         StmtKind::If {
             then, otherwise, ..
@@ -152,5 +158,16 @@ pub(super) fn for_each_block(kind: &StmtKind, each: &mut dyn FnMut(Option<Label>
         | StmtKind::Rethrow
         | StmtKind::Assert { .. }
         | StmtKind::Delete(_) => {}
+    }
+}
+
+/// The same for the blocks of timeouts in an expression.
+fn for_each_timeout(expr: &Expr, each: &mut dyn FnMut(Option<Label>, &Block)) {
+    expr.operands(&mut |operand| for_each_timeout(operand, each));
+    if let ExprKind::Accept(accept) = &expr.kind
+        && let Some(timeout) = &accept.timeout
+        && let Some(block) = &timeout.block
+    {
+        each(None, block);
     }
 }

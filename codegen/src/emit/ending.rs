@@ -176,7 +176,7 @@ fn is_true(expr: &Expr) -> bool {
 fn breaks(block: &Block, label: Label) -> bool {
     block.statements.iter().any(|stmt| {
         let mut found = matches!(stmt.kind, StmtKind::Break(target) if target == label);
-        for_each_block(&stmt.kind, &mut |_, block| found |= breaks(block, label));
+        for_each_block(stmt, &mut |_, block| found |= breaks(block, label));
         found
     })
 }

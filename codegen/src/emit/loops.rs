@@ -431,7 +431,7 @@ fn steps(label: Label, cases: &[SwitchCase], bodies: Vec<Tokens>) -> Tokens {
 fn continues(block: &Block, label: Label) -> bool {
     block.statements.iter().any(|stmt| {
         let mut found = matches!(stmt.kind, StmtKind::Continue(target) if target == label);
-        super::attempt::for_each_block(&stmt.kind, &mut |_, block| {
+        super::attempt::for_each_block(stmt, &mut |_, block| {
             found |= continues(block, label);
         });
         found
