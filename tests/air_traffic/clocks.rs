@@ -1,7 +1,7 @@
 //! A feed has one time line, whatever clocks are in it.
 
 use crate::harness::{alone, program, turn};
-use crate::scene::{Seen, TICKS, hear, lines, play, recording, sbs};
+use crate::scene::{Seen, TICKS, frames, hear, lines, play, recording, sbs};
 use cmsl_tests::Cmsl;
 use std::io::Write as _;
 use std::net::TcpListener;
@@ -186,4 +186,53 @@ fn a_replay_has_the_last_line_and_does_not_wait_for_the_first() {
         std::io::copy(&mut listener.accept().unwrap().0, &mut sent).unwrap();
         play(sent, &[]).has_both(191);
     }
+}
+
+#[test]
+fn bursts_of_merged_receivers_and_a_silence_after_a_restart_keep_their_lengths() {
+    let mut merged = frames();
+    merged.sort_by_key(|(ticks, frame)| (ticks / TICKS, frame.contains("AB5678")));
+    let line = |(ticks, frame): &(i64, String)| {
+        let ticks = ticks + i64::from(frame.contains("AB5678")) * 3600 * TICKS;
+        format!("@{ticks:012X}{frame};\n") + &format!("@{ticks:012X}02C60B9ED4497C;\n").repeat(50)
+    };
+    play(merged.iter().map(line).collect::<String>(), &[])
+        .has_both(191)
+        .says("several clocks");
+    // By the clock from before the restart the silence would be too short to end a track.
+    let restarted = stamped(|ticks| match ticks / TICKS {
+        ..20 => ticks + 30 * TICKS,
+        20..40 => ticks,
+        _ => ticks + 70 * TICKS,
+    });
+    restarted.has_both(95).says("restart");
+}
+
+#[test]
+#[ignore = "takes long"]
+fn a_receiver_gets_its_second_sensor_back() {
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let feed = format!("tcp://{}", silent.local_addr().unwrap());
+    let (_turn, data) = (turn(), tempfile::tempdir().unwrap());
+    let words = [
+        "--kill",
+        "host2@4",
+        "--restart",
+        "host2@5",
+        "--",
+        "--seconds",
+        "8",
+        "--feed",
+        &feed,
+    ];
+    let outcome = Cmsl::new(["run"])
+        .arg(program())
+        .arg("--data")
+        .arg(data.path())
+        .args(words)
+        .run();
+    assert!(
+        outcome.stderr.contains("sensor 1 is started again"),
+        "{outcome:?}"
+    );
 }

@@ -7,7 +7,7 @@ fn beast(time: i64, payload: &[u8]) -> Vec<u8> {
 }
 
 /// Everything that a splitter finds when the bytes come in pieces of `size`.
-fn split(format: &str, bytes: &[u8], size: usize) -> Vec<Result<Frame, Item>> {
+fn split(format: &str, bytes: &[u8], size: usize) -> Vec<Result<Frame, String>> {
     let mut splitter = Splitter::new(Format::named(format).unwrap());
     let mut found = Vec::new();
     for piece in bytes.chunks(size) {
@@ -20,12 +20,12 @@ fn split(format: &str, bytes: &[u8], size: usize) -> Vec<Result<Frame, Item>> {
         .into_iter()
         .map(|item| match item {
             Item::Frame(frame) => Ok(frame),
-            other => Err(other),
+            other => Err(format!("{other:?}")),
         })
         .collect()
 }
 
-fn mode_s(time: Option<i64>, payload: &[u8]) -> Result<Frame, Item> {
+fn mode_s(time: Option<i64>, payload: &[u8]) -> Result<Frame, String> {
     Ok(Frame {
         stamp: time.map(|time| Stamp::Ticks(time * 12)),
         message: Message::ModeS(payload.to_vec()),

@@ -11,7 +11,7 @@ const colours = Object.fromEntries(
   ["line", "coast", "dim", "track", "warn", "alarm", "chosen"].map((name) => [name, style.getPropertyValue(`--${name}`)]),
 );
 
-export const isEmergency = (track) => (track.emergency ?? "none") !== "none";
+export const isEmergency = (track) => "emergency" in track;
 export const speedOf = (track) => Math.round(Math.hypot(track.east, track.north));
 
 /** Where a longitude and latitude are from the antenna of a picture. */

@@ -17,9 +17,13 @@ const WRAP: i64 = (1 << 48) / 12;
 const NEAR: i64 = 5 * SECOND;
 /// Two stamps so near to each other are of one clock.
 const SAME_CLOCK: i64 = 60 * SECOND;
-/// So many frames tell which clock a feed has, and so many what a jump is.
+/// So many frames tell which clock a feed has, and so many whether a stamp is a stray one.
 const FIRST_FRAMES: usize = 512;
 const NEXT_FRAMES: usize = 32;
+/// Of merged receivers, one may send so many frames in a row.
+const BURST_FRAMES: usize = 4096;
+/// A clock that was not heard for so long is forgotten.
+const CLOCK_SILENCE_MAX: i64 = 15 * SECOND;
 const CLOCKS_MAX: usize = 256;
 
 /// Frames that wait for their times.
@@ -31,8 +35,8 @@ pub struct Timeline {
     /// The latest time; none before the first frames were looked at.
     latest: Option<i64>,
     is_gps: bool,
-    /// What is added to the stamps of each clock; none if the feed has no clock.
-    offsets: VecDeque<i64>,
+    /// What is added to the stamps of each clock, and when that was heard last.
+    clocks: BTreeMap<i64, i64>,
 }
 
 impl Timeline {
@@ -55,17 +59,19 @@ impl Timeline {
 
     /// Whether the times are the feed's own.
     pub fn has_clock(&self) -> bool {
-        !self.offsets.is_empty()
+        !self.clocks.is_empty()
     }
 
     /// The next message with its time; none if more frames are needed for that.
     pub fn next(&mut self, notes: &mut Notes) -> Option<(i64, Message)> {
-        let needed = if self.latest.is_none() {
-            FIRST_FRAMES
-        } else {
-            NEXT_FRAMES
+        let stamp = self.frames.front()?.0.stamp.map(|stamp| self.micros(stamp));
+        let needed = match (self.latest, stamp) {
+            (None, _) => FIRST_FRAMES,
+            (Some(latest), Some(stamp)) if self.fit(stamp, latest).is_none() => BURST_FRAMES,
+            // Its stamp may come behind it.
+            (Some(_), _) => 1,
         };
-        if self.frames.is_empty() || (self.frames.len() <= needed && !self.is_finished) {
+        if self.frames.len() <= needed && !self.is_finished {
             return None;
         }
         let latest = self.latest.unwrap_or_else(|| self.begin(notes));
@@ -98,8 +104,7 @@ impl Timeline {
                 .count()
         };
         let first = stamps.iter().find(|one| near(one) > 1).copied();
-        self.offsets.extend(first.map(|first| (-first).max(0)));
-        first.unwrap_or(0).max(0)
+        first.map_or(0, |first| self.heard(first, first.max(0)))
     }
 
     fn micros(&self, stamp: Stamp) -> i64 {
@@ -122,10 +127,10 @@ impl Timeline {
         stamps.map(|stamp| self.micros(stamp)).collect()
     }
 
-    /// How far a stamp is ahead of the time line by each known clock.
+    /// How far a stamp is ahead of the time line by each clock that is still heard.
     fn steps(&self, stamp: i64, latest: i64) -> impl Iterator<Item = i64> {
-        self.offsets
-            .iter()
+        self.clocks
+            .keys()
             .map(move |offset| stamp + offset - latest)
     }
 
@@ -136,23 +141,30 @@ impl Timeline {
             .min_by_key(|step| step.abs())
     }
 
+    /// Whether the frames behind this stamp jump back to the time line.
+    fn others_go_on(&self, stamp: i64, latest: i64) -> bool {
+        let mut stamps = self.stamps(BURST_FRAMES);
+        stamps.insert(0, stamp);
+        let fits = |stamp: &i64| self.fit(*stamp, latest).is_some();
+        let returns =
+            |pair: &[i64]| matches!(pair, [from, to] if (to - from).abs() > NEAR && fits(to));
+        // One alone is a late line.
+        stamps.windows(2).any(returns) && stamps.iter().filter(|stamp| fits(stamp)).nth(1).is_some()
+    }
+
     /// Where a stamp is on the time line.
     fn place(&mut self, stamp: i64, latest: i64, notes: &mut Notes) -> i64 {
         if let Some(step) = self.fit(stamp, latest) {
-            return latest + step;
+            return self.heard(stamp, latest + step);
         }
         if let Some(step) = [DAY, WRAP]
             .into_iter()
             .find_map(|round| self.fit(stamp + round, latest))
         {
-            return self.add_clock(stamp, latest + step);
+            return self.heard(stamp, latest + step);
         }
         let next = self.stamps(NEXT_FRAMES);
-        let others_go_on = next
-            .iter()
-            .filter(|next| self.fit(**next, latest).is_some())
-            .count()
-            > next.len() / 8;
+        let others_go_on = self.others_go_on(stamp, latest);
         let follows = |most: i64| {
             next.iter()
                 .any(|next| (-NEAR..=most).contains(&(next - stamp)))
@@ -162,7 +174,9 @@ impl Timeline {
             .filter(|step| (0..DAY).contains(step))
             .min();
         match silence {
-            Some(step) if !others_go_on && (step <= SAME_CLOCK || follows(DAY)) => latest + step,
+            Some(step) if !others_go_on && (step <= SAME_CLOCK || follows(DAY)) => {
+                self.heard(stamp, latest + step)
+            }
             _ if !follows(if others_go_on { NEAR } else { SAME_CLOCK }) => {
                 notes.add(
                     "stray",
@@ -175,19 +189,23 @@ impl Timeline {
                     "clocks",
                     "it has several clocks, as of merged receivers; they are put on one time line",
                 );
-                self.add_clock(stamp, latest)
+                self.heard(stamp, latest)
             }
             _ => {
                 notes.add("jump", "its clock jumps, as after a restart of the receiver; the time goes on where it was");
-                self.add_clock(stamp, latest)
+                self.heard(stamp, latest)
             }
         }
     }
 
     /// There is a clock that shows this stamp at that time.
-    fn add_clock(&mut self, stamp: i64, time: i64) -> i64 {
-        self.offsets.truncate(CLOCKS_MAX - 1);
-        self.offsets.push_front(time - stamp);
+    fn heard(&mut self, stamp: i64, time: i64) -> i64 {
+        self.clocks
+            .retain(|_, heard| time - *heard < CLOCK_SILENCE_MAX);
+        if self.clocks.len() >= CLOCKS_MAX {
+            self.clocks.pop_last();
+        }
+        self.clocks.insert(time - stamp, time);
         time
     }
 }
@@ -213,6 +231,8 @@ fn is_gps<'a>(frames: impl Iterator<Item = &'a Frame>) -> bool {
             );
         }
     }
+    // Those are one frame, heard by two receivers.
+    gaps.retain(|gap| gap.abs() > 2_000_000);
     let fitting = gaps
         .iter()
         .filter(|gap| (300_000_000..10_000_000_000_i64).contains(gap));
