@@ -43,7 +43,7 @@ pub fn ask_with(addresses: &[SocketAddr], access: &Access) -> Result<ClusterStat
     let mut reports: Vec<HostStatus> = Vec::new();
     let mut why = "no address was given".to_owned();
     let mut next: BTreeSet<SocketAddr> = addresses.iter().copied().collect();
-    while !next.is_empty() {
+    while !next.is_empty() || reports.is_empty() {
         for (address, answer) in ask_each(&next, access) {
             match answer {
                 // A host may have been asked under two addresses.
@@ -53,6 +53,9 @@ pub fn ask_with(addresses: &[SocketAddr], access: &Access) -> Result<ClusterStat
                 Ok(_) => {}
                 Err(error) => why = format!("{address}: {error}"),
             }
+        }
+        if reports.is_empty() {
+            return Err(NoAnswer(why));
         }
         asked.append(&mut next);
         // One whose own address was not among these has answered already.
@@ -64,9 +67,6 @@ pub fn ask_with(addresses: &[SocketAddr], access: &Access) -> Result<ClusterStat
             .filter(|host| !asked.contains(&host.address))
             .map(|host| host.address)
             .collect();
-    }
-    if reports.is_empty() {
-        return Err(NoAnswer(why));
     }
     Ok(ClusterStatus::merge(&reports))
 }
@@ -119,5 +119,25 @@ fn ask_host(address: SocketAddr, access: &Access) -> Answer {
         {
             return Ok(*status);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::Secret;
+    use std::net::TcpListener;
+
+    #[test]
+    fn the_keys_of_hosts_still_count_after_none_has_answered() {
+        let host = Secret::of([1; 32]).public();
+        let listed = Listed {
+            hosts: [host].into(),
+            ..Listed::default()
+        };
+        let access = Access::new(Some(Secret::of([2; 32])), listed, None);
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        assert!(ask_with(&[silent.local_addr().unwrap()], &access).is_err());
+        assert!(access.knows(&host));
     }
 }
