@@ -40,6 +40,8 @@ impl Connections {
         let session = session_of(&connection.peer().identity.host);
         let rights = connection.peer().rights;
         self.0.core().clients.insert(client, connection.clone());
+        // Its key may have been removed since the handshake.
+        self.0.close_unless_listed(connection);
         self.0.dispatch(move |core, now, effects| {
             let event = Event::ClientJoined {
                 client,

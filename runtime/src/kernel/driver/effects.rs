@@ -135,18 +135,19 @@ impl Driver {
     /// These keys count from now on: whoever has another one goes.
     fn list(&self, core: &Core, listed: Listed) {
         self.access.list(listed);
-        if self.access.is_open() {
-            return;
-        }
         for connection in core.clients.values().chain(core.peers.values()) {
-            let peer = connection.peer();
-            let is_known = match peer.key {
-                Some(key) => self.access.knows(&key) || matches!(peer.rights, Rights::Joins(_)),
-                None => peer.is_near,
-            };
-            if !is_known {
-                connection.close();
-            }
+            self.close_unless_listed(connection);
+        }
+    }
+
+    pub(super) fn close_unless_listed(&self, connection: &Connection) {
+        let peer = connection.peer();
+        let is_known = match peer.key {
+            Some(key) => self.access.knows(&key) || matches!(peer.rights, Rights::Joins(_)),
+            None => peer.is_near,
+        };
+        if !is_known && !self.access.is_open() {
+            connection.close();
         }
     }
 
