@@ -234,6 +234,8 @@ impl Driver {
 
     /// Ends the kernel: what it would do from here on cannot be trusted.
     fn fail(&self, why: &str) {
+        // The reason is the last line of a process: its other threads write no more.
+        let _last = (!self.ending.is_embedded()).then(|| io::stderr().lock());
         self.note(why);
         self.ending.fail(why);
     }

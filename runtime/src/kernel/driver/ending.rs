@@ -28,7 +28,6 @@ impl Ending {
         }
     }
 
-    #[cfg(feature = "tracing")]
     pub(super) fn is_embedded(&self) -> bool {
         self.supervisor.is_some()
     }
