@@ -380,6 +380,7 @@ fn directory() -> Vec<Vec<u8>> {
         tolerance: 1,
         model: Model::Crash,
         hosts: vec![HostId(0), HostId(1), HostId(2)],
+        protocol: cmsl_runtime::call::directory::Replication::Executive,
         disjoint: true,
         priority: -3,
         name: Some("main".to_owned()),

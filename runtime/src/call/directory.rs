@@ -15,6 +15,16 @@ pub enum Model {
     Byzantine,
 }
 
+/// How replicas are kept in step, as the `protocol` property says it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub enum Replication {
+    /// A leader executes, and a majority stores what it changed.
+    #[default]
+    Executive,
+    /// All replicas execute, in the order of logical clocks.
+    Logical,
+}
+
 /// A `server` expression with its properties evaluated.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ServerSpec {
@@ -30,6 +40,8 @@ pub struct ServerSpec {
     pub tolerance: u32,
     /// How failed replicas behave.
     pub model: Model,
+    /// How they are kept in step.
+    pub protocol: Replication,
     /// Preferred hosts, earlier first.
     pub hosts: Vec<HostId>,
     /// Servers of the array on different hosts where possible.
@@ -203,6 +215,9 @@ pub enum DirectoryReply {
     Done,
 }
 
+/// The protocol shares a byte with the model: journals keep checksums of these bytes.
+const LOGICAL: u8 = 0x10;
+
 impl Wire for ServerSpec {
     const BYTES_MIN: usize = 24;
     fn write(&self, to: &mut Writer) {
@@ -211,10 +226,14 @@ impl Wire for ServerSpec {
         to.u32(self.count);
         to.u32(self.replicas);
         to.u32(self.tolerance);
-        to.u8(match self.model {
+        let model = match self.model {
             Model::Correct => 0,
             Model::Crash => 1,
             Model::Byzantine => 2,
+        };
+        to.u8(match self.protocol {
+            Replication::Executive => model,
+            Replication::Logical => model | LOGICAL,
         });
         self.hosts.write(to);
         to.bool(self.disjoint);
@@ -223,13 +242,20 @@ impl Wire for ServerSpec {
         to.bool(self.durable);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        let (class, args) = (from.value()?, from.bytes()?.to_vec());
+        let (count, replicas, tolerance) = (from.u32()?, from.u32()?, from.u32()?);
+        let model = from.u8()?;
         Ok(Self {
-            class: from.value()?,
-            args: from.bytes()?.to_vec(),
-            count: from.u32()?,
-            replicas: from.u32()?,
-            tolerance: from.u32()?,
-            model: match from.u8()? {
+            class,
+            args,
+            count,
+            replicas,
+            tolerance,
+            protocol: match model & LOGICAL {
+                0 => Replication::Executive,
+                _ => Replication::Logical,
+            },
+            model: match model & !LOGICAL {
                 0 => Model::Correct,
                 1 => Model::Crash,
                 2 => Model::Byzantine,

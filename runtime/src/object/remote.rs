@@ -391,6 +391,7 @@ pub(crate) fn start_encoded<T: Class>(
         tolerance: property("tolerance", options.tolerance, 0)?,
         model: options.model,
         hosts: hosts.map(|host| host.id).collect(),
+        protocol: crate::call::directory::Replication::Executive,
         disjoint: options.disjoint,
         priority: priority(options.priority)?,
         name: options.name.map(|name| name.to_string()),

@@ -60,6 +60,21 @@ impl Driver {
                         send_to_group(connection, (sender, server), message, &mut last);
                     }
                 }
+                Effect::Multicast {
+                    to,
+                    server,
+                    packets,
+                } => {
+                    let message = Bytes::from(packets.concat());
+                    for connection in to.iter().filter_map(|to| core.peers.get(to)) {
+                        send_to_group(
+                            connection,
+                            (sender, server),
+                            Arc::clone(&message),
+                            &mut last,
+                        );
+                    }
+                }
                 Effect::Heartbeat(message) => {
                     core.peers
                         .values()

@@ -107,6 +107,16 @@ pub enum Effect {
         /// The message.
         message: Bytes,
     },
+    /// Send a group's packets to several hosts, by any carrier. Each has at most 1,400 bytes and is
+    /// a message of the group; so are several of them joined.
+    Multicast {
+        /// Whom.
+        to: Vec<HostId>,
+        /// Whose packets.
+        server: ServerId,
+        /// The packets.
+        packets: Vec<Vec<u8>>,
+    },
     /// Send a heartbeat to all other hosts.
     Heartbeat(Vec<u8>),
     /// Send to a client.

@@ -395,16 +395,24 @@ impl SimulatedHost {
             .map_err(|error| Stop::Fault(format!("no thread for a method: {error}")))
     }
 
-    /// What this host says to another one.
-    fn said(&self, message: ToPeer<'_>) -> Vec<u8> {
+    /// Sends a message of a server's replicas to other hosts.
+    fn send_to_group(
+        &mut self,
+        to: &[HostId],
+        server: ServerId,
+        message: &[u8],
+        inner: &mut Inner,
+    ) {
         let mut bytes = Writer::new();
         let sender = Sender {
             cluster: CLUSTER,
             host: self.me,
         };
         sender.write(&mut bytes);
-        message.write(&mut bytes);
-        bytes.into_bytes()
+        ToPeer::Group { server, message }.write(&mut bytes);
+        for to in to {
+            self.send(*to, bytes.as_slice().to_vec(), inner);
+        }
     }
 
     /// Does it here and now. What it drops may have connections, which need the lock themselves.
@@ -424,11 +432,12 @@ impl SimulatedHost {
                 to,
                 server,
                 message,
-            } => {
-                let message = &message;
-                let message = self.said(ToPeer::Group { server, message });
-                self.send(to, message, inner);
-            }
+            } => self.send_to_group(&[to], server, &message, inner),
+            Effect::Multicast {
+                to,
+                server,
+                packets,
+            } => self.send_to_group(&to, server, &packets.concat(), inner),
             Effect::Heartbeat(message) => {
                 for to in self.peers.keys().copied().collect::<Vec<_>>() {
                     self.send(to, message.clone(), inner);
