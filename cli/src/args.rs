@@ -346,7 +346,7 @@ pub struct Replicate {
     /// The name under which `find` finds the server.
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
-    /// The coordination protocol.
+    /// How replicas are kept in step: executive (2t + 1 replicas, the default) or logical (t + 1).
     #[arg(long, value_name = "PROTOCOL")]
     pub protocol: Option<String>,
     /// Keep the servers of an array on different hosts.

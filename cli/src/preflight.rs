@@ -24,10 +24,8 @@ pub fn preflight(
     }
     let creations = creations(origin.program());
     let few = |creation: &&Creation| {
-        let replicas = creation
-            .replicas
-            .and_then(|count| usize::try_from(count).ok());
-        replicas.is_some_and(|replicas| replicas > hosts)
+        let needed = creation.hosts.and_then(|count| usize::try_from(count).ok());
+        needed.is_some_and(|needed| needed > hosts)
     };
     // The one that is sure to fail, else the first that may.
     let mut short = creations.iter().filter(few);
@@ -71,23 +69,26 @@ fn whole_program(source: &Path) -> Option<String> {
 }
 
 fn too_few_hosts(origin: &Origin, creation: &Creation, hosts: usize) -> Result<(), Failure> {
-    let Creation {
-        class, replicas, ..
-    } = creation;
-    let needed = replicas.unwrap_or_default();
+    let class = &creation.class;
+    let needed = creation.hosts.unwrap_or_default();
+    let (why, less) = if creation.hosts == creation.replicas {
+        ("one for each replica", "fewer replicas")
+    } else {
+        ("2t + 1 for the directory", "a lower tolerance")
+    };
     let plural = if hosts == 1 {
         "is 1"
     } else {
         &format!("are {hosts}")
     };
     let what = format!(
-        "{}: this `server {class}` needs {needed} hosts, one for each replica, and there {plural}",
+        "{}: this `server {class}` needs {needed} hosts, {why}, and there {plural}",
         origin.place(creation.span)
     );
     let help = if needed <= u32::from(HOSTS_MAX) {
         format!("say `--hosts {needed}`, or write `hosts = {needed}` in the {MANIFEST}")
     } else {
-        format!("`cmsl run` starts at most {HOSTS_MAX} hosts: ask for fewer replicas")
+        format!("`cmsl run` starts at most {HOSTS_MAX} hosts: ask for {less}")
     };
     if creation.is_certain {
         return Err(Failure::world_with_help(what, help));

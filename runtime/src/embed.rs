@@ -19,6 +19,7 @@ mod sessions;
 #[cfg(feature = "sim")]
 pub mod testing;
 
+pub use crate::call::directory::Replication;
 pub use crate::client::Model;
 pub use call::Call;
 pub use cluster::{Cluster, Connect, Settled};
@@ -29,7 +30,7 @@ pub use served::{Client, client, find};
 
 /// What each included module offers too, unless the program has the name for something else.
 pub mod common {
-    pub use super::{Cluster, Failure, HostError, Model, Node, Settled};
+    pub use super::{Cluster, Failure, HostError, Model, Node, Replication, Settled};
 }
 
 /// What only generated code uses.

@@ -59,16 +59,16 @@ pub fn deploy(arguments: &Deploy) -> Result<(), Failure> {
 
 /// Prints what Kubernetes needs.
 fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
-    let (program, replicas) = match built(&arguments.file)? {
+    let (program, needs) = match built(&arguments.file)? {
         // Nothing is known of its servers.
         Some(name) => (name, Vec::new()),
-        None => replicas(&arguments.file)?,
+        None => hosts_needed(&arguments.file)?,
     };
-    let most = replicas.iter().copied().max().unwrap_or_default();
+    let most = needs.iter().copied().max().unwrap_or_default();
     let needed = u16::try_from(most).unwrap_or(HOSTS_MAX).max(HOSTS_LEAST);
     let hosts = arguments.hosts.unwrap_or(needed);
     // As many as each server that has replicas survives.
-    let fewest = replicas.iter().copied().filter(|count| *count > 1).min();
+    let fewest = needs.iter().copied().filter(|count| *count > 1).min();
     let fewest = fewest.unwrap_or(HOSTS_LEAST.into()).min(hosts.into());
     let manifest = Manifest {
         program: &program,
@@ -80,14 +80,14 @@ fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
     say::print(&manifest.text())
 }
 
-/// The program's name, and how many replicas its servers have, as far as its text says that.
-fn replicas(file: &Path) -> Result<(String, Vec<u32>), Failure> {
+/// The program's name, and how many hosts its servers need, as far as its text says that.
+fn hosts_needed(file: &Path) -> Result<(String, Vec<u32>), Failure> {
     let project = Project::open(file)?;
     let generated = front::compile(&project, &Cache::open()?.runtime()?)?;
     let origin = generated.origin.as_deref();
     let creations = origin.map(|origin| creations(origin.program()));
     let known = creations.into_iter().flatten();
-    let known = known.filter_map(|creation| creation.replicas);
+    let known = known.filter_map(|creation| creation.hosts);
     Ok((project.name, known.collect()))
 }
 

@@ -46,12 +46,12 @@ rules! {
 
     /// The replicas of a server form one group, which holds at most 63 of them. A tolerance of t
     /// needs 2t + 1 replicas (3t + 1 with `model byzantine`), so that the greatest tolerance is 31
-    /// (20).
+    /// (20). With `protocol logical` it needs t + 1 replicas.
     TOO_MANY_REPLICAS = "E0512" Error "too many replicas";
 
     /// The protocol that is named does not survive the failures that the model allows: `executive`
-    /// masks replicas that stop, not replicas that do anything. Leave `protocol` out, or choose
-    /// `model crash`.
+    /// and `logical` mask replicas that stop, not replicas that do anything. Leave `protocol` out,
+    /// or choose `model crash`.
     PROTOCOL_MODEL = "E0513" Error "the protocol does not serve the model";
 
     /// A replica is a copy of the server's state, and objects of the embedding Rust code cannot be
@@ -75,7 +75,7 @@ rules! {
     UNUSED_INVOKE = "W0501" Warning "the future of an invoke is not used";
 
     /// The tolerance asked for needs more replicas than the constant given; the number is raised.
-    /// With `model crash`, 2t + 1 replicas survive t failures.
+    /// With `model crash`, 2t + 1 replicas survive t failures; with `protocol logical`, t + 1 do.
     REPLICAS_RAISED = "W0502" Warning "the number of replicas is raised";
 
     /// `hosts` names fewer hosts than the server has replicas. Each replica runs on a host of its

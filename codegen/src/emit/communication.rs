@@ -4,7 +4,7 @@ use super::arguments::values;
 use super::body::BodyEmitter;
 use super::code::{Code, Cx};
 use crate::format::{Tokens, commas, rust};
-use crate::ir::{Accept, Expr, ExprKind, FaultModel, MethodId, ServerCreation};
+use crate::ir::{Accept, Expr, ExprKind, FaultModel, MethodId, Protocol, ServerCreation};
 
 impl BodyEmitter<'_> {
     pub(super) fn communication(&mut self, expr: &Expr) -> Code {
@@ -63,6 +63,13 @@ impl BodyEmitter<'_> {
         }
         if let Some(priority) = &creation.priority {
             option("priority", self.owned(priority).value());
+        }
+        match creation.protocol {
+            None | Some(Protocol::Executive) => {}
+            // By its path, so that programs may have a type of this name.
+            Some(Protocol::Logical) => {
+                option("protocol", rust!(cmsl_runtime::embed::Replication::Logical));
+            }
         }
         if let Some(name) = &creation.name {
             let name = self.owned(name).value();

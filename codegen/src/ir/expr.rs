@@ -217,6 +217,8 @@ pub enum FaultModel {
 pub enum Protocol {
     /// Executive Paxos.
     Executive,
+    /// Multicast in the order of logical clocks: every replica executes every command.
+    Logical,
 }
 
 /// A `server` expression. What is evaluated is evaluated in the order: constructor's arguments,
@@ -237,6 +239,8 @@ pub struct ServerCreation {
     pub tolerance: Option<Expr>,
     /// How many replicas each server will have, if the compiler could compute it.
     pub replicas_known: Option<u32>,
+    /// How many hosts the cluster must have for it, if the compiler could compute it.
+    pub hosts_needed: Option<u32>,
     /// `model`
     pub model: FaultModel,
     /// Each a `list<host>`, in order of preference.

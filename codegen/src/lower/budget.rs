@@ -33,9 +33,14 @@ impl Budget<'_> {
         self.tolerance.unwrap_or(0)
     }
 
+    fn is_logical(&self) -> bool {
+        self.creation.protocol == Some(Protocol::Logical)
+    }
+
     /// How many replicas the tolerance needs, and the formula.
     fn needed(&self) -> (i128, &'static str) {
         let (factor, rule) = match self.creation.model {
+            FaultModel::Correct | FaultModel::Crash if self.is_logical() => (1, "t + 1"),
             FaultModel::Correct | FaultModel::Crash => (2, "2t + 1"),
             FaultModel::Byzantine => (3, "3t + 1"),
         };
@@ -52,6 +57,12 @@ impl Budget<'_> {
         let both = is_known(&creation.replicas, self.replicas)
             && is_known(&creation.tolerance, self.tolerance);
         u32::try_from(self.replicas()).ok().filter(|_| both)
+    }
+
+    /// How many hosts the cluster needs: a majority of them, the directory, must survive too.
+    fn hosts(&self) -> i128 {
+        let for_directory = self.faults().saturating_mul(2).saturating_add(1);
+        self.replicas().max(for_directory)
     }
 
     /// How many replicas there will be.
@@ -154,14 +165,14 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// Proves the constants of a creation against one another; gives the number of replicas if they
-    /// tell it.
+    /// Proves the constants of a creation against one another; gives the numbers of replicas and of
+    /// hosts if they tell them.
     pub fn fault_budget(
         &mut self,
         creation: &ServerCreation,
         properties: &[ast::Property],
         span: Span,
-    ) -> Option<u32> {
+    ) -> Option<(u32, u32)> {
         let budget = Budget {
             creation,
             replicas: self.property_constant(creation.replicas.as_ref()),
@@ -184,7 +195,8 @@ impl<'a> Lower<'_, 'a> {
         if budget.replicas() > 1 {
             self.checker.replicated.push((creation.class, span));
         }
-        budget.replicas_known()
+        let hosts = u32::try_from(budget.hosts()).ok();
+        budget.replicas_known().zip(hosts)
     }
 
     fn possible_numbers(&mut self, budget: &Budget<'_>) -> bool {
@@ -226,15 +238,17 @@ impl<'a> Lower<'_, 'a> {
 
     fn protocol_and_model(&mut self, budget: &Budget<'_>, properties: &[ast::Property]) -> bool {
         let creation = budget.creation;
-        let (Some(Protocol::Executive), FaultModel::Byzantine) =
-            (creation.protocol, creation.model)
-        else {
+        let (Some(protocol), FaultModel::Byzantine) = (creation.protocol, creation.model) else {
             return true;
+        };
+        let name = match protocol {
+            Protocol::Executive => "executive",
+            Protocol::Logical => "logical",
         };
         let named = |wanted: fn(&ast::PropertyKind) -> bool| place_of(properties, wanted);
         let protocol = named(|kind| matches!(kind, ast::PropertyKind::Protocol(_)));
         let model = named(|kind| matches!(kind, ast::PropertyKind::Model(_)));
-        let message = "`protocol executive` does not survive byzantine replicas";
+        let message = format!("`protocol {name}` does not survive byzantine replicas");
         let place = protocol.unwrap_or(budget.span);
         let diagnostic = Diagnostic::new(servers::PROTOCOL_MODEL, place, message)
             .note("survives replicas that stop")
@@ -292,16 +306,17 @@ impl<'a> Lower<'_, 'a> {
         if count >= needed {
             return;
         }
-        let model = match budget.creation.model {
-            FaultModel::Correct => "correct",
-            FaultModel::Crash => "crash",
-            FaultModel::Byzantine => "byzantine",
+        let reason = match budget.creation.model {
+            _ if budget.is_logical() => "protocol logical",
+            FaultModel::Correct => "model correct",
+            FaultModel::Crash => "model crash",
+            FaultModel::Byzantine => "model byzantine",
         };
         let faults = budget.faults();
         let message = format!("`replicas ({count})` is raised to {needed}");
         self.report(
             Diagnostic::new(servers::REPLICAS_RAISED, place, message).help(format!(
-                "`model {model}` needs {rule} replicas for t = {faults}: write `replicas ({needed})`, or leave it out"
+                "`{reason}` needs {rule} replicas for t = {faults}: write `replicas ({needed})`, or leave it out"
             )),
         );
     }

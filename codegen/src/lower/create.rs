@@ -193,6 +193,7 @@ impl<'a> Lower<'_, 'a> {
             replicas: None,
             tolerance: None,
             replicas_known: None,
+            hosts_needed: None,
             model: FaultModel::Correct,
             hosts: Vec::new(),
             disjoint: false,
@@ -232,6 +233,7 @@ impl<'a> Lower<'_, 'a> {
             replicas: None,
             tolerance: None,
             replicas_known: None,
+            hosts_needed: None,
             model: FaultModel::Correct,
             hosts: Vec::new(),
             disjoint: false,
@@ -258,7 +260,8 @@ impl<'a> Lower<'_, 'a> {
         if !wanted {
             return None;
         }
-        creation.replicas_known = self.fault_budget(&creation, properties, span);
+        (creation.replicas_known, creation.hosts_needed) =
+            self.fault_budget(&creation, properties, span).unzip();
         Some(creation)
     }
 
@@ -328,22 +331,21 @@ impl<'a> Lower<'_, 'a> {
     }
 
     fn protocol(&mut self, name: &ast::Name) -> Option<Protocol> {
-        const LATER: [&str; 7] = [
-            "logical", "timed", "view", "register", "backoff", "bft", "vr",
-        ];
-        if name.as_str() == "executive" {
-            return Some(Protocol::Executive);
+        const LATER: [&str; 6] = ["timed", "view", "register", "backoff", "bft", "vr"];
+        match name.as_str() {
+            "executive" => return Some(Protocol::Executive),
+            "logical" => return Some(Protocol::Logical),
+            _ => {}
         }
         let diagnostic = if LATER.contains(&name.as_str()) {
             let message = format!("protocol `{name}` is not supported yet");
             Diagnostic::new(unsupported::PROTOCOL, name.span, message)
-                .help("leave `protocol` out, or write `protocol executive`")
         } else {
             let message = format!("unknown protocol `{name}`");
             Diagnostic::new(names::UNKNOWN_NAME, name.span, message)
-                .help("write `protocol executive`, or leave it out")
         };
-        self.report(diagnostic);
+        let help = "write `protocol executive` or `protocol logical`, or leave it out";
+        self.report(diagnostic.help(help));
         None
     }
 }

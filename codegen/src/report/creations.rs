@@ -14,6 +14,8 @@ pub struct Creation {
     pub span: Span,
     /// How many replicas each server will have, if that is known.
     pub replicas: Option<u32>,
+    /// How many hosts the cluster must have, if that is known.
+    pub hosts: Option<u32>,
     /// Each run of the program comes to it, unless an exception ends the run before.
     pub is_certain: bool,
 }
@@ -35,6 +37,7 @@ pub fn creations(program: &Program) -> Vec<Creation> {
             class: program.class(creation.class).name.clone(),
             span: expr.span,
             replicas: creation.replicas_known,
+            hosts: creation.hosts_needed,
             is_certain: certain.contains(&expr.span),
         });
     });

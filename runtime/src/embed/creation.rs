@@ -4,6 +4,7 @@ use super::cluster::Cluster;
 use super::failure::Failure;
 use super::remote::Arguments;
 use super::served::Client;
+use crate::call::directory::Replication;
 use crate::client::{self, Model};
 use crate::object::{
     Class, Context, Outcome, Predefined, Raised, Ref, ServerOptions, host, running_server,
@@ -90,6 +91,13 @@ impl<C: Client> Creation<C> {
     pub fn model(mut self, model: Model) -> Self {
         self.options.model = model;
         self.implies_model = false;
+        self
+    }
+
+    /// `protocol executive`, `logical`: how the replicas are kept in step. With `logical` every
+    /// replica runs every method, so the creation fails if the class uses `extern` code.
+    pub fn protocol(mut self, protocol: Replication) -> Self {
+        self.options.protocol = protocol;
         self
     }
 

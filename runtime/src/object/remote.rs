@@ -11,6 +11,7 @@ use super::exception::{Outcome, Predefined, Raised};
 use super::graph::Encoder;
 use super::reference::{Item, Ref, Server};
 use super::{Damaged, Decoder, Host};
+use crate::call::directory::Replication;
 use crate::client::{CallError, Client, Model, ServerSpec, Ticket};
 use crate::identity::ServerId;
 use crate::value::{Array, List, Text, Value};
@@ -332,6 +333,8 @@ pub struct ServerOptions {
     pub disjoint: bool,
     /// `priority (p)`
     pub priority: i64,
+    /// `protocol`
+    pub protocol: Replication,
     /// `name ("…")`
     pub name: Option<Text>,
     /// `durable`; `None` is off under `correct` and on otherwise.
@@ -348,6 +351,7 @@ impl Default for ServerOptions {
             hosts: Vec::new(),
             disjoint: false,
             priority: 0,
+            protocol: Replication::Executive,
             name: None,
             durable: None,
         }
@@ -391,7 +395,7 @@ pub(crate) fn start_encoded<T: Class>(
         tolerance: property("tolerance", options.tolerance, 0)?,
         model: options.model,
         hosts: hosts.map(|host| host.id).collect(),
-        protocol: crate::call::directory::Replication::Executive,
+        protocol: options.protocol,
         disjoint: options.disjoint,
         priority: priority(options.priority)?,
         name: options.name.map(|name| name.to_string()),
