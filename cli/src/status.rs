@@ -48,7 +48,7 @@ fn is_directory(view: &ServerView) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cmsl_runtime::identity::{HostId, HostInfo};
+    use cmsl_runtime::identity::{HostId, HostInfo, Replication};
     use cmsl_runtime::status::{Availability, ServerStatus};
 
     fn server(id: u64, class: &str, hosts: u16) -> ServerView {
@@ -58,6 +58,7 @@ mod tests {
                 class: class.to_owned(),
                 name: None,
                 tolerance: 1,
+                protocol: Replication::Executive,
                 durable: true,
                 hosts: (0..hosts).map(HostId).collect(),
             },

@@ -26,6 +26,16 @@ impl fmt::Display for ServerId {
     }
 }
 
+/// How replicas are kept in step, as the `protocol` property says it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub enum Replication {
+    /// A leader executes, and a majority stores what it changed.
+    #[default]
+    Executive,
+    /// All replicas execute, in the order of logical clocks.
+    Logical,
+}
+
 /// A host of the cluster: its position in the list of peers, ordered by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HostId(pub u16);

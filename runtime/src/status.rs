@@ -12,13 +12,18 @@ mod serving;
 mod text;
 mod wire;
 
-use crate::identity::{HostId, HostInfo, RequestId, ServerId};
+use crate::identity::{HostId, HostInfo, Replication, RequestId, ServerId};
+use crate::transport::Carrier;
 use std::fmt::Write as _;
 use std::time::Duration;
 
 pub use ask::{NoAnswer, ask, ask_with};
 
 /// One replica as its own host sees it.
+///
+/// On `protocol logical` there is no leader: every member of an epoch `votes`, and `leads` while it
+/// takes part in it. `ballot` is the epoch, `hears` names members, `has_quorum` says that it hears
+/// all of them and may answer, and `outdated` that it waits because it runs another build.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct ReplicaStatus {
     /// The server it belongs to.
@@ -85,6 +90,8 @@ pub struct ServerStatus {
     pub name: Option<String>,
     /// The declared tolerance.
     pub tolerance: u32,
+    /// How its replicas are kept in step.
+    pub protocol: Replication,
     /// Whether its state survives restarts.
     pub durable: bool,
     /// Where its replicas are.
@@ -110,6 +117,8 @@ pub struct HostStatus {
     pub servers: Vec<ServerStatus>,
     /// The replicas on `me`, the directory's included, in order of servers.
     pub replicas: Vec<ReplicaStatus>,
+    /// How `me` sends packets to each other host; empty until a server needs that.
+    pub carriers: Vec<(HostId, Carrier)>,
 }
 
 /// The views of all reachable hosts, put together.
@@ -136,12 +145,14 @@ pub struct HostView {
     pub writes: WriteTimes,
     /// The hosts that answered as well, and do not hear it.
     pub unheard_by: Vec<HostId>,
+    /// How it sends packets to each other host; empty until a server needs that.
+    pub carriers: Vec<(HostId, Carrier)>,
 }
 
 /// Whether calls to a server are answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Availability {
-    /// It has a leader that hears enough of the others.
+    /// It has a leader that hears enough of the others, or a member that hears all members.
     Available,
     /// Enough of its replicas answer, and none of them leads yet.
     NoLeader,
@@ -169,6 +180,28 @@ pub struct ServerView {
     pub leader_changes: u64,
     /// The reachable replicas with their hosts.
     pub replicas: Vec<(HostId, ReplicaStatus)>,
+}
+
+impl ServerView {
+    /// The highest epoch that a member of a server on `protocol logical` is in.
+    #[must_use]
+    pub fn epoch(&self) -> Option<u64> {
+        let members = self.replicas.iter().filter(|(_, replica)| replica.votes);
+        let epoch = members.map(|(_, replica)| replica.ballot).max();
+        epoch.filter(|_| self.about.protocol == Replication::Logical)
+    }
+
+    /// Whether that replica is a member of [this epoch](Self::epoch).
+    #[must_use]
+    pub fn is_member(&self, replica: &ReplicaStatus) -> bool {
+        replica.votes && self.epoch() == Some(replica.ballot)
+    }
+
+    /// What the replica on a host says; none if it did not answer.
+    #[must_use]
+    pub fn replica(&self, host: HostId) -> Option<&ReplicaStatus> {
+        found(&self.replicas, host)
+    }
 }
 
 impl ClusterStatus {

@@ -12,6 +12,7 @@
 //! [`memory`] one for tests. This module knows nothing of what the frames say.
 
 mod access;
+mod carrier;
 mod handshake;
 mod introduce;
 #[cfg(feature = "host")]
@@ -35,6 +36,7 @@ use crate::wire::Frame;
 #[cfg(feature = "host")]
 pub(crate) use access::NOT_INVITED;
 pub use access::{Access, Invited, Listed, Rights};
+pub use carrier::Carrier;
 #[cfg(feature = "host")]
 pub use handshake::Introduction;
 pub use handshake::{FIRST_FRAME_BYTES_MAX, Identity, KIND_MIN, Role};

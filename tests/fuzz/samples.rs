@@ -1,5 +1,7 @@
 //! Bytes that are right, of each kind: what is kept in `seeds`.
 
+mod status;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,13 +20,13 @@ use cmsl_runtime::protocol::executive::{
     Recalled, Record, Stands, Timing, Vote, What,
 };
 use cmsl_runtime::protocol::{Bytes, Device, Number, RequestId, Step};
-use cmsl_runtime::status::{HostStatus, ReplicaStatus, Running, ServerStatus, WriteTimes};
 use cmsl_runtime::storage::disk::{Disk, Simulated};
 use cmsl_runtime::storage::{Log, Store};
 use cmsl_runtime::wire::{Wire, Writer, frame};
 
 use super::service::{blank, execute};
 use super::targets::OWNER;
+use status::status;
 
 /// Names and bytes for a target.
 #[must_use]
@@ -240,49 +242,6 @@ fn hosts() -> Vec<HostInfo> {
         key: None,
     };
     vec![host(0, "127.0.0.1:4000"), host(1, "[::1]:4001")]
-}
-
-fn status() -> HostStatus {
-    HostStatus {
-        program: "96d98a9a12ee5c66".to_owned(),
-        version: "0.1.0".to_owned(),
-        writes: WriteTimes {
-            usual: Duration::from_millis(1),
-            slowest: Duration::from_secs(2),
-            waiting: Duration::ZERO,
-        },
-        me: HostId(1),
-        absence: Some("away".to_owned()),
-        hosts: hosts(),
-        servers: vec![ServerStatus {
-            server: ServerId(3),
-            class: "store".to_owned(),
-            name: Some("main".to_owned()),
-            tolerance: 1,
-            durable: true,
-            hosts: vec![HostId(0), HostId(1)],
-        }],
-        replicas: vec![ReplicaStatus {
-            server: ServerId(3),
-            leads: true,
-            votes: false,
-            outdated: false,
-            ballot: 4,
-            issued: 5,
-            leader_changes: 6,
-            syncs: 7,
-            state_hash: Some([8; 32]),
-            hears: vec![HostId(1)],
-            has_quorum: true,
-            waiting: 9,
-            running: Some(Running {
-                method: "add".to_owned(),
-                request: request().id,
-                age: Duration::from_secs(3),
-                calls: vec![ServerId(4)],
-            }),
-        }],
-    }
 }
 
 fn clients() -> Vec<Vec<u8>> {

@@ -3,6 +3,8 @@
 use crate::identity::{HostId, PublicKey, ServerId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
+pub use crate::identity::Replication;
+
 /// How failed replicas behave, as the `model` property says it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Model {
@@ -13,16 +15,6 @@ pub enum Model {
     Crash,
     /// Replicas do anything. Not available yet: creation raises `resource_exhausted`.
     Byzantine,
-}
-
-/// How replicas are kept in step, as the `protocol` property says it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub enum Replication {
-    /// A leader executes, and a majority stores what it changed.
-    #[default]
-    Executive,
-    /// All replicas execute, in the order of logical clocks.
-    Logical,
 }
 
 /// A `server` expression with its properties evaluated.

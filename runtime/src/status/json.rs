@@ -3,7 +3,7 @@
 use super::{
     Availability, ClusterStatus, ReplicaStatus, Running, ServerView, WriteTimes, hex, quoted,
 };
-use crate::identity::{HostId, HostInfo};
+use crate::identity::{HostId, HostInfo, Replication};
 use std::fmt::Write as _;
 
 impl ClusterStatus {
@@ -25,9 +25,14 @@ impl ClusterStatus {
             or_null(self.program(host.id).map(quoted)),
         );
         let answer = self.answer(host.id);
+        let carriers = answer.map_or(&[][..], |answer| &answer.carriers);
+        let carriers = list(carriers, |(to, carrier)| {
+            let to = quoted(self.host_name(*to));
+            format!("{{\"to\":{to},\"carrier\":\"{}\"}}", carrier.name())
+        });
         let _ = write!(
             json,
-            ",\"version\":{},\"unheard_by\":{},\"writes\":{}}}",
+            ",\"version\":{},\"unheard_by\":{},\"writes\":{},\"carriers\":{carriers}}}",
             or_null(answer.map(|answer| quoted(&answer.version))),
             self.names_json(answer.map_or(&[], |answer| &answer.unheard_by)),
             or_null(answer.map(|answer| writes_json(&answer.writes))),
@@ -55,7 +60,8 @@ impl ClusterStatus {
         });
         let _ = write!(
             json,
-            ",\"state\":\"{}\",\"missing\":{},\"hosts\":{},\"replicas\":{replicas}}}",
+            ",\"state\":\"{}\",\"missing\":{},\"hosts\":{},\"replicas\":{replicas},\
+             \"protocol\":\"{}\",\"epoch\":{}}}",
             match server.availability {
                 Availability::Available => "available",
                 Availability::NoLeader => "no_leader",
@@ -63,6 +69,11 @@ impl ClusterStatus {
             },
             self.names_json(&server.missing),
             self.names_json(&about.hosts),
+            match about.protocol {
+                Replication::Executive => "executive",
+                Replication::Logical => "logical",
+            },
+            or_null(server.epoch().map(|epoch| epoch.to_string())),
         );
         json
     }

@@ -2,12 +2,13 @@
 //!
 //! The host that has issued most of the directory, and takes part, says which hosts and servers
 //! there are. A server is what its leader says, if that hears enough of the others: what a host
-//! says that nobody hears is no help to it.
+//! says that nobody hears is no help to it. A server without a leader is what the members of its
+//! highest epoch say.
 
 use super::{
     Availability, ClusterStatus, HostStatus, HostView, ReplicaStatus, ServerStatus, ServerView,
 };
-use crate::identity::{HostId, HostInfo, ServerId};
+use crate::identity::{HostId, HostInfo, Replication, ServerId};
 
 impl ClusterStatus {
     /// Puts the hosts' own reports together.
@@ -21,6 +22,17 @@ impl ClusterStatus {
         };
         let (hosts, reports) = placed(&newest.hosts, reports);
         let servers = newest.servers.iter().map(|about| view(about, &reports));
+        let mut servers: Vec<ServerView> = servers.collect();
+        let directory = servers
+            .iter()
+            .find(|view| view.about.server == ServerId::DIRECTORY);
+        let of_directory = directory.map_or(u32::MAX, |view| view.effective_tolerance);
+        for view in &mut servers {
+            match view.about.protocol {
+                Replication::Executive => {}
+                Replication::Logical => judge_by_members(view, of_directory),
+            }
+        }
         let absent = reports
             .iter()
             .filter_map(|(id, report)| Some((*id, report.absence.clone()?)));
@@ -31,11 +43,12 @@ impl ClusterStatus {
                 version: report.version.clone(),
                 writes: report.writes,
                 unheard_by: unheard_by(*id, &reports),
+                carriers: report.carriers.clone(),
             };
             (*id, view)
         });
         Self {
-            servers: servers.collect(),
+            servers,
             absent: absent.collect(),
             programs: programs.collect(),
             answered: answered.collect(),
@@ -149,6 +162,36 @@ fn view(about: &ServerStatus, reports: &Placed<'_>) -> ServerView {
         leader_changes: most(|replica| replica.leader_changes),
         replicas,
     }
+}
+
+/// A server on `protocol logical` answers while all its members do, and survives all but one of
+/// them as long as the directory can begin another epoch.
+fn judge_by_members(view: &mut ServerView, directory_tolerance: u32) {
+    let members = || view.replicas.iter().filter(|(_, one)| view.is_member(one));
+    let answering = members().find(|(_, member)| member.has_quorum);
+    let helping: Vec<HostId> = match answering {
+        Some((_, member)) => member.hears.clone(),
+        None => members().map(|(host, _)| *host).collect(),
+    };
+    let (availability, others) = match answering {
+        Some(_) => (Availability::Available, helping.len().saturating_sub(1)),
+        None => (Availability::Unavailable, 0),
+    };
+    let others = u32::try_from(others).unwrap_or(u32::MAX);
+    // A spare that answers is missed only where it should have become a member.
+    let is_short = answering.is_some() && others < view.about.tolerance;
+    let is_missing =
+        |host: &HostId| view.replica(*host).is_none() || (is_short && !helping.contains(host));
+    view.missing = view
+        .about
+        .hosts
+        .iter()
+        .copied()
+        .filter(is_missing)
+        .collect();
+    view.leader = None;
+    view.availability = availability;
+    view.effective_tolerance = others.min(directory_tolerance);
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Whether a host does its part: what a service manager waits for before it goes on to the next.
 
 use super::{Availability, ClusterStatus, ServerStatus, ServerView};
-use crate::identity::HostId;
+use crate::identity::{HostId, Replication};
 
 impl ClusterStatus {
     /// What is missing until this host serves.
@@ -21,6 +21,11 @@ impl ClusterStatus {
             hosts.contains(&host) && (*durable || hosts.len() > 1)
         };
         self.servers.iter().filter(is_here).find_map(|server| {
+            // It waits for the other hosts to get its build, so these must not wait for it.
+            let is_outdated = server.replica(host).is_some_and(|replica| replica.outdated);
+            if is_outdated && server.about.protocol == Replication::Logical {
+                return None;
+            }
             if server.availability != Availability::Available {
                 return Some(format!("{} is not available", server.title()));
             }

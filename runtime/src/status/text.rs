@@ -1,7 +1,8 @@
 //! The status of a cluster for people.
 
 use super::{Availability, ClusterStatus, HostView, ReplicaStatus, ServerView, hex};
-use crate::identity::HostInfo;
+use crate::identity::{HostId, HostInfo, Replication};
+use crate::transport::Carrier;
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -78,6 +79,13 @@ fn up(status: &ClusterStatus, answer: &HostView) -> String {
     if !answer.unheard_by.is_empty() {
         let _ = write!(text, ", not heard by {}", status.names(&answer.unheard_by));
     }
+    for carrier in Carrier::ALL {
+        let served = answer.carriers.iter().filter(|(_, by)| *by == carrier);
+        let served: Vec<&str> = served.map(|(to, _)| status.host_name(*to)).collect();
+        if !served.is_empty() {
+            let _ = write!(text, ", {} to {}", carrier.name(), served.join(" "));
+        }
+    }
     let slowest = answer.writes.slowest.max(answer.writes.waiting);
     if slowest >= SLOW_WRITE {
         let _ = write!(
@@ -93,6 +101,7 @@ fn up(status: &ClusterStatus, answer: &HostView) -> String {
 fn availability(status: &ClusterStatus, view: &ServerView) -> String {
     let missing = status.names(&view.missing);
     match view.availability {
+        Availability::Unavailable if missing.is_empty() => "unavailable".to_owned(),
         Availability::Unavailable => format!("unavailable without {missing}"),
         Availability::NoLeader => "has no leader at this moment".to_owned(),
         Availability::Available => {
@@ -110,36 +119,31 @@ fn availability(status: &ClusterStatus, view: &ServerView) -> String {
 fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: &mut String) {
     let about = &view.about;
     let durable = if about.durable { ", durable" } else { "" };
+    let (protocol, round) = match about.protocol {
+        Replication::Executive => (format!("leader changed {}×", view.leader_changes), "ballot"),
+        Replication::Logical => ("protocol logical".to_owned(), "epoch"),
+    };
     let _ = writeln!(
         text,
-        "  {} ({}): issued {}, {}{durable}, leader changed {}×",
+        "  {} ({}): issued {}, {}{durable}, {protocol}",
         view.title(),
         about.server,
         view.issued,
         availability(status, view),
-        view.leader_changes,
     );
     for id in &about.hosts {
         let name = status.host_name(*id);
-        let Some((_, replica)) = view.replicas.iter().find(|(host, _)| host == id) else {
+        let Some(replica) = view.replica(*id) else {
             let _ = writeln!(text, "    {name:width$}  does not answer");
             continue;
         };
-        let role = if view.leader == Some(*id) {
-            "leads  "
-        } else if replica.outdated {
-            "stores "
-        } else if replica.votes {
-            "follows"
-        } else {
-            "no vote"
-        };
+        let role = role(view, *id, replica);
         let hash = replica
             .state_hash
             .map_or_else(|| "busy".to_owned(), |hash| hex(&hash));
         let _ = writeln!(
             text,
-            "    {name:width$}  {role}  issued {}  ballot {}  state {}{}",
+            "    {name:width$}  {role:7}  issued {}  {round} {}  state {}{}",
             replica.issued,
             replica.ballot,
             hash.get(..HASH_SHOWN).unwrap_or(&hash),
@@ -148,11 +152,24 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
     }
 }
 
+fn role(view: &ServerView, host: HostId, replica: &ReplicaStatus) -> &'static str {
+    match view.about.protocol {
+        Replication::Executive if view.leader == Some(host) => "leads",
+        Replication::Executive if replica.outdated => "stores",
+        Replication::Executive if replica.votes => "follows",
+        Replication::Executive => "no vote",
+        Replication::Logical if replica.outdated => "waits",
+        Replication::Logical if view.is_member(replica) => "member",
+        Replication::Logical => "spare",
+    }
+}
+
 /// What a replica has to do, if that is worth a word.
 fn work(view: &ServerView, replica: &ReplicaStatus) -> String {
     let mut text = String::new();
     let behind = view.issued.saturating_sub(replica.issued);
-    if behind > 0 {
+    let is_spare = view.about.protocol == Replication::Logical && !view.is_member(replica);
+    if behind > 0 && !is_spare {
         let _ = write!(text, "  {behind} behind");
     }
     if let Some(running) = replica.running.as_ref().filter(|one| one.age >= LONG_RUN) {
@@ -172,7 +189,7 @@ fn work(view: &ServerView, replica: &ReplicaStatus) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::identity::{HostId, RequestId, ServerId};
+    use crate::identity::{RequestId, ServerId};
     use crate::status::{HostStatus, Running, ServerStatus, WriteTimes};
     use std::net::SocketAddr;
 
@@ -184,6 +201,7 @@ mod tests {
             class: class.to_owned(),
             name: None,
             tolerance: 1,
+            protocol: Replication::Executive,
             durable: true,
             hosts: hosts.to_vec(),
         }
@@ -211,6 +229,7 @@ mod tests {
             },
             absence: (me == HOSTS[0]).then(|| "takes no part".to_owned()),
             hosts: hosts.clone(),
+            carriers: Vec::new(),
             servers: vec![
                 server(0, "directory", &HOSTS),
                 server(2, "sensor", &HOSTS[..1]),

@@ -1,7 +1,7 @@
 //! How a host's report is written down.
 
 use super::{HostStatus, ReplicaStatus, Running, ServerStatus, WriteTimes};
-use crate::identity::RequestId;
+use crate::identity::{Replication, RequestId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 use std::time::Duration;
 
@@ -88,12 +88,16 @@ impl Wire for ReplicaStatus {
 }
 
 impl Wire for ServerStatus {
-    const BYTES_MIN: usize = 16;
+    const BYTES_MIN: usize = 17;
     fn write(&self, to: &mut Writer) {
         self.server.write(to);
         to.str(&self.class);
         self.name.write(to);
         to.u32(self.tolerance);
+        to.u8(match self.protocol {
+            Replication::Executive => 0,
+            Replication::Logical => 1,
+        });
         to.bool(self.durable);
         self.hosts.write(to);
     }
@@ -103,6 +107,11 @@ impl Wire for ServerStatus {
             class: from.value()?,
             name: from.value()?,
             tolerance: from.u32()?,
+            protocol: match from.u8()? {
+                0 => Replication::Executive,
+                1 => Replication::Logical,
+                _ => return Err(WireError::BadTag("protocol")),
+            },
             durable: from.bool()?,
             hosts: from.value()?,
         })
@@ -120,6 +129,10 @@ impl Wire for HostStatus {
         self.hosts.write(to);
         self.servers.write(to);
         self.replicas.write(to);
+        to.sequence(&self.carriers, |to, (host, carrier)| {
+            host.write(to);
+            carrier.write(to);
+        });
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
@@ -131,6 +144,7 @@ impl Wire for HostStatus {
             hosts: from.value()?,
             servers: from.value()?,
             replicas: from.value()?,
+            carriers: from.sequence(3, |from| Ok((from.value()?, from.value()?)))?,
         })
     }
 }

@@ -4,7 +4,7 @@ use super::{Effect, Host};
 use crate::call::Call;
 use crate::call::directory::DirectoryCall;
 use crate::clock::Time;
-use crate::identity::ServerId;
+use crate::identity::{Replication, ServerId};
 use crate::kernel::metrics::Figures;
 use crate::kernel::replica::{ClientId, Replica};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
@@ -222,6 +222,7 @@ impl Host {
                 class: entry.class.clone(),
                 name: entry.name.clone(),
                 tolerance: entry.tolerance,
+                protocol: Replication::Executive,
                 durable: entry.durable && !self.options.volatile,
                 hosts: entry.hosts.clone(),
             })
@@ -234,6 +235,8 @@ impl Host {
             writes: self.write_times(),
             hosts: self.hosts(),
             servers,
+            // Only the driver knows them.
+            carriers: Vec::new(),
             replicas: self
                 .replicas
                 .values_mut()

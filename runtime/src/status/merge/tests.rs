@@ -1,6 +1,7 @@
 //! Bad days as reports, and what is made of them.
 
 use super::*;
+use crate::transport::Carrier;
 
 const SERVER: ServerId = ServerId(3);
 
@@ -21,11 +22,13 @@ fn report(me: u16, hears: &[u16], leads: bool) -> HostStatus {
         version: String::new(),
         writes: super::super::WriteTimes::default(),
         hosts: hosts.collect(),
+        carriers: Vec::new(),
         servers: vec![ServerStatus {
             server: SERVER,
             class: "store".to_owned(),
             name: None,
             tolerance: 1,
+            protocol: Replication::Executive,
             durable: true,
             hosts: (0..3).map(HostId).collect(),
         }],
@@ -126,4 +129,72 @@ fn a_host_serves_when_its_replicas_are_of_use() {
     late[1].replicas[0].votes = false;
     let why = "its replica of store is not level yet";
     assert_eq!(lacks(&late, 1).unwrap(), why);
+}
+
+/// What a host says that takes these for the members of that epoch.
+fn logical(me: u16, epoch: u64, members: &[u16]) -> HostStatus {
+    let mut report = report(me, &[0, 1, 2], false);
+    let is_member = members.contains(&me);
+    report.servers[0].protocol = Replication::Logical;
+    report.replicas[0] = ReplicaStatus {
+        server: SERVER,
+        leads: is_member,
+        votes: is_member,
+        has_quorum: is_member,
+        ballot: epoch,
+        hears: members.iter().copied().map(HostId).collect(),
+        ..ReplicaStatus::default()
+    };
+    report
+}
+
+#[test]
+fn a_logical_server_has_members_spares_and_no_leader() {
+    let mut all = [0, 1, 2].map(|me| logical(me, 4, &[0, 1]));
+    all[0].carriers = vec![(HostId(1), Carrier::Multicast), (HostId(2), Carrier::Tcp)];
+    assert_eq!(seen(&all), (Availability::Available, 1, vec![]));
+    let status = ClusterStatus::merge(&all);
+    let shown = status.to_text() + &status.to_json();
+    for expected in [
+        "up, multicast to h2, tcp to h3\n",
+        "tolerates 1 now of 1, durable, protocol logical\n",
+        "h2  member   issued 0  epoch 4",
+        "h3  spare  ",
+        r#""leader":null"#,
+        r#""protocol":"logical","epoch":4}"#,
+        r#""carriers":[{"to":"h2","carrier":"multicast"},"#,
+    ] {
+        assert!(shown.contains(expected), "{shown}");
+    }
+}
+
+#[test]
+fn only_members_of_the_highest_epoch_count() {
+    let mut two = [logical(0, 1, &[0, 1]), logical(1, 2, &[1])];
+    let missing = vec![HostId(0), HostId(2)];
+    assert_eq!(seen(&two), (Availability::Available, 0, missing));
+    two[1].replicas[0].has_quorum = false;
+    assert_eq!(seen(&two), (Availability::Unavailable, 0, vec![HostId(2)]));
+}
+
+#[test]
+fn a_logical_server_tolerates_no_more_than_the_directory() {
+    let two = [0, 1].map(|me| {
+        let mut directory = report(me, &[1 - me], me == 0);
+        directory.servers[0].server = ServerId::DIRECTORY;
+        directory.replicas[0].server = ServerId::DIRECTORY;
+        let mut both = logical(me, 1, &[0, 1]);
+        both.servers.extend(directory.servers);
+        both.replicas.extend(directory.replicas);
+        both
+    });
+    assert_eq!(seen(&two), (Availability::Available, 0, vec![HostId(2)]));
+}
+
+#[test]
+fn nobody_waits_for_a_logical_replica_of_another_build() {
+    let mut two = [logical(0, 2, &[0]), logical(1, 2, &[0])];
+    assert!(ClusterStatus::merge(&two).lacks(HostId(1)).is_some());
+    two[1].replicas[0].outdated = true;
+    assert_eq!(ClusterStatus::merge(&two).lacks(HostId(1)), None);
 }
