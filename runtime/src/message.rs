@@ -21,6 +21,8 @@ pub const FROM_CLIENT: u8 = KIND_MIN;
 pub const TO_CLIENT: u8 = KIND_MIN + 1;
 /// The kind of frames between kernels.
 pub const BETWEEN_KERNELS: u8 = KIND_MIN + 2;
+/// The kind of frames between kernels about their datagrams: a [`Sender`] and its notice.
+pub const ABOUT_CARRIERS: u8 = KIND_MIN + 3;
 
 const SESSION_NAME: &str = "session-";
 

@@ -10,6 +10,8 @@
 //! of the same cluster, or not speaking this at all, is turned away with one line to the log.
 //! [`tcp`] is the real transport, with a short way for programs on the kernel's own host beside it,
 //! [`memory`] one for tests. This module knows nothing of what the frames say.
+//!
+//! Beside the connections, [`udp`] sends datagrams to several hosts.
 
 mod access;
 mod carrier;
@@ -25,6 +27,8 @@ pub mod tcp;
 #[cfg(test)]
 mod tests;
 mod tls;
+#[cfg(feature = "host")]
+pub mod udp;
 
 use std::fmt;
 use std::io::Write as _;

@@ -9,6 +9,7 @@
 //! A panic on any of its threads ends it: a replica that stops is a fault the others tolerate.
 
 mod announce;
+mod carriers;
 mod connections;
 mod dialer;
 mod effects;
@@ -40,6 +41,7 @@ use crate::storage::{Folder, GroupCommit, StoreId};
 use crate::thread;
 use crate::transport::{Access, Connection};
 use crate::wall::WallClock;
+use carriers::Carriers;
 use dialer::Dialer;
 use ending::Ending;
 use intake::Intake;
@@ -90,6 +92,7 @@ struct Core {
     host: Host,
     effects: Vec<Effect>,
     peers: BTreeMap<HostId, Connection>,
+    carriers: Carriers,
     clients: BTreeMap<ClientId, Connection>,
     stores: BTreeMap<ServerId, StoreId>,
     /// Servers whose stores are being closed, to be opened again perhaps.
@@ -103,11 +106,12 @@ struct Core {
 }
 
 impl Core {
-    fn new(host: Host) -> Self {
+    fn new(host: Host, carriers: Carriers) -> Self {
         Self {
             host,
             effects: Vec::new(),
             peers: BTreeMap::new(),
+            carriers,
             clients: BTreeMap::new(),
             stores: BTreeMap::new(),
             closing: BTreeSet::new(),

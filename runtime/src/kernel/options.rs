@@ -70,6 +70,9 @@ pub const HELP: &str = "
 A call that takes more than 256 MiB of memory ends with the exception `resource_exhausted`. In the
 environment, CMSL_CALL_MIB sets another limit, and CMSL_CALL_SECONDS one for the time of a call.
 
+Servers on `protocol logical` also use UDP at the same port, and IP multicast, where these work.
+CMSL_CARRIERS=udp,tcp or CMSL_CARRIERS=tcp limits that.
+
 It prints `listening ADDRESS` as soon as it answers, and ends in order at SIGTERM or Ctrl-C.
 
 Example, the first of three hosts:

@@ -4,7 +4,7 @@ use super::Driver;
 use crate::identity::HostId;
 use crate::kernel::host::{Event, Host, Stranger};
 use crate::kernel::replica::ClientId;
-use crate::message::{BETWEEN_KERNELS, FROM_CLIENT, ToKernel, ToPeer, session_of};
+use crate::message::{ABOUT_CARRIERS, BETWEEN_KERNELS, FROM_CLIENT, ToKernel, ToPeer, session_of};
 use crate::transport::{Closed, Connection, Handler, Peer, Role};
 use crate::wire::{Frame, Wire, Writer};
 use std::sync::Arc;
@@ -139,6 +139,11 @@ impl Handler for Connections {
             Other::Client(_) => FROM_CLIENT,
             Other::Stranger => return,
         };
+        if let Other::Peer(_) = other {
+            for frame in frames.extract_if(.., |frame| frame.kind == ABOUT_CARRIERS) {
+                self.0.take_notice(connection, &frame.payload);
+            }
+        }
         if frames.iter().any(|frame| frame.kind != expected) {
             self.note(&format!(
                 "closed a connection from {}: garbage",
@@ -172,6 +177,7 @@ impl Handler for Connections {
                         .is_some_and(|known| known.id() == connection.id());
                     if is_current {
                         core.peers.remove(&host);
+                        core.carriers.lost(host);
                     }
                     is_current
                 };

@@ -28,6 +28,12 @@ pub(super) fn send_peer(connection: &Connection, message: &[u8]) {
     }
 }
 
+fn send_all(core: &Core, message: &[u8]) {
+    for connection in core.peers.values() {
+        send_peer(connection, message);
+    }
+}
+
 pub(super) fn send_client(connection: &Connection, message: &ToClient) {
     match frame_with(TO_CLIENT, |to| message.write(to)) {
         Ok(bytes) => {
@@ -64,22 +70,8 @@ impl Driver {
                     to,
                     server,
                     packets,
-                } => {
-                    let message = Bytes::from(packets.concat());
-                    for connection in to.iter().filter_map(|to| core.peers.get(to)) {
-                        send_to_group(
-                            connection,
-                            (sender, server),
-                            Arc::clone(&message),
-                            &mut last,
-                        );
-                    }
-                }
-                Effect::Heartbeat(message) => {
-                    core.peers
-                        .values()
-                        .for_each(|connection| send_peer(connection, &message));
-                }
+                } => self.multicast(core, to, server, &packets),
+                Effect::Heartbeat(message) => send_all(core, &message),
                 Effect::ToClient { to, message } => {
                     if let Some(connection) = core.clients.get(&to) {
                         send_client(connection, &message);
@@ -130,6 +122,24 @@ impl Driver {
         }
     }
 
+    fn multicast(
+        self: &Arc<Self>,
+        core: &mut Core,
+        to: Vec<HostId>,
+        server: ServerId,
+        packets: &[Vec<u8>],
+    ) {
+        let unserved = self.send_datagrams(core, to, server, packets);
+        if unserved.is_empty() {
+            return;
+        }
+        let (message, mut last) = (Bytes::from(packets.concat()), None);
+        let from = (core.host.sender(), server);
+        for connection in unserved.iter().filter_map(|to| core.peers.get(to)) {
+            send_to_group(connection, from, Arc::clone(&message), &mut last);
+        }
+    }
+
     fn open_beside(self: &Arc<Self>, core: &Core, server: ServerId) {
         let in_memory = core.host.keeps_in_memory(server);
         let driver = Arc::clone(self);
@@ -137,22 +147,24 @@ impl Driver {
     }
 
     /// The hosts are these from now on.
-    fn follow(self: &Arc<Self>, core: &Core, peers: &BTreeMap<HostId, Peer>) {
+    fn follow(self: &Arc<Self>, core: &mut Core, peers: &BTreeMap<HostId, Peer>) {
         for (host, connection) in &core.peers {
             if !peers.contains_key(host) {
                 connection.close();
             }
         }
         *self.known.lock().unwrap_or_else(PoisonError::into_inner) = known(peers);
+        core.renew_key();
         self.follow_peers();
     }
 
     /// These keys count from now on: whoever has another one goes.
-    fn list(&self, core: &Core, listed: Listed) {
+    fn list(&self, core: &mut Core, listed: Listed) {
         self.access.list(listed);
         for connection in core.clients.values().chain(core.peers.values()) {
             self.close_unless_listed(connection);
         }
+        core.renew_key();
     }
 
     pub(super) fn close_unless_listed(&self, connection: &Connection) {
@@ -223,7 +235,7 @@ impl Driver {
         self.commit.get().zip(core.stores.get(&server).copied())
     }
 
-    fn drop_connection(&self, connection: Option<&Connection>) {
+    pub(super) fn drop_connection(&self, connection: Option<&Connection>) {
         let Some(connection) = connection else { return };
         let address = &connection.peer().address;
         self.note(format_args!("closed a connection from {address}: garbage"));

@@ -1,6 +1,7 @@
 //! Starting a kernel: its data folder, its threads, its connections.
 
 use super::announce::{announce, listed};
+use super::carriers::Carriers;
 use super::connections::Connections;
 use super::dialer::{Dialer, known};
 use super::ending::Ending;
@@ -211,7 +212,9 @@ fn start(
         own.said = options.announces;
     }
     let data = (folder, standing, founded);
-    let driver = driver(program, options, (&peers, access), data, runtime, ending)?;
+    let carriers = Carriers::new(listening.address()).map_err(StartError::Setting)?;
+    let network = (&peers, access, carriers);
+    let driver = driver(program, options, network, data, runtime, ending)?;
     // It was empty until now.
     let _ = driver.dialer.set(Dialer::new(tcp, identity, options.me));
     driver.introduce(program, options)?;
@@ -239,7 +242,7 @@ fn start(
 fn driver(
     program: &'static Program,
     options: &KernelOptions,
-    (peers, access): (&BTreeMap<HostId, Peer>, Arc<Access>),
+    (peers, access, carriers): (&BTreeMap<HostId, Peer>, Arc<Access>, Carriers),
     (folder, standing, founded): (Option<Folder>, Standing, Arc<OnceLock<u128>>),
     runtime: &Runtime,
     ending: Arc<Ending>,
@@ -266,7 +269,7 @@ fn driver(
         clock.now(),
     );
     let driver = Arc::new(Driver {
-        core: Mutex::new(Core::new(host)),
+        core: Mutex::new(Core::new(host, carriers)),
         intake: Intake::default(),
         clock,
         dialer: OnceLock::new(),

@@ -60,7 +60,11 @@ impl Driver {
             while let Ok(hashed) = hashes.recv_timeout(left()) {
                 status.set_hash(&hashed);
             }
-            let client = driver.core().clients.get(&to).cloned();
+            let client = {
+                let core = driver.core();
+                status.carriers = core.carriers.chosen();
+                core.clients.get(&to).cloned()
+            };
             if let Some(client) = client {
                 send_client(&client, &ToClient::Status(status));
             }

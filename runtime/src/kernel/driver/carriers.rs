@@ -1,0 +1,241 @@
+//! Sending the packets of servers to several hosts, each by the best carrier that reaches it.
+//!
+//! No socket, key or thread exists until this host sends such packets or is told the key of one
+//! that does. Whatever goes wrong here costs speed alone: the connections carry what datagrams do
+//! not.
+
+mod ports;
+mod receive;
+
+use super::{Core, Driver};
+use crate::identity::{HostId, ServerId};
+use crate::kernel::log::Level;
+use crate::message::{ABOUT_CARRIERS, Sender};
+use crate::thread;
+use crate::transport::udp::{Chooser, Notice, Probe, Sealer};
+use crate::transport::{Carrier, Connection};
+use crate::wire::{Wire, frame_with};
+use ports::Ports;
+use std::net::SocketAddr;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+/// Between two probes of a carrier.
+const ROUND: Duration = Duration::from_millis(200);
+
+/// What a host sends packets with.
+pub(super) struct Carriers {
+    allowed: Vec<Carrier>,
+    /// Where the host accepts connections, until the ports are opened beside it.
+    unopened: Option<SocketAddr>,
+    ports: Option<Arc<Ports>>,
+    sealer: Option<Sealer>,
+    chooser: Chooser,
+    /// The choices that the log knows of.
+    logged: Vec<(HostId, Carrier)>,
+}
+
+impl Carriers {
+    /// Of a host that listens there.
+    ///
+    /// # Errors
+    /// If the environment names a carrier that there is not.
+    pub(super) fn new(listens: &str) -> Result<Self, String> {
+        Ok(Self {
+            allowed: ports::allowed()?,
+            unopened: listens.parse().ok(),
+            ports: None,
+            sealer: None,
+            chooser: Chooser::default(),
+            logged: Vec::new(),
+        })
+    }
+
+    /// The hosts that packets are sent to, and how.
+    pub(super) fn chosen(&self) -> Vec<(HostId, Carrier)> {
+        self.chooser.chosen().collect()
+    }
+
+    /// The connection to a host has ended: the next may be to a process that knows no key.
+    pub(super) fn lost(&mut self, host: HostId) {
+        self.chooser.retain(|other| other != host);
+        if let Some(ports) = &self.ports {
+            ports.sources().lost(host);
+        }
+    }
+}
+
+impl Core {
+    /// Seals with another key from now on, which hosts that have left do not get.
+    pub(super) fn renew_key(&mut self) {
+        let Some(ports) = &self.carriers.ports else {
+            return;
+        };
+        let stays = |host| self.host.peers().contains_key(&host);
+        ports.sources().retain(stays);
+        self.carriers.chooser.retain(stays);
+        self.carriers.sealer = Sealer::draw(self.host.sender().host).ok();
+        self.tell_key();
+    }
+
+    fn tell_key(&self) {
+        if let Some(sealer) = &self.carriers.sealer {
+            for (host, _) in self.carriers.chooser.chosen() {
+                self.tell(host, &sealer.notice());
+            }
+        }
+    }
+
+    fn tell(&self, host: HostId, notice: &Notice) {
+        let frame = frame_with(ABOUT_CARRIERS, |to| {
+            self.host.sender().write(to);
+            notice.write(to);
+        });
+        if let (Some(connection), Ok(frame)) = (self.peers.get(&host), frame) {
+            // The next round makes up for one that is lost.
+            let _ = connection.send(&frame);
+        }
+    }
+
+    /// Begins a round: repeats the key, and sends a probe by each carrier.
+    fn probe(&mut self) {
+        if self.carriers.sealer.as_ref().is_none_or(Sealer::is_worn) {
+            self.renew_key();
+        } else {
+            self.tell_key();
+        }
+        let Carriers {
+            ports: Some(ports),
+            sealer,
+            chooser,
+            ..
+        } = &mut self.carriers
+        else {
+            return;
+        };
+        ports.sources().next_round();
+        let round = chooser.next_round();
+        if chooser.chosen().next().is_none() {
+            return;
+        }
+        let mut seal = |carrier| sealer.as_mut()?.probe(Probe { carrier, round });
+        if let Some(probe) = seal(Carrier::Multicast) {
+            ports.send_to_all(&probe);
+        }
+        if let Some(probe) = seal(Carrier::Udp) {
+            for (host, _) in chooser.chosen() {
+                ports.send_to(self.host.peers().get(&host), &probe);
+            }
+        }
+    }
+}
+
+impl Driver {
+    /// Sends packets as datagrams, and gives the hosts that need them over their connections.
+    pub(super) fn send_datagrams(
+        self: &Arc<Self>,
+        core: &mut Core,
+        mut to: Vec<HostId>,
+        server: ServerId,
+        packets: &[Vec<u8>],
+    ) -> Vec<HostId> {
+        to.retain(|host| core.peers.contains_key(host));
+        if to.is_empty() {
+            return to;
+        }
+        self.open_ports(core);
+        let routes = core.carriers.chooser.route(&to);
+        let Carriers {
+            ports: Some(ports),
+            sealer: Some(sealer),
+            ..
+        } = &mut core.carriers
+        else {
+            return to;
+        };
+        if routes.iter().all(|(_, by)| *by == Carrier::Tcp) {
+            return to;
+        }
+        let Some(datagrams) = sealer.packets(server, packets) else {
+            return to;
+        };
+        let mut to_all = None;
+        let unsent = routes.into_iter().filter(|(host, by)| match by {
+            Carrier::Multicast => !*to_all.get_or_insert_with(|| ports.send_to_all(&datagrams)),
+            Carrier::Udp => !ports.send_to(core.host.peers().get(host), &datagrams),
+            Carrier::Tcp => true,
+        });
+        unsent.map(|(host, _)| host).collect()
+    }
+
+    /// Another kernel says something about its datagrams, or about ours.
+    pub(super) fn take_notice(self: &Arc<Self>, connection: &Connection, bytes: &[u8]) {
+        let Ok((Sender { cluster, host }, notice)) = Wire::from_bytes(bytes) else {
+            return self.drop_connection(Some(connection));
+        };
+        let mut core = self.core();
+        let is_its_own = core.peers.get(&host).map(Connection::id) == Some(connection.id());
+        let belongs = cluster != 0 && cluster == core.host.cluster();
+        if !is_its_own || !belongs || self.ending.is_over() {
+            return;
+        }
+        match notice {
+            Notice::Key { secret, next } => {
+                self.open_ports(&mut core);
+                if let Some(ports) = &core.carriers.ports {
+                    ports.sources().told(host, secret, next);
+                }
+            }
+            Notice::Arrived(probe) => core.carriers.chooser.arrived(host, probe),
+        }
+    }
+
+    /// Opens the ports, unless that was tried before.
+    fn open_ports(self: &Arc<Self>, core: &mut Core) {
+        let Some(listens) = core.carriers.unopened.take() else {
+            return;
+        };
+        let ports = Ports::open(
+            &core.host,
+            listens,
+            &core.carriers.allowed,
+            |level, line| self.say(level, line),
+        );
+        let Some(ports) = ports.map(Arc::new) else {
+            return;
+        };
+        let (driver, shared, cluster) = (Arc::clone(self), Arc::clone(&ports), core.host.cluster());
+        if let Err(error) = thread::spawn("datagrams", move || driver.receive(shared, cluster)) {
+            return self.note(format_args!("uses TCP alone: no thread for UDP: {error}"));
+        }
+        core.carriers.ports = Some(ports);
+        self.runtime.spawn(keep_probing(Arc::downgrade(self)));
+    }
+
+    fn log_choices(&self, core: &mut Core) {
+        let chosen = core.carriers.chosen();
+        for (host, carrier) in &chosen {
+            let before = core.carriers.logged.iter().find(|(of, _)| of == host);
+            if before.map_or(Carrier::Tcp, |(_, by)| *by) != *carrier
+                && let Some(peer) = core.host.peers().get(host)
+            {
+                let (name, carrier) = (&peer.name, carrier.name());
+                self.say(Level::Info, format_args!("reaches {name} by {carrier}"));
+            }
+        }
+        core.carriers.logged = chosen;
+    }
+}
+
+async fn keep_probing(driver: Weak<Driver>) {
+    while let Some(driver) = driver.upgrade().filter(|one| !one.ending.is_over()) {
+        {
+            let _guard = thread::PanicGuard;
+            let mut core = driver.core();
+            core.probe();
+            driver.log_choices(&mut core);
+        }
+        drop(driver);
+        tokio::time::sleep(ROUND).await;
+    }
+}

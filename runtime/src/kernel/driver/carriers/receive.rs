@@ -1,0 +1,96 @@
+//! The thread that brings datagrams to the core.
+//!
+//! What came at once from one host for one server is one message, which the core acknowledges once.
+//! Probes wait in the same buffers as packets, so a host that cannot keep up is served by TCP.
+
+use super::ports::Ports;
+use crate::identity::{HostId, ServerId};
+use crate::kernel::driver::Driver;
+use crate::kernel::host::Event;
+use crate::message::{Sender, ToPeer};
+use crate::transport::udp::{Content, Inbox, Notice, Port, Probe, Sources};
+use crate::wire::{Wire, Writer};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Between two looks whether the kernel has ended.
+const LOOK_AGAIN: Timespec = Timespec {
+    tv_sec: 0,
+    tv_nsec: 100_000_000,
+};
+/// After so many calls for one socket, the core gets what has come.
+const CALLS_MAX: usize = 8;
+/// More than what stands before the packets in a message.
+const HEAD_BYTES_MAX: usize = 40;
+
+/// What came at once.
+#[derive(Default)]
+struct Batch {
+    packets: BTreeMap<(HostId, ServerId), Vec<u8>>,
+    probes: Vec<(HostId, Probe)>,
+}
+
+impl Batch {
+    fn fill(&mut self, port: &Port, inbox: &mut Inbox, sources: &mut Sources) {
+        let mut take = |datagram: &mut [u8]| match sources.open(datagram) {
+            Some((host, Content::Packets(server, packets))) => {
+                self.packets
+                    .entry((host, server))
+                    .or_default()
+                    .extend_from_slice(packets);
+            }
+            Some((host, Content::Probe(probe))) => self.probes.push((host, probe)),
+            None => {}
+        };
+        for _ in 0..CALLS_MAX {
+            if !port.receive(inbox, &mut take) {
+                return;
+            }
+        }
+    }
+}
+
+impl Driver {
+    /// Receives until the kernel ends. It lets go of the ports before the driver, so who waits for
+    /// the end of that finds them free.
+    pub(super) fn receive(self: &Arc<Self>, ports: Arc<Ports>, cluster: u128) {
+        let mut inbox = Inbox::default();
+        let mut waits: Vec<_> = ports
+            .all()
+            .map(|port| PollFd::new(port, PollFlags::IN))
+            .collect();
+        while !self.ending.is_over() {
+            // Interrupted or not, what is there is looked up.
+            let _ = poll(&mut waits, Some(&LOOK_AGAIN));
+            let mut batch = Batch::default();
+            for (port, wait) in ports.all().zip(&waits) {
+                if !wait.revents().is_empty() {
+                    batch.fill(port, &mut inbox, &mut ports.sources());
+                }
+            }
+            self.bring_batch(batch, cluster);
+        }
+    }
+
+    fn bring_batch(self: &Arc<Self>, batch: Batch, cluster: u128) {
+        for (host, probe) in batch.probes {
+            self.core().tell(host, &Notice::Arrived(probe));
+        }
+        if batch.packets.is_empty() {
+            return;
+        }
+        let messages = batch.packets.iter().map(|(&(host, server), message)| {
+            let mut to = Writer::with_capacity(HEAD_BYTES_MAX + message.len());
+            Sender { cluster, host }.write(&mut to);
+            ToPeer::Group { server, message }.write(&mut to);
+            (host, to.into_bytes())
+        });
+        let messages: Vec<_> = messages.collect();
+        self.dispatch(move |host, now, effects| {
+            for (from, ref message) in messages {
+                host.handle(Event::FromPeer { from, message }, now, effects);
+            }
+        });
+    }
+}
