@@ -20,6 +20,7 @@ mod effects;
 mod foreign;
 pub(crate) mod form;
 mod recursion;
+mod repeatable;
 mod sharing;
 
 use cmsl_parser::diagnostic::Code;
@@ -80,6 +81,7 @@ pub(crate) fn run<'a>(checker: &mut Checker<'a>, files: &'a [ast::File]) -> Vec<
     consts::check(checker);
     sharing::check(checker);
     deadlock::check(checker);
+    repeatable::check(checker);
     recursion::mark(checker);
     checker.program.types.settle();
     let mut diagnostics = std::mem::take(&mut checker.diagnostics);

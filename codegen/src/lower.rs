@@ -37,7 +37,7 @@ use crate::resolve::{Checker, Scope};
 use visible::Visible;
 
 pub(crate) use builtin::{function_names, method_names, predefined_signature};
-pub(crate) use facts::{Call, Facts, Receiver, Write};
+pub(crate) use facts::{Call, ClassPart, Facts, Receiver, Replicated, Varying, Write};
 
 /// A loop or `switch` around a statement.
 #[derive(Clone, Copy, Debug)]

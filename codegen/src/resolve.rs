@@ -25,7 +25,7 @@ use crate::ir::{
     ClassId, ConstructorId, EnumId, FieldId, FunctionId, GlobalId, MethodId, ModuleId, Program,
     Type,
 };
-use crate::lower::Facts;
+use crate::lower::{ClassPart, Facts, Replicated};
 
 pub(crate) use scope::Found;
 pub(crate) use ty::{PREDEFINED_TYPES, describe};
@@ -199,8 +199,10 @@ pub(crate) struct Checker<'a> {
     pub constructor_facts: Vec<Facts>,
     /// Where the text is wrong.
     pub form: Form,
-    /// The replicated servers that are created: class, place.
-    pub replicated: Vec<(ClassId, Span)>,
+    /// The replicated servers that are created.
+    pub replicated: Vec<Replicated>,
+    /// What the initial values and the invariants of classes do.
+    pub class_facts: BTreeMap<(ClassId, ClassPart), Facts>,
     /// Who names what, if somebody wants to know.
     pub index: Option<Index>,
     /// What was found out about bodies, for the next version of the program, if there will be one.
@@ -241,6 +243,7 @@ impl<'a> Checker<'a> {
             constructor_facts: Vec::new(),
             form: Form::default(),
             replicated: Vec::new(),
+            class_facts: BTreeMap::new(),
             index: None,
             bodies: None,
         };

@@ -277,6 +277,17 @@ fn what_cannot_run_is_found_before_anything_is_built() {
 }
 
 #[test]
+fn a_logical_server_needs_more_hosts_than_it_has_replicas() {
+    let folder = tempfile::tempdir().unwrap();
+    let creation = "counter c = server counter tolerance (2) model crash protocol logical;";
+    let text = format!("{SERVERS}void main () {{ {creation} }}");
+    std::fs::write(folder.path().join("m.cmsl"), text).unwrap();
+    let text = said(&["run", "m.cmsl"], folder.path(), 125);
+    let expected = "needs 5 hosts, 2t + 1 for the directory, and there are 4";
+    assert!(text.contains(expected), "{text}");
+}
+
+#[test]
 fn what_may_lack_hosts_is_warned_of_and_what_is_known_at_run_time_is_not() {
     let folder = tempfile::tempdir().unwrap();
     let main = |body: &str| {

@@ -33,7 +33,6 @@ fn codes(text: &str) -> (Vec<String>, String) {
 #[test]
 fn only_what_a_method_uses_changes_its_code() {
     let (first, fingerprint) = codes(PROGRAM);
-    assert_eq!(first[0], "0", "accounts call nobody");
     let mut seen = vec![first.clone()];
     for (was, is, changes) in [
         (
@@ -53,6 +52,72 @@ fn only_what_a_method_uses_changes_its_code() {
         assert_eq!(seen.contains(&codes), !changes, "{is}");
         assert_eq!(other, fingerprint, "{is}");
         seen.push(codes);
+    }
+}
+
+#[test]
+fn the_code_of_a_logical_server_covers_all_that_it_can_run() {
+    let program = r#"const string greeting = format ("{}", 101);
+const int step = 102;
+int helper () { return 103; }
+class shape { public: attribute int size = 104; int area () { return size; } }
+class square : shape { public: int area () { return 105; } }
+class base { public: base () { n = 106; } attribute int n; invariant (n != 107); }
+server class store : base {
+  public:
+    string put (shape s) pre (n != 108) { n = s->area () + step + helper (); return greeting; }
+    // More.
+}
+void main () { store s = server store protocol logical; }
+"#;
+    let calling = program.replace("// More.", "void end (store s) { delete s; }");
+    for program in [program, &calling] {
+        for number in 101..=108 {
+            let edited = program.replace(&number.to_string(), "0");
+            assert_ne!(codes(&edited).0, codes(program).0, "{number}");
+        }
+    }
+}
+
+#[test]
+fn the_runtime_is_told_of_rust_code_exactly_where_protocol_logical_is_refused() {
+    let others = r#"extern "rust" { int probe (); }
+server class remote { public: remote () { probe (); } int ask () { return probe (); } }
+server class either { public: either () { probe (); } int ask () { return probe (); } }
+either local = new either;
+class late { public: late () { } late (int n) { } attribute int n = probe (); }
+class guarded { public: void bump () { n++; } attribute int n; invariant (n < probe ()); }
+class shape { public: int area () { return 0; } }
+class square : shape { public: int area () { return probe (); } }
+"#;
+    for (members, calls_rust) in [
+        ("int m () const { return probe (); }", true),
+        ("void m () pre (probe () > 0) { }", true),
+        ("void m () post (probe () > 0) { }", true),
+        ("tested () { probe (); }", true),
+        ("void m () { late l = new late (1); }", true),
+        ("void m (guarded g) { g->bump (); }", true),
+        ("void m (shape s) { s->area (); }", true),
+        ("void m (either e) { e->ask (); }", true),
+        (
+            "void m (either e) { future<int> f = invoke e->ask (); }",
+            true,
+        ),
+        ("void m (remote r) { r->ask (); }", false),
+        ("void m () { either e = server either; }", false),
+        ("int m (late l) { return l->n; }", false),
+        ("private: void unused () { probe (); }", false),
+    ] {
+        let with = |protocol: &str| {
+            let main = format!("void main () {{ tested t = server tested protocol {protocol}; }}");
+            let text = format!("{others}server class tested {{ public: {members} }}\n{main}");
+            compile(Path::new("tested.cmsl"), &text)
+        };
+        let (rust, _) = with("executive").unwrap();
+        let (_, told) = rust.main.rsplit_once("calls_rust: ").unwrap();
+        assert_eq!(told.starts_with("true"), calls_rust, "{members}");
+        let refused = with("logical").err().map(|said| said.contains("E0517"));
+        assert_eq!(refused, calls_rust.then_some(true), "{members}");
     }
 }
 

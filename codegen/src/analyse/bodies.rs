@@ -9,7 +9,7 @@ use cmsl_parser::{Diagnostic, Span, ast};
 
 use crate::index::{Area, Use};
 use crate::ir::{Block, Body, CallTarget, ClassId};
-use crate::lower::Facts;
+use crate::lower::{Facts, Replicated};
 use crate::resolve::{Checker, Source};
 
 /// The bodies of a program, by whose they are.
@@ -29,7 +29,7 @@ struct Known {
     diagnostics: Vec<Diagnostic>,
     uses: Vec<Use>,
     creations: Vec<Area<ClassId>>,
-    replicated: Vec<(ClassId, Span)>,
+    replicated: Vec<Replicated>,
     /// What all this says about places elsewhere.
     elsewhere: Vec<Span>,
 }

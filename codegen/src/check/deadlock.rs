@@ -218,7 +218,7 @@ fn path(steps: &[Step]) -> Vec<Step> {
     path
 }
 
-fn owner(program: &Program, target: CallTarget) -> Option<ClassId> {
+pub(super) fn owner(program: &Program, target: CallTarget) -> Option<ClassId> {
     match target {
         CallTarget::Function(_) => None,
         CallTarget::Method(id) => Some(program.method(id).class),

@@ -7,7 +7,7 @@ use crate::ir::{
     CallTarget, ClassId, ClassKind, ConstructorId, Effects, FieldId, FunctionId, MethodId, Program,
     Type,
 };
-use crate::lower::{Call, Facts, Receiver};
+use crate::lower::{Call, Facts, Receiver, Replicated};
 use crate::resolve::Checker;
 
 /// Functions, methods and constructors in one row of numbers.
@@ -165,7 +165,9 @@ fn classes(checker: &mut Checker<'_>) {
             class.calls_servers = calls;
         }
     }
-    for (class, span) in std::mem::take(&mut checker.replicated) {
+    // `protocol logical` has stricter rules of its own.
+    let replicated = checker.replicated.clone().into_iter();
+    for Replicated { class, span, .. } in replicated.filter(|one| one.logical.is_none()) {
         if let Some(field) = embedded_field(&checker.program, class) {
             let field = checker.program.field(field);
             let name = checker.class_name(class);
@@ -201,7 +203,7 @@ fn classes(checker: &mut Checker<'_>) {
 }
 
 /// The attribute of a class, or of its bases, that holds objects of the embedding Rust code.
-fn embedded_field(program: &Program, class: ClassId) -> Option<FieldId> {
+pub(super) fn embedded_field(program: &Program, class: ClassId) -> Option<FieldId> {
     let holds = |&id: &FieldId| {
         let mut ty = Some(program.field(id).ty);
         while let Some(inner) = ty.and_then(|ty| program.types.element(ty)) {

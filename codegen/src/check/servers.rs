@@ -70,6 +70,16 @@ rules! {
     /// servers: create them one by one.
     SHARED_NAME = "E0515" Error "several servers have one name";
 
+    /// With `protocol logical` every replica runs every method, and runs it again when it replays
+    /// its log. All must come to the same state, and nothing makes the embedding Rust code answer
+    /// the same each time. So such a server calls no `extern` function or method and holds no
+    /// `extern` object, even if it has one replica. Use `protocol executive`, pass the result as an
+    /// argument, or move the Rust code into another server, which this one calls.
+    ///
+    /// The message shows the calls that lead to the Rust code. A call to another server class
+    /// counts only if the program also makes local objects of that class with `new`.
+    LOGICAL_EXTERN = "E0517" Error "every replica would run the embedding Rust code";
+
     /// The result of `invoke` is a future, the only way to learn whether the command was done.
     /// Assign it and `accept` it, or call the method without `invoke` to wait for it.
     UNUSED_INVOKE = "W0501" Warning "the future of an invoke is not used";
@@ -112,6 +122,28 @@ rules! {
     /// server class store { public: int get () { return owner->ask (); } … };
     /// ```
     REENTRANT_CHAIN = "W0505" Warning "a chain of calls may come back";
+
+    /// With `protocol logical` every replica runs every method, and all must compute the same. The
+    /// replica that receives a call stamps it with its time, its host and a seed; `now ()`,
+    /// `my_host ()` and `random ()` give these at all replicas. The next call may be stamped by
+    /// another replica: `my_host ()` then changes, and `now ()` can go back by as much as the clocks
+    /// differ. In a class that calls servers time passes within a method, and the replicas agree
+    /// on each `now ()` in a round of messages. Pass the value as an argument where that matters.
+    ///
+    /// Each function is reported once for a class. Methods that only read run at one replica and
+    /// are not reported.
+    LOGICAL_STAMP = "W0508" Warning "one replica fixes the value for all";
+
+    /// With `protocol logical` every replica runs every method. Replies of other servers reach the
+    /// replicas in different orders and at different times, so they agree on the outcome of each
+    /// `accept` before they go on. That is correct, and costs a round of messages each time.
+    /// Read `->result` of the futures in a fixed order, or use `protocol executive`.
+    LOGICAL_ROUND = "W0509" Warning "the replicas must agree on the outcome of an accept";
+
+    /// With `protocol logical` every replica runs every method, so each of their hosts prints the
+    /// text. A host prints it again when it replays its log after a restart. Return the text and
+    /// let the caller print it. This is reported once for a class.
+    LOGICAL_OUTPUT = "W0510" Warning "every replica prints";
 }
 
 /// Reports a host that two expressions of one `hosts` stand for.

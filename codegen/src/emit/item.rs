@@ -89,6 +89,9 @@ impl Emitter<'_> {
         }
         for &id in &contents.constants {
             pieces.print(self.names.global(id), &self.constant(id), printer);
+            if self.constant_kind(id) == ConstantKind::Computed {
+                pieces.computed_by(self.names.global(id), &self.constant_function(id));
+            }
         }
         for &id in &contents.classes {
             pieces.print(self.names.class(id), &self.class(id), printer);

@@ -100,7 +100,7 @@ impl Emitter<'_> {
                 .iter()
                 .any(|&field| self.holds_external(self.program.field(field).ty, 0))
         });
-        let calls_rust = self.calls_rust(id);
+        let calls_rust = class.calls_rust;
         let code = self.code(id, codes);
         let queries = self
             .program
@@ -154,19 +154,6 @@ impl Emitter<'_> {
         let class = self.class_path(self.program.method(id).class, ModuleId::at(0));
         let call = self.method_call(id);
         rust!(#class::#call)
-    }
-
-    /// Whether methods or constructors of a class may call embedding code.
-    fn calls_rust(&self, id: ClassId) -> bool {
-        self.program.ancestry(id).any(|id| {
-            let class = self.program.class(id);
-            let methods = class.methods.iter();
-            let constructors = class.constructors.iter();
-            methods
-                .map(|&id| self.program.method(id).effects)
-                .chain(constructors.map(|&id| self.program.constructor(id).effects))
-                .any(|effects| effects.embedded || effects.embedded_objects)
-        })
     }
 
     /// Whether values of a type can hold Rust objects.

@@ -171,6 +171,10 @@ pub struct Class {
     pub is_created_as_server: bool,
     /// One of its methods may call, create, find or delete servers.
     pub calls_servers: bool,
+    /// A server of it may run embedding Rust code itself; that of other servers does not count.
+    pub calls_rust: bool,
+    /// Some `server` expression of the program creates servers of it with `protocol logical`.
+    pub is_created_as_logical: bool,
     /// It is `exception` or derives from it.
     pub is_exception: bool,
     /// Doc comment.

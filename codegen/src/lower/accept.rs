@@ -2,7 +2,7 @@
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
-use super::{Lower, poison, typed};
+use super::{Lower, Varying, poison, typed};
 use crate::check::servers;
 use crate::ir::{Accept, Expr, ExprKind, Timeout, Type};
 
@@ -19,6 +19,13 @@ impl<'a> Lower<'_, 'a> {
         self.facts.effects.calls_servers = true;
         self.facts.effects.waits = true;
         self.facts.effects.reply_order = true;
+        if let Some(timeout) = &timeout {
+            self.facts
+                .varying
+                .push((Varying::Timeout, timeout.seconds.span));
+        } else if !matches!(futures.ty, Type::Future(_)) {
+            self.facts.varying.push((Varying::ReplyOrder, span));
+        }
         let element = self.checker.program.types.element(futures.ty);
         let fits = match futures.ty {
             Type::Future(_) => true,

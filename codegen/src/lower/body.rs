@@ -2,7 +2,7 @@
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
-use super::{Call, Lower, Receiver};
+use super::{Call, ClassPart, Lower, Receiver};
 use crate::check::{classes, servers, types};
 use crate::ir::{
     Block, Body, CallTarget, ClassId, ClassKind, Condition, ConstructorId, Expr, FunctionId,
@@ -211,7 +211,7 @@ impl<'a> Checker<'a> {
             if let Some(class) = self.class_mut(id) {
                 class.invariants.push(condition);
             }
-            self.add_class_facts(id, facts);
+            self.add_class_facts(id, ClassPart::Invariants, facts);
         }
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
-use super::{Lower, typed};
+use super::{Lower, Replicated, typed};
 use crate::check::servers;
 use crate::ir::{
     Builtin, Conversion, Expr, ExprKind, FaultModel, Literal, LocalId, Protocol, ServerCreation,
@@ -192,8 +192,15 @@ impl<'a> Lower<'_, 'a> {
         self.replicas_raised(&budget, properties);
         self.tolerance_of_correct(&budget, properties);
         self.placement(&budget, properties);
-        if budget.replicas() > 1 {
-            self.checker.replicated.push((creation.class, span));
+        if budget.replicas() > 1 || budget.is_logical() {
+            let protocol = place_of(properties, |kind| {
+                matches!(kind, ast::PropertyKind::Protocol(_))
+            });
+            self.checker.replicated.push(Replicated {
+                class: creation.class,
+                span,
+                logical: protocol.filter(|_| budget.is_logical()),
+            });
         }
         let hosts = u32::try_from(budget.hosts()).ok();
         budget.replicas_known().zip(hosts)

@@ -4,7 +4,7 @@ use cmsl_parser::diagnostic::nearest;
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::operator::is_ordered;
-use super::{Lower, poison, typed};
+use super::{Lower, Varying, poison, typed};
 use crate::check::{names, types};
 use crate::index::predefined;
 use crate::ir::{Builtin, Expr, ExprKind, Mutation, Type, Types};
@@ -269,6 +269,12 @@ impl Lower<'_, '_> {
         let fixed = FUNCTIONS.iter().find(|(known, ..)| *known == name);
         if let Some(&(_, builtin, parameters, result)) = fixed {
             self.note_effects(builtin);
+            self.facts.varying.extend(match builtin {
+                Builtin::Now => Some((Varying::Now, span)),
+                Builtin::Random => Some((Varying::Random, span)),
+                Builtin::MyHost => Some((Varying::MyHost, span)),
+                _ => None,
+            });
             let kind = self
                 .convert_all(name, arguments.to_vec(), parameters, span)
                 .map_or(poison(span).kind, |arguments| {

@@ -185,6 +185,9 @@ impl<'a> Lower<'_, 'a> {
         };
         let head = span.to(server.class.span);
         let constructed = self.constructor(class, values, server.class.span);
+        if let (Some(_), Some(call)) = (&constructed, self.facts.calls.last_mut()) {
+            call.may_be_remote = true;
+        }
         let creation = ServerCreation {
             class,
             constructor: ConstructorId(0),

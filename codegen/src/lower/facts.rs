@@ -2,7 +2,7 @@
 
 use cmsl_parser::Span;
 
-use crate::ir::{CallTarget, Effects, GlobalId, LocalId};
+use crate::ir::{CallTarget, ClassId, Effects, GlobalId, LocalId};
 
 /// Whose state is meant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,11 +31,40 @@ pub(crate) struct Write {
 pub(crate) struct Call {
     pub target: CallTarget,
     pub receiver: Receiver,
-    /// It may be a command to a server.
+    /// It may be a command to a server. That of a constructor then surely is one.
     pub may_be_remote: bool,
     /// It is an `invoke`: nobody waits for it here.
     pub is_invoke: bool,
     pub span: Span,
+}
+
+/// What does not come out the same by itself when several replicas run one method.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Varying {
+    Now,
+    Random,
+    MyHost,
+    /// Which of several replies comes first.
+    ReplyOrder,
+    /// Whether a reply comes in time.
+    Timeout,
+    Output,
+}
+
+/// A `server` expression with several replicas, or with `protocol logical`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Replicated {
+    pub class: ClassId,
+    pub span: Span,
+    /// Where it says `protocol logical`.
+    pub logical: Option<Span>,
+}
+
+/// Code of a class that stands in no body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ClassPart {
+    InitialValues,
+    Invariants,
 }
 
 /// What a body does by itself.
@@ -47,6 +76,7 @@ pub(crate) struct Facts {
     pub calls: Vec<Call>,
     /// Variables outside classes that are touched.
     pub globals: Vec<(GlobalId, Span)>,
+    pub varying: Vec<(Varying, Span)>,
 }
 
 impl Facts {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::constant::faulty;
-use super::{Facts, Lower};
+use super::{ClassPart, Facts, Lower};
 use crate::check::{names, types};
 use crate::ir::{Body, ClassId, EnumId, Expr, FieldId, GlobalId, Literal, Type};
 use crate::resolve::{Checker, GlobalState, Scope};
@@ -190,7 +190,7 @@ impl<'a> Checker<'a> {
             let init = declarator.value.as_ref().map(|value| {
                 let note = format!("the value of `{}`", declarator.name);
                 let (init, _, facts) = self.value_of_member(value, ty, scope, &note, Some(class));
-                self.add_class_facts(class, facts);
+                self.add_class_facts(class, ClassPart::InitialValues, facts);
                 init
             });
             if let Some(field) = self.program.fields.get_mut(index) {
@@ -201,7 +201,10 @@ impl<'a> Checker<'a> {
     }
 
     /// What attributes and invariants do is done by constructors.
-    pub fn add_class_facts(&mut self, class: crate::ir::ClassId, facts: Facts) {
+    pub fn add_class_facts(&mut self, class: crate::ir::ClassId, part: ClassPart, facts: Facts) {
+        let of_part = self.class_facts.entry((class, part)).or_default();
+        of_part.calls.extend(&facts.calls);
+        of_part.varying.extend(facts.varying);
         let Some(&first) = self.program.class(class).constructors.first() else {
             return;
         };

@@ -144,6 +144,8 @@ impl<'a> Checker<'a> {
             may_be_server: kind == ClassKind::Server,
             is_created_as_server: false,
             calls_servers: false,
+            calls_rust: false,
+            is_created_as_logical: false,
             is_exception: matches!(kind, ClassKind::Predefined(_)),
             documentation: Vec::new(),
         });
