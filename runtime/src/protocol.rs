@@ -28,6 +28,11 @@
 //! 8. Messages and records are opaque bytes. Messages may be lost, doubled, reordered; not altered.
 
 pub mod executive;
+mod journal;
+mod offered;
+mod recovered;
+mod sessions;
+mod stable;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

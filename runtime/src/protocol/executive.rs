@@ -33,6 +33,7 @@ mod election;
 mod execution;
 mod handover;
 mod heartbeat;
+mod held;
 mod history;
 mod intake;
 mod journal;
@@ -49,9 +50,7 @@ mod reads;
 mod recall;
 mod record;
 mod recovery;
-mod sessions;
 mod snapshot;
-mod stable;
 #[cfg(test)]
 mod tests;
 mod transfer;
@@ -59,6 +58,8 @@ mod transfer;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+pub use super::recovered::{Damaged, Recovered};
+pub use super::sessions::SessionLimits;
 pub use backup::Backup;
 pub use command::{Ballot, Command, CommandId, Entry, Vote, What};
 pub use config::{Announce, Config};
@@ -69,21 +70,20 @@ pub use message::{Frontier, Message};
 pub use random::Random;
 pub use recall::{Answered, Recalled};
 pub use record::Record;
-pub use recovery::{Damaged, Recovered};
-pub use sessions::SessionLimits;
 
 use self::candidate::Candidate;
 use self::election::{Election, Standing};
 use self::execution::Executor;
-use self::journal::Journal;
+use self::held::Held;
 use self::leader::Leader;
 use self::learner::CatchUp;
 use self::log::Log;
 use self::members::Members;
 use self::recall::Recall;
-use self::sessions::Sessions;
 use self::snapshot::Snapshots;
-use self::stable::{Held, Stable};
+use super::journal::Journal;
+use super::sessions::Sessions;
+use super::stable::Stable;
 use crate::clock::Time;
 use crate::protocol::{Bytes, Device, Input, MayLead, Number, Output, Protocol, Role, Status};
 use crate::wire::{Part, Wire};
@@ -107,7 +107,7 @@ pub struct Executive {
     sessions: Sessions,
     /// The journal of nested calls after the same command.
     journal: Journal,
-    stable: Stable,
+    stable: Stable<Held>,
     role: RoleState,
     executor: Executor,
     election: Election,

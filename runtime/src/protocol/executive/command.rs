@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use super::configuration::Configuration;
 use crate::clock::Time;
+use crate::protocol::sessions::{Answer, SessionLimits, Sessions};
 use crate::protocol::{Bytes, Device, Number, RequestId, Step};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
@@ -131,6 +132,20 @@ pub enum What {
     },
     /// No execution: the devices of the group are these from the next command on.
     Members(Configuration),
+}
+
+impl Sessions {
+    /// Enters an issued execution of the command with this number, if it has ended.
+    pub(super) fn issued(&mut self, number: Number, entry: &Entry, limits: SessionLimits) {
+        if let Some((reply, _)) = entry.done() {
+            let answer = Answer {
+                id: entry.id,
+                acknowledged: entry.acknowledged,
+                reply: Bytes::clone(reply),
+            };
+            self.enter(number, &answer, limits);
+        }
+    }
 }
 
 impl Entry {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::configuration::Configuration;
-use super::sessions::SessionLimits;
 use crate::protocol::Device;
+use crate::protocol::sessions::SessionLimits;
 
 /// How the other devices learn that a command is issued (step 5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

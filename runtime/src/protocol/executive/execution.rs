@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use super::command::{Entry, What};
 use super::config::Config;
 use super::intake::Intake;
-use super::sessions::Known;
 use super::{Executive, RoleState};
 use crate::clock::Time;
+use crate::protocol::sessions::Known;
 use crate::protocol::{
     Bytes, Execution, MayLead, Output, Refusal, Request, RequestId, Step, Ticket, Verdict,
 };

@@ -12,13 +12,13 @@ use std::sync::Arc;
 use super::command::{Ballot, Command, CommandId, Entry};
 use super::config::{Announce, Config};
 use super::configuration::Devices;
-use super::journal::Journal;
+use super::held::Held;
 use super::message::Message;
 use super::reads::Reads;
 use super::record::Record;
-use super::stable::Held;
 use super::{Executive, RoleState};
 use crate::clock::Time;
+use crate::protocol::journal::Journal;
 use crate::protocol::{Bytes, Device, Number, Output, Refusal};
 
 /// A device that leads.

@@ -130,7 +130,7 @@ impl Executive {
         let number = command.number();
         self.check(number == self.log.next(), "commands are issued in order");
         for entry in &command.entries {
-            self.sessions.enter(number, entry, self.config.sessions);
+            self.sessions.issued(number, entry, self.config.sessions);
         }
         self.journal_issued(&command);
         self.log.push(Arc::clone(&command));

@@ -18,9 +18,9 @@ use std::collections::BTreeMap;
 
 use super::Executive;
 use super::command::{Ballot, Vote};
+use super::held::Held;
 use super::message::{Frontier, Message};
 use super::record::Record;
-use super::stable::Held;
 use crate::protocol::{Device, Number, Output};
 use crate::wire::{Reader, Wire, WireError, Writer};
 

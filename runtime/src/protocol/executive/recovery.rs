@@ -7,7 +7,6 @@
 #[cfg(test)]
 mod tests;
 
-use std::fmt;
 use std::sync::Arc;
 
 use super::command::{Command, CommandId, Vote};
@@ -15,42 +14,10 @@ use super::config::Config;
 use super::log::Log;
 use super::record::Record;
 use super::snapshot::{Saved, Shared};
-use super::{Ballot, Executive};
+use super::{Ballot, Damaged, Executive, Recovered};
 use crate::clock::Time;
-use crate::protocol::{Bytes, Output};
-use crate::wire::{Part, Wire, WireError};
-
-/// What stable storage gave back.
-#[derive(Debug, Clone, Default)]
-pub struct Recovered {
-    /// The latest durable snapshot, as an [`Output::SaveSnapshot`] held it.
-    pub snapshot: Option<Part>,
-    /// The records persisted since, in order; more of them, from before, do no harm.
-    pub records: Vec<Bytes>,
-}
-
-/// Stable storage holds something that this device cannot have written.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Damaged {
-    /// What does not fit.
-    what: String,
-}
-
-impl fmt::Display for Damaged {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "damaged replica log: {}", self.what)
-    }
-}
-
-impl std::error::Error for Damaged {}
-
-impl Damaged {
-    fn new(what: &str, error: WireError) -> Damaged {
-        Damaged {
-            what: format!("{what}: {error}"),
-        }
-    }
-}
+use crate::protocol::Output;
+use crate::wire::Wire;
 
 impl Executive {
     /// A device that comes back with what it had made stable. `out` receives what brings the
@@ -196,7 +163,7 @@ impl Executive {
         for (entry, _, delta) in command.done() {
             self.apply(number, delta, out);
             out.push(Output::Settle);
-            self.sessions.enter(number, entry, self.config.sessions);
+            self.sessions.issued(number, entry, self.config.sessions);
         }
         self.journal_issued(&command);
         if let Some(configuration) = command.members() {

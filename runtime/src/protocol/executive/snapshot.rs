@@ -11,12 +11,13 @@ use std::sync::Arc;
 
 use super::command::{Ballot, Command, CommandId, Vote};
 use super::configuration::Configuration;
-use super::journal::Journal;
 use super::log::Log;
-use super::sessions::Sessions;
 use super::transfer::Incoming;
 use super::{Executive, RoleState};
 use crate::clock::Time;
+use crate::protocol::journal::Journal;
+use crate::protocol::offered::Offered;
+use crate::protocol::sessions::Sessions;
 use crate::protocol::{Device, Number, Output, Token};
 use crate::wire::{Part, Reader, Wire, WireError, Writer};
 
@@ -66,10 +67,8 @@ pub(super) struct Saved {
 pub(super) struct Snapshots {
     /// The one that the driver is taking.
     pending: Option<Pending>,
-    /// The latest, for peers.
-    latest: Option<Latest>,
-    /// The one before it, if that was being copied by a peer.
-    former: Option<Latest>,
+    /// Those for peers.
+    pub(super) offered: Offered,
     /// The one that is being received.
     pub(super) incoming: Option<Incoming>,
 }
@@ -81,24 +80,6 @@ struct Pending {
     sessions: Sessions,
     journal: Journal,
     configuration: Configuration,
-}
-
-/// A snapshot for peers.
-#[derive(Debug, Clone)]
-pub(super) struct Latest {
-    pub(super) number: Number,
-    /// What all replicas share of it.
-    pub(super) parts: Vec<Part>,
-    /// When a peer that wants more of it asked last.
-    pub(super) asked: Option<Time>,
-    /// The checksum of its first bytes, and how many they are.
-    pub(super) summed: (usize, u32),
-}
-
-impl Latest {
-    pub(super) fn len(&self) -> usize {
-        self.parts.iter().map(|part| part.len()).sum()
-    }
 }
 
 impl Shared {
@@ -192,34 +173,19 @@ impl Snapshots {
 
     /// The latest one, as peers get it.
     pub(super) fn latest(&self) -> Option<(Number, Vec<Part>)> {
-        let latest = self.latest.as_ref()?;
-        Some((latest.number, latest.parts.clone()))
+        self.offered.latest()
     }
 
     /// Keeps what all replicas share of a snapshot for peers: its first two parts.
     pub(super) fn keep(&mut self, number: Number, parts: &[Part], now: Time) {
-        let latest = Latest {
-            number,
-            parts: parts.iter().take(2).cloned().collect(),
-            asked: None,
-            summed: (0, 0),
-        };
-        let before = self.latest.replace(latest);
-        let both = [before, self.former.take()].into_iter().flatten();
-        self.former = both.into_iter().find(|one| one.is_in_use(now));
-    }
-
-    /// The snapshot with this number, if it is kept; else the latest.
-    pub(super) fn kept(&mut self, number: Number) -> Option<&mut Latest> {
-        let former = self.former.as_mut().filter(|one| one.number == number);
-        former.or(self.latest.as_mut())
+        self.offered.keep(number, parts, now);
     }
 }
 
 impl Executive {
     /// Asks the driver for a snapshot when enough was issued since the last one.
     pub(super) fn take_snapshot_if_due(&mut self, out: &mut Vec<Output>) {
-        let last_bytes = self.snapshots.latest.as_ref().map_or(0, Latest::len);
+        let last_bytes = self.snapshots.offered.bytes();
         let due = self.log.bytes_since_snapshot() >= self.config.snapshot_bytes.max(last_bytes);
         if due && !self.snapshots.is_being_taken() {
             self.take_snapshot(out);

@@ -6,23 +6,16 @@
 
 use super::Executive;
 use super::message::Message;
-use super::snapshot::{Latest, Shared};
-use crate::clock::Time;
+use super::snapshot::Shared;
+use crate::protocol::offered::SNAPSHOT_BYTES_MAX;
 use crate::protocol::{Bytes, Device, Number, Output};
-use crate::wire::{checksum_from, piece_bytes, piece_of};
-use std::time::Duration;
-
-/// No snapshot is larger.
-pub(super) const SNAPSHOT_BYTES_MAX: u64 = 1 << 33;
+use crate::wire::checksum_from;
 
 /// After so many questions without an answer, a transfer is begun anew.
 pub(super) const QUESTIONS_MAX: u32 = 20;
 
 /// After so many, another device is asked.
 const QUESTIONS_EACH: u32 = 5;
-
-/// A snapshot for which nobody asked for so long need not be kept beside a later one.
-const IN_USE: Duration = Duration::from_secs(5);
 
 /// A snapshot that is being received.
 #[derive(Debug, Clone)]
@@ -39,27 +32,6 @@ pub(super) struct Incoming {
     questions: u32,
 }
 
-impl Latest {
-    /// Whether somebody copies it at this time.
-    pub(super) fn is_in_use(&self, now: Time) -> bool {
-        self.asked.is_some_and(|asked| now.since(asked) < IN_USE)
-    }
-
-    /// The checksum of what comes before that place. Who asks for one piece after the other makes
-    /// no work.
-    fn sum_before(&mut self, end: usize) -> u32 {
-        let (known, sum) = self.summed;
-        let (mut begin, mut sum) = if known <= end { (known, sum) } else { (0, 0) };
-        while begin < end {
-            let next = end.min(begin + (1 << 20));
-            sum = checksum_from(sum, &piece_of(&self.parts, begin..next));
-            begin = next;
-        }
-        self.summed = (end, sum);
-        sum
-    }
-}
-
 impl Executive {
     /// Sends a piece of the latest snapshot, or of one that was being sent when that was taken.
     pub(super) fn send_snapshot(
@@ -68,26 +40,15 @@ impl Executive {
         (number, offset, sum): (Number, u64, u32),
         out: &mut Vec<Output>,
     ) {
-        let now = self.now;
-        let max = self.config.piece_bytes.max(1);
-        let Some(latest) = self.snapshots.kept(number) else {
+        let (offered, max) = (&mut self.snapshots.offered, self.config.piece_bytes);
+        let Some(piece) = offered.piece((number, offset, sum), max, self.now) else {
             return;
         };
-        let total = latest.len();
-        let begin = usize::try_from(offset).unwrap_or(usize::MAX).min(total);
-        // Another release may have written the same down in another way.
-        let goes_on = latest.number == number && latest.sum_before(begin) == sum;
-        let begin = if goes_on { begin } else { 0 };
-        let pause = latest
-            .asked
-            .map_or(Duration::ZERO, |asked| now.since(asked));
-        let end = begin.saturating_add(piece_bytes(pause, max)).min(total);
-        latest.asked = (end < total).then_some(now);
         let message = Message::Snapshot {
-            number: latest.number,
-            offset: begin as u64,
-            total: total as u64,
-            piece: piece_of(&latest.parts, begin..end).into(),
+            number: piece.number,
+            offset: piece.offset,
+            total: piece.total,
+            piece: piece.bytes,
         };
         self.send(to, &message, out);
     }

@@ -5,6 +5,9 @@ use super::*;
 use crate::protocol::executive::bench::{Bench, bytes, executes, id, messages, proposals, ticket};
 use crate::protocol::executive::{CommandId, Message};
 use crate::protocol::{Execution, Input, Number, Protocol, Verdict};
+use crate::wire::Wire;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 fn step(session: u128, calls: &[(u64, u64)], draws: &str) -> Step {
     Step {

@@ -1,11 +1,13 @@
 //! What a device is after it came back.
 
 use super::*;
+use crate::protocol::Bytes;
 use crate::protocol::executive::Configuration;
 use crate::protocol::executive::bench::{Bench, command};
-use crate::protocol::executive::journal::Journal;
-use crate::protocol::executive::sessions::Sessions;
+use crate::protocol::journal::Journal;
+use crate::protocol::sessions::Sessions;
 use crate::protocol::{Device, Input, Number, Protocol, Role};
+use crate::wire::Part;
 use std::time::Duration;
 
 fn ballot(round: u64, device: u16) -> Ballot {

@@ -3,8 +3,9 @@
 use super::*;
 use crate::protocol::executive::bench::{Bench, bytes, command, id, messages, reply, up_to};
 use crate::protocol::executive::message::Message;
-use crate::protocol::executive::transfer::{QUESTIONS_MAX, SNAPSHOT_BYTES_MAX};
+use crate::protocol::executive::transfer::QUESTIONS_MAX;
 use crate::protocol::executive::{Entry, What};
+use crate::protocol::offered::SNAPSHOT_BYTES_MAX;
 use crate::protocol::{Bytes, Device, Input};
 use crate::wire::checksum;
 use std::time::Duration;
@@ -381,7 +382,7 @@ fn answers_come_with_a_snapshot() {
         },
     };
     let limits = Bench::new(1).device.config.sessions;
-    shared.sessions.enter(Number(5), &entry, limits);
+    shared.sessions.issued(Number(5), &entry, limits);
     let all = Bytes::from(encoded(&shared));
     let whole = Message::Snapshot {
         number: Number(5),

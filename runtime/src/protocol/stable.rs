@@ -7,38 +7,13 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::command::Ballot;
-use super::record::Record;
 use crate::clock::Time;
-use crate::protocol::{Bytes, Device, Number, Output, Token};
+use crate::protocol::{Bytes, Output, Token};
 use crate::wire::Wire;
 
-/// Something that may happen only after what it depends on is durable.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Held {
-    /// A message.
-    Send {
-        /// To whom.
-        to: Device,
-        /// The message.
-        message: Bytes,
-    },
-    /// Step 1's message to all, and the device's own promise.
-    Begin(Ballot),
-    /// The device's own vote for its own proposal.
-    OwnVote {
-        /// In which ballot.
-        ballot: Ballot,
-        /// For which number.
-        number: Number,
-    },
-    /// The device holds what all others hold, and votes again.
-    Remembers,
-}
-
 /// The queue to stable storage.
-#[derive(Debug, Clone, Default)]
-pub struct Stable {
+#[derive(Debug, Clone)]
+pub struct Stable<Held> {
     /// Records of this step, and lazy ones of earlier steps.
     records: Vec<Bytes>,
     /// Something of this step must be written now.
@@ -54,16 +29,30 @@ pub struct Stable {
     took: Duration,
 }
 
-impl Stable {
+impl<Held> Default for Stable<Held> {
+    fn default() -> Self {
+        Self {
+            records: Vec::new(),
+            urgent: false,
+            last: Token(0),
+            durable: Token(0),
+            held: VecDeque::new(),
+            begun: VecDeque::new(),
+            took: Duration::ZERO,
+        }
+    }
+}
+
+impl<Held> Stable<Held> {
     /// Adds a record that is written at the end of this step.
-    pub fn write(&mut self, record: &Record) {
+    pub fn write(&mut self, record: &impl Wire) {
         self.records.push(Bytes::from(record.to_bytes()));
         self.urgent = true;
     }
 
     /// Adds a record that may wait for the next write: losing it loses only knowledge that others
     /// have.
-    pub fn write_lazily(&mut self, record: &Record) {
+    pub fn write_lazily(&mut self, record: &impl Wire) {
         self.records.push(Bytes::from(record.to_bytes()));
     }
 
@@ -147,26 +136,26 @@ mod tests {
     fn nothing_is_released_before_what_it_depends_on_is_durable() {
         let mut stable = Stable::default();
         let mut out = Vec::new();
-        stable.write(&Record::Promised(Ballot::ZERO));
-        stable.hold(Held::Begin(Ballot::ZERO));
+        stable.write(&7_u8);
+        stable.hold("promise");
         assert_eq!(stable.release(), None);
         stable.end_step(Time::ZERO, &mut out);
         assert_eq!(out.len(), 1);
         assert_eq!(stable.release(), None);
         stable.durable(Token(1), Time::ZERO);
-        assert_eq!(stable.release(), Some(Held::Begin(Ballot::ZERO)));
+        assert_eq!(stable.release(), Some("promise"));
         assert_eq!(stable.release(), None);
     }
 
     #[test]
     fn a_snapshot_covers_what_is_not_written_yet_and_need_not_be() {
-        let (mut stable, mut out) = (Stable::default(), Vec::new());
-        stable.write_lazily(&Record::Promised(Ballot::ZERO));
+        let (mut stable, mut out) = (Stable::<()>::default(), Vec::new());
+        stable.write_lazily(&7_u8);
         stable.covered_by_snapshot();
         stable.flush_lazy();
         stable.end_step(Time::ZERO, &mut out);
         assert_eq!(out, []);
-        stable.write(&Record::Promised(Ballot::ZERO));
+        stable.write(&7_u8);
         stable.covered_by_snapshot();
         stable.end_step(Time::ZERO, &mut out);
         assert!(matches!(&out[..], [Output::Persist { records, .. }] if records.len() == 1));
@@ -174,9 +163,9 @@ mod tests {
     #[test]
     fn writes_take_as_long_as_lately_or_as_the_one_that_is_not_durable() {
         let at = |ms| Time::ZERO + Duration::from_millis(ms);
-        let (mut stable, mut out) = (Stable::default(), Vec::new());
+        let (mut stable, mut out) = (Stable::<()>::default(), Vec::new());
         assert_eq!(stable.takes(at(0)), Duration::ZERO);
-        stable.write(&Record::Promised(Ballot::ZERO));
+        stable.write(&7_u8);
         stable.end_step(at(0), &mut out);
         assert_eq!(stable.takes(at(700)), Duration::from_millis(700));
         stable.durable(Token(1), at(800));

@@ -9,7 +9,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::command::Entry;
 use crate::protocol::{Bytes, Number, RequestId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
@@ -24,6 +23,17 @@ pub struct SessionLimits {
     /// At most so many bytes of answers that nobody has acknowledged, besides those of the latest
     /// session.
     pub bytes: usize,
+}
+
+/// An execution that has ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Answer {
+    /// Whose request it was.
+    pub id: RequestId,
+    /// Up to where the session's replies may be forgotten.
+    pub acknowledged: u64,
+    /// What the request gets, and every repetition of it.
+    pub reply: Bytes,
 }
 
 /// The table.
@@ -114,11 +124,9 @@ impl Sessions {
         }
     }
 
-    /// Enters an issued execution of the command with this number, if it has ended.
-    pub fn enter(&mut self, number: Number, entry: &Entry, limits: SessionLimits) {
-        let Some((reply, _)) = entry.done() else {
-            return;
-        };
+    /// Enters an issued execution of the command with this number.
+    pub fn enter(&mut self, number: Number, entry: &Answer, limits: SessionLimits) {
+        let reply = &entry.reply;
         if !self.sessions.contains_key(&entry.id.session) && self.sessions.len() >= limits.count {
             self.forget_idle();
         }
@@ -212,16 +220,12 @@ impl Wire for Sessions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::executive::command::What;
 
-    fn entry(session: u128, sequence: u64, acknowledged: u64) -> Entry {
-        Entry {
+    fn entry(session: u128, sequence: u64, acknowledged: u64) -> Answer {
+        Answer {
             id: RequestId { session, sequence },
             acknowledged,
-            what: What::Done {
-                reply: Bytes::from(sequence.to_le_bytes()),
-                delta: Bytes::default(),
-            },
+            reply: Bytes::from(sequence.to_le_bytes()),
         }
     }
 

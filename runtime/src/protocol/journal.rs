@@ -1,0 +1,109 @@
+//! What the replicas of a server remember of its calls to others, so that all of them give the same
+//! number to the same call.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{Bytes, Journaled, Request, RequestId, Step};
+use crate::wire::{Reader, Wire, WireError, Writer};
+
+/// The journal after some command. Part of the replicated state.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(super) struct Journal {
+    session: u128,
+    last: Arc<BTreeMap<u64, u64>>,
+    pub(super) open: Option<Open>,
+}
+
+/// A request whose method called other servers and has not ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Open {
+    pub(super) request: Request,
+    pub(super) draws: Vec<Bytes>,
+}
+
+impl Journal {
+    /// The numbers of these calls are taken.
+    pub(super) fn count(&mut self, step: &Step) {
+        if step.session != self.session {
+            self.session = step.session;
+            self.last = Arc::default();
+        }
+        if !step.calls.is_empty() {
+            let last = Arc::make_mut(&mut self.last);
+            for (server, sequence) in &step.calls {
+                let known = last.entry(*server).or_default();
+                *known = (*known).max(*sequence);
+            }
+        }
+    }
+
+    /// The servers that were called do not know this session any more: unless a method is still to
+    /// be ended, the next one calls them under another.
+    pub(super) fn begin_session(&mut self) {
+        if self.open.is_none() {
+            *self = Journal::default();
+        }
+    }
+
+    /// The request that must be executed before anything else.
+    pub(super) fn open(&self) -> Option<&Request> {
+        self.open.as_ref().map(|open| &open.request)
+    }
+
+    /// What an execution of this request is told; none if there is nothing to tell.
+    pub(super) fn tell(&self, id: RequestId) -> Option<Box<Journaled>> {
+        if self.session == 0 {
+            return None;
+        }
+        let open = self.open.as_ref().filter(|open| open.request.id == id);
+        Some(Box::new(Journaled {
+            session: self.session,
+            last: Arc::clone(&self.last),
+            draws: open.map(|open| open.draws.clone()).unwrap_or_default(),
+        }))
+    }
+}
+
+impl Wire for Journal {
+    const BYTES_MIN: usize = 18;
+
+    fn write(&self, to: &mut Writer) {
+        to.u128(self.session);
+        to.sequence(&*self.last, |to, (server, sequence)| {
+            to.varint(*server);
+            to.varint(*sequence);
+        });
+        to.option(self.open.as_ref(), |to, open| {
+            to.u128(open.request.id.session);
+            to.varint(open.request.id.sequence);
+            to.varint(open.request.acknowledged);
+            to.bytes(&open.request.call);
+            to.sequence(&open.draws, |to, draws| to.bytes(draws));
+        });
+    }
+
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Journal {
+            session: from.u128()?,
+            last: Arc::new(
+                from.sequence(2, |from| Ok((from.varint()?, from.varint()?)))?
+                    .into_iter()
+                    .collect(),
+            ),
+            open: from.option(|from| {
+                Ok(Open {
+                    request: Request {
+                        id: RequestId {
+                            session: from.u128()?,
+                            sequence: from.varint()?,
+                        },
+                        acknowledged: from.varint()?,
+                        call: Bytes::from(from.bytes()?),
+                    },
+                    draws: from.sequence(1, |from| Ok(Bytes::from(from.bytes()?)))?,
+                })
+            })?,
+        })
+    }
+}

@@ -1,0 +1,126 @@
+//! The snapshots that a device offers to those that lag behind, in pieces.
+//!
+//! Who asks says what it has: where that ends, and its checksum. So any device that has the same
+//! snapshot can go on with it.
+
+use std::time::Duration;
+
+use super::{Bytes, Number};
+use crate::clock::Time;
+use crate::wire::{Part, checksum_from, piece_bytes, piece_of};
+
+/// No snapshot is larger.
+pub(super) const SNAPSHOT_BYTES_MAX: u64 = 1 << 33;
+
+/// A snapshot for which nobody asked for so long need not be kept beside a later one.
+const IN_USE: Duration = Duration::from_secs(5);
+
+/// A piece of a snapshot.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Piece {
+    /// The last command in the snapshot.
+    pub number: Number,
+    /// Where the piece begins.
+    pub offset: u64,
+    /// The size of the whole.
+    pub total: u64,
+    /// The piece.
+    pub bytes: Bytes,
+}
+
+/// The snapshots for peers.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Offered {
+    latest: Option<Snapshot>,
+    /// The one before it, if that was being copied by a peer.
+    former: Option<Snapshot>,
+}
+
+#[derive(Debug, Clone)]
+struct Snapshot {
+    number: Number,
+    /// What all replicas share of it.
+    parts: Vec<Part>,
+    /// When a peer that wants more of it asked last.
+    asked: Option<Time>,
+    /// The checksum of its first bytes, and how many they are.
+    summed: (usize, u32),
+}
+
+impl Offered {
+    /// The latest one, as peers get it.
+    pub(super) fn latest(&self) -> Option<(Number, Vec<Part>)> {
+        let latest = self.latest.as_ref()?;
+        Some((latest.number, latest.parts.clone()))
+    }
+
+    /// Its size.
+    pub(super) fn bytes(&self) -> usize {
+        self.latest.as_ref().map_or(0, Snapshot::len)
+    }
+
+    /// Keeps what all replicas share of a snapshot: its first two parts.
+    pub(super) fn keep(&mut self, number: Number, parts: &[Part], now: Time) {
+        let latest = Snapshot {
+            number,
+            parts: parts.iter().take(2).cloned().collect(),
+            asked: None,
+            summed: (0, 0),
+        };
+        let before = self.latest.replace(latest);
+        let both = [before, self.former.take()].into_iter().flatten();
+        self.former = both.into_iter().find(|one| one.is_in_use(now));
+    }
+
+    /// The piece after what somebody has, or else the first one of the latest snapshot.
+    pub(super) fn piece(
+        &mut self,
+        (number, offset, sum): (Number, u64, u32),
+        bytes_max: usize,
+        now: Time,
+    ) -> Option<Piece> {
+        let former = self.former.as_mut().filter(|one| one.number == number);
+        let kept = former.or(self.latest.as_mut())?;
+        let total = kept.len();
+        let begin = usize::try_from(offset).unwrap_or(usize::MAX).min(total);
+        // Another release may have written the same down in another way.
+        let goes_on = kept.number == number && kept.sum_before(begin) == sum;
+        let begin = if goes_on { begin } else { 0 };
+        let pause = kept.asked.map_or(Duration::ZERO, |asked| now.since(asked));
+        let end = begin
+            .saturating_add(piece_bytes(pause, bytes_max.max(1)))
+            .min(total);
+        kept.asked = (end < total).then_some(now);
+        Some(Piece {
+            number: kept.number,
+            offset: begin as u64,
+            total: total as u64,
+            bytes: piece_of(&kept.parts, begin..end).into(),
+        })
+    }
+}
+
+impl Snapshot {
+    fn len(&self) -> usize {
+        self.parts.iter().map(|part| part.len()).sum()
+    }
+
+    /// Whether somebody copies it at this time.
+    fn is_in_use(&self, now: Time) -> bool {
+        self.asked.is_some_and(|asked| now.since(asked) < IN_USE)
+    }
+
+    /// The checksum of what comes before that place. Who asks for one piece after the other makes
+    /// no work.
+    fn sum_before(&mut self, end: usize) -> u32 {
+        let (known, sum) = self.summed;
+        let (mut begin, mut sum) = if known <= end { (known, sum) } else { (0, 0) };
+        while begin < end {
+            let next = end.min(begin + (1 << 20));
+            sum = checksum_from(sum, &piece_of(&self.parts, begin..next));
+            begin = next;
+        }
+        self.summed = (end, sum);
+        sum
+    }
+}
