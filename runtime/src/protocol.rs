@@ -22,13 +22,15 @@
 //! 6. A method that is about to make calls which may change something elsewhere first hands in
 //!    [`Input::Journal`], with the ticket of its execution, and waits for [`Output::Journaled`];
 //!    the calls leave after that. One such input is outstanding at most. After [`Output::Cancel`]
-//!    the method must end soon and call nothing more; what it gives is not used.
+//!    the method must end soon and call nothing more; what it gives is not used. A method that all
+//!    replicas execute hands in each draw instead, and goes on with that of [`Output::Drawn`].
 //! 7. Call `step` with [`Input::Tick`] once at the start, and then at the time of the latest
 //!    [`Output::Wake`] (each replaces the one before).
 //! 8. Messages and records are opaque bytes. Messages may be lost, doubled, reordered; not altered.
 
 pub mod executive;
 mod journal;
+pub mod multicast;
 mod offered;
 mod recovered;
 mod sessions;
@@ -104,6 +106,7 @@ pub struct Step {
     /// The calls: which server, and which number the call has in the session's requests to it.
     pub calls: Vec<(u64, u64)>,
     /// What the execution has drawn since its last step, for the method that is executed again.
+    /// Where all replicas execute it is one draw, behind a varint that counts those before it.
     pub draws: Bytes,
 }
 
@@ -117,6 +120,15 @@ pub struct Journaled {
     /// The draws of an earlier execution of the same request, which this one repeats; empty for the
     /// first.
     pub draws: Vec<Bytes>,
+}
+
+/// What the replica that stamped a request has fixed for all that execute it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stamped {
+    /// For `random()`.
+    pub seed: u64,
+    /// For `my_host()`.
+    pub device: Device,
 }
 
 /// Identifies one write; they grow.
@@ -201,6 +213,8 @@ pub enum Input<'a> {
         /// They.
         devices: BTreeSet<Device>,
     },
+    /// What the directory has decided about the members, for a protocol that asks it.
+    Group(&'a multicast::Group),
 }
 
 /// Whether a device may lead. Only who leads depends on it, never what is issued.
@@ -240,6 +254,8 @@ pub enum Refusal {
     /// A read that cannot be answered as one: it would change something, or its precondition failed
     /// and others may make it hold. As a request in sequence it can be.
     NeedsCommand,
+    /// Every replica that held the state has lost it.
+    StateLost,
 }
 
 impl fmt::Display for Refusal {
@@ -252,6 +268,7 @@ impl fmt::Display for Refusal {
             Refusal::Busy => write!(f, "too many requests wait"),
             Refusal::TooLarge => write!(f, "the call is too large"),
             Refusal::NeedsCommand => write!(f, "this is no read"),
+            Refusal::StateLost => write!(f, "the state is lost"),
         }
     }
 }
@@ -265,6 +282,25 @@ pub enum Output {
         to: Device,
         /// The message; shared between the copies of a broadcast.
         message: Bytes,
+    },
+    /// Send packets to several devices, by any carrier. Each is a message, and so are several of
+    /// them joined.
+    Multicast {
+        /// To whom; never to itself.
+        to: Vec<Device>,
+        /// None is larger than [`multicast::PACKET_BYTES_MAX`].
+        packets: Vec<Vec<u8>>,
+    },
+    /// Ask this of the directory; it may be lost. What comes of it is an [`Input::Group`].
+    Directory(multicast::Proposal),
+    /// Another replica has come to other results than this one: somebody should be told.
+    Differs {
+        /// That replica.
+        device: Device,
+        /// A command after which they differ.
+        number: Number,
+        /// The calls since they were last seen to agree.
+        calls: Vec<Bytes>,
     },
     /// Append records to stable storage, in order, as one write; then [`Input::Durable`].
     Persist {
@@ -301,6 +337,15 @@ pub enum Output {
         time: Time,
         /// What the journal says; none if this server never called another.
         journaled: Option<Box<Journaled>>,
+        /// None unless all replicas execute it.
+        stamped: Option<Stamped>,
+    },
+    /// The next draw that counts, whether or not the method has come to it or has begun.
+    Drawn {
+        /// Which execution.
+        ticket: Ticket,
+        /// The [`Step::draws`] of some replica.
+        draw: Bytes,
     },
     /// The step that the execution handed in is issued: the calls in it may leave.
     Journaled {
@@ -422,6 +467,8 @@ pub struct Status {
     pub quorum_connected: bool,
     /// Whether it has a vote.
     pub votes: bool,
+    /// Whether it waits because what is to be executed is of another build.
+    pub needs_other_build: bool,
     /// Requests that wait for execution.
     pub waiting: usize,
     /// Messages that could not be decoded.

@@ -327,6 +327,7 @@ fn entry(id: u64) -> Arc<Entry> {
         durable: true,
         hosts: vec![HostId(0), HostId(1), HostId(2)],
         incarnations: vec![5, 6, 7],
+        group: None,
     })
 }
 

@@ -125,6 +125,10 @@ pub enum DirectoryCall {
         /// The hosts.
         hosts: Vec<HostId>,
     },
+    /// What a replica of this server proposes about its members, as its protocol encodes it.
+    Regroup(ServerId, Vec<u8>),
+    /// The members of this server are to be on these hosts.
+    Place(ServerId, Vec<HostId>),
 }
 
 impl DirectoryCall {
@@ -172,7 +176,9 @@ impl DirectoryCall {
             | Self::Find { .. }
             | Self::Delete(_)
             | Self::Move { .. }
-            | Self::Moved { .. } => {}
+            | Self::Moved { .. }
+            | Self::Regroup(..)
+            | Self::Place(..) => {}
         }
     }
 
@@ -314,6 +320,16 @@ impl Wire for DirectoryCall {
                 server.write(to);
                 hosts.write(to);
             }
+            Self::Regroup(server, proposal) => {
+                to.u8(11);
+                server.write(to);
+                to.bytes(proposal);
+            }
+            Self::Place(server, hosts) => {
+                to.u8(12);
+                server.write(to);
+                hosts.write(to);
+            }
             members => members.write_members(to),
         }
     }
@@ -356,6 +372,8 @@ impl Wire for DirectoryCall {
                 key: from.value()?,
             }),
             10 => Ok(Self::RequireKeys),
+            11 => Ok(Self::Regroup(from.value()?, from.bytes()?.to_vec())),
+            12 => Ok(Self::Place(from.value()?, from.value()?)),
             _ => Err(WireError::BadTag("directory call")),
         }
     }

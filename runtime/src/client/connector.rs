@@ -121,10 +121,10 @@ impl Connector {
             return Ok(value);
         }
         let value = live();
-        if let Some(nested) = lock(nested).as_mut() {
-            nested.keep(&value)?;
+        match lock(nested).as_mut() {
+            Some(nested) => nested.keep(value),
+            None => Ok(value),
         }
-        Ok(value)
     }
 
     /// Whether the method may be executed again, and takes its draws from the journal then.
@@ -199,7 +199,7 @@ impl Connector {
                     shared.addresses = reached.addresses;
                     shared.keep = Some(reached.keep);
                 }
-                Client::connect_with(&shared.addresses, Arc::clone(&shared.access))?
+                self.connect(&shared)?
             }
         };
         client.set_chain(&self.chain);
@@ -215,6 +215,22 @@ impl Connector {
             shared.client = Some(client);
         }
         result
+    }
+
+    fn connect(&self, shared: &Shared) -> Result<Client, CallError> {
+        let must_go_on = |nested| {
+            lock::<Option<Nested>>(nested)
+                .as_ref()
+                .is_some_and(Nested::must_go_on)
+        };
+        loop {
+            match Client::connect_with(&shared.addresses, Arc::clone(&shared.access)) {
+                Err(_) if self.nested.as_deref().is_some_and(must_go_on) => {
+                    world::sleep(CONNECT_AGAIN)
+                }
+                connected => return connected,
+            }
+        }
     }
 
     /// Every later operation fails: the server that would perform it is no more.
@@ -251,6 +267,8 @@ impl Connector {
     }
 }
 
+/// Between two attempts of a method that must not fail for want of a connection.
+const CONNECT_AGAIN: Duration = Duration::from_millis(50);
 /// Between two looks after requests that nobody waits for.
 const LOOK_AFTER_PAUSE: Duration = Duration::from_millis(2);
 

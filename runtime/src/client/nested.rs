@@ -6,14 +6,17 @@
 //! Invocations leave together: when the method waits for something, or ends.
 
 mod draw;
+mod ordered;
+mod replies;
 
 use super::{CallError, Client, Reply, Ticket};
 use crate::clock::Time;
 use crate::identity::ServerId;
 use crate::message::ServerRequest;
-use crate::protocol::{Journaled, Step};
+use crate::protocol::{Bytes, Journaled, Step};
 use crate::wire::{Reader, Wire, checksum};
 use draw::Draw;
+use ordered::Ordered;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,6 +51,14 @@ pub trait Gate: Send + Sync {
 
     /// Whether the execution is of no use any more.
     fn is_closed(&self) -> bool;
+
+    /// Where all replicas execute: the draw that counts after so many, if it is known.
+    fn drawn(&self, _index: usize) -> Option<Bytes> {
+        None
+    }
+
+    /// Hands in the own draw for that place; returns when one counts, or the gate is closed.
+    fn order(&self, _step: Step, _index: usize) {}
 }
 
 impl Nested {
@@ -78,6 +89,8 @@ pub struct Nested {
     gate: Arc<dyn Gate>,
     /// The first release began it: what it sent looks otherwise now.
     is_of_first_release: bool,
+    /// None unless all replicas execute it.
+    ordered: Option<Ordered>,
 }
 
 struct Call {
@@ -138,6 +151,7 @@ impl Nested {
             unsent_bytes: 0,
             gate,
             is_of_first_release: false,
+            ordered: None,
         })
     }
 
@@ -155,18 +169,18 @@ impl Nested {
     /// # Errors
     /// If the execution before drew something else here.
     pub fn repeated<T: Wire>(&mut self) -> Result<Option<T>, CallError> {
-        match self.replay.pop_front() {
+        match self.known()? {
             Some(Draw::Value(bytes)) => T::from_bytes(&bytes).map(Some).map_err(|_| diverged()),
             Some(_) => Err(diverged()),
             None => Ok(None),
         }
     }
 
-    /// Keeps a value that could be another one in another execution.
+    /// Keeps a value that could be another one in another execution; gives the one that counts.
     ///
     /// # Errors
     /// If it is too large.
-    pub fn keep<T: Wire>(&mut self, value: &T) -> Result<(), CallError> {
+    pub fn keep<T: Wire>(&mut self, value: T) -> Result<T, CallError> {
         let bytes = value.to_bytes();
         if bytes.len() > DRAW_BYTES_MAX {
             let why = format!(
@@ -175,8 +189,11 @@ impl Nested {
             );
             return Err(CallError::ResourceExhausted(why));
         }
-        self.drew(Draw::Value(bytes));
-        Ok(())
+        match self.agree(Draw::Value(bytes))? {
+            None => Ok(value),
+            Some(Draw::Value(bytes)) => T::from_bytes(&bytes).map_err(|_| diverged()),
+            Some(_) => Err(diverged()),
+        }
     }
 
     fn drew(&mut self, draw: Draw) {
@@ -236,9 +253,7 @@ impl Nested {
         Ok(number)
     }
 
-    /// The calls that no step holds yet, and everything drawn since the last one; none if there is
-    /// no such call, and not much was drawn.
-    fn step(&mut self) -> Result<Option<Step>, CallError> {
+    fn check_size(&self) -> Result<(), CallError> {
         if self.draws_bytes > DRAWS_BYTES_MAX {
             let why = format!(
                 "a method that calls servers may learn {} MiB from them, not more",
@@ -246,11 +261,25 @@ impl Nested {
             );
             return Err(CallError::ResourceExhausted(why));
         }
+        Ok(())
+    }
+
+    fn fresh_calls(&self) -> Vec<(u64, u64)> {
         let called = self.fresh.iter().filter_map(|draw| match draw {
             Draw::Called { server, number, .. } => Some((*server, *number)),
             Draw::Value(_) | Draw::Replied { .. } | Draw::Ready(_) => None,
         });
-        let calls: Vec<(u64, u64)> = called.collect();
+        called.collect()
+    }
+
+    /// The calls that no step holds yet, and everything drawn since the last one; none if there is
+    /// no such call, and not much was drawn.
+    fn step(&mut self) -> Result<Option<Step>, CallError> {
+        if self.ordered.is_some() {
+            return Ok(None);
+        }
+        self.check_size()?;
+        let calls = self.fresh_calls();
         if calls.is_empty() && self.fresh_bytes < STEP_BYTES {
             return Ok(None);
         }
@@ -391,6 +420,7 @@ impl Client {
             return Err(CallError::Stopped);
         }
         self.session.adopt(nested.session);
+        self.session.is_replicated |= nested.ordered.is_some();
         let (mut out, now) = (Vec::new(), self.clock.now());
         for call in nested.leaving() {
             let Leaving { index, server, .. } = call;
@@ -403,78 +433,6 @@ impl Client {
         }
         self.send(&out);
         Ok(())
-    }
-
-    /// The reply to a nested call.
-    pub(super) fn nested_reply(&mut self, ticket: Ticket) -> Result<Reply, CallError> {
-        let nested = unknown(self.nested.as_mut())?;
-        let (index, call) = unknown(nested.call_of(ticket))?;
-        if let Some(outcome) = &call.outcome {
-            return outcome.clone();
-        }
-        let outcome = match nested.replay.pop_front() {
-            Some(Draw::Replied { call, outcome }) if call == index => outcome,
-            Some(_) => return Err(diverged()),
-            None => {
-                self.let_leave()?;
-                let nested = unknown(self.nested.as_mut())?;
-                let sent = unknown(nested.call_of(ticket))?.1.sent;
-                let sent = unknown(sent)?;
-                let outcome = self.session_reply(sent);
-                self.session.forget(sent);
-                if outcome == Err(CallError::Stopped) {
-                    return outcome;
-                }
-                let nested = unknown(self.nested.as_mut())?;
-                nested.drew(Draw::Replied {
-                    call: index,
-                    outcome: outcome.clone(),
-                });
-                outcome
-            }
-        };
-        let nested = unknown(self.nested.as_mut())?;
-        nested.replied(ticket, &outcome);
-        if nested.fresh_bytes >= STEP_BYTES {
-            self.let_leave()?;
-        }
-        outcome
-    }
-
-    /// The first of these nested calls that has its reply.
-    pub(super) fn nested_wait(
-        &mut self,
-        tickets: &[Ticket],
-        timeout: Option<Duration>,
-    ) -> Result<Option<usize>, CallError> {
-        let nested = unknown(self.nested.as_mut())?;
-        match nested.replay.pop_front() {
-            Some(Draw::Ready(ready)) => {
-                return Ok(ready.and_then(|index| usize::try_from(index).ok()));
-            }
-            Some(_) => return Err(diverged()),
-            None => {}
-        }
-        self.let_leave()?;
-        let nested = unknown(self.nested.as_mut())?;
-        let mut sent = Vec::with_capacity(tickets.len());
-        let mut known = None;
-        for (place, ticket) in tickets.iter().enumerate() {
-            let (_, call) = unknown(nested.call_of(*ticket))?;
-            if call.outcome.is_some() {
-                known = known.or(Some(place));
-            }
-            sent.push(call.sent.unwrap_or(*ticket));
-        }
-        let ready = match known {
-            Some(place) => Some(place),
-            None => self.session_wait(&sent, timeout)?,
-        };
-        let nested = unknown(self.nested.as_mut())?;
-        nested.drew(Draw::Ready(
-            ready.and_then(|place| u32::try_from(place).ok()),
-        ));
-        Ok(ready)
     }
 
     /// Drops what a nested call's reply is kept in.
@@ -496,7 +454,7 @@ impl Client {
         let value = match nested.repeated() {
             Ok(None) => {
                 let value = live(self);
-                nested.keep(&value).map(|()| value)
+                nested.keep(value)
             }
             Ok(Some(value)) => Ok(value),
             Err(error) => Err(error),
@@ -508,6 +466,7 @@ impl Client {
     /// The execution ends: what it invoked and did not wait for is nobody's business any more.
     pub(super) fn let_go(&mut self) -> Result<(), CallError> {
         let left = self.let_leave();
+        let left = left.and_then(|()| self.nested.as_mut().map_or(Ok(()), Nested::end));
         let calls = self.nested.iter().flat_map(|nested| &nested.calls);
         let unanswered = calls.filter(|call| call.outcome.is_none());
         for ticket in unanswered.filter_map(|call| call.sent).collect::<Vec<_>>() {
@@ -544,11 +503,12 @@ impl Client {
         result
     }
 
-    /// Whether the execution that this client works for is of no use any more.
+    /// Whether the execution that this client works for is of no use any more, or waits for what
+    /// another replica has learnt.
     pub(super) fn is_stopped(&self) -> bool {
         self.nested
             .as_ref()
-            .is_some_and(|nested| nested.gate.is_closed())
+            .is_some_and(|nested| nested.gate.is_closed() || nested.is_overtaken())
     }
 
     /// The time of now, as the method sees it.

@@ -61,6 +61,8 @@ pub(super) struct Session {
     /// Deleted by this session: calls fail here, whether or not their hosts know it already.
     deleted: BTreeSet<ServerId>,
     driven: Time,
+    /// Other replicas send the same requests: one that never left here may be executed.
+    pub(super) is_replicated: bool,
 }
 
 struct TicketState {
@@ -84,6 +86,7 @@ impl Session {
             connected: BTreeSet::new(),
             deleted: BTreeSet::new(),
             driven: now,
+            is_replicated: false,
         }
     }
 
@@ -432,7 +435,9 @@ impl Session {
             if now.since(stream.alive) > self.unavailable_after {
                 let settles = matches!(key.numbers, Numbers::Of(_));
                 let reason = silence::reason(stream, &self.known);
-                let all = stream.fail_all(fresh, settles).into_iter();
+                let all = stream
+                    .fail_all(fresh, settles || self.is_replicated)
+                    .into_iter();
                 given_up.extend(all.map(|given_up| (given_up, key.server, reason.clone())));
             } else if stream.retry_at.is_some_and(|at| at <= now) {
                 stream.retry_at = None;

@@ -97,10 +97,10 @@ impl Client {
             None => {
                 self.let_leave()?;
                 let settled = self.find_out(call)?;
-                if let Some(nested) = self.nested.as_mut() {
-                    nested.keep(&settled)?;
+                match self.nested.as_mut() {
+                    Some(nested) => nested.keep(settled)?,
+                    None => settled,
                 }
-                settled
             }
         };
         if let (Some(nested), Settled::Executed(reply)) = (self.nested.as_mut(), &settled) {

@@ -6,6 +6,7 @@
 //! replica is started or stopped only when its creation or deletion is issued.
 
 mod catalogue;
+mod groups;
 mod members;
 mod placement;
 
@@ -14,7 +15,7 @@ pub use members::{Coming, Member, Members, Moves};
 pub use placement::{HostLoad, TooFew, Wanted, place};
 
 use crate::call::directory::{DirectoryCall, DirectoryReply, Model, ServerSpec};
-use crate::identity::{HostId, PublicKey, ServerId};
+use crate::identity::{HostId, PublicKey, Replication, ServerId};
 use crate::object::{Damaged, Environment, Execution, Service, Verdict};
 use crate::program::ServerClass;
 use crate::wire::Wire;
@@ -94,6 +95,7 @@ impl Directory {
 
     fn decide(&self, call: &DirectoryCall) -> (DirectoryReply, Change) {
         let nothing = Change::default();
+        let done = |change: Option<Change>| (DirectoryReply::Done, change.unwrap_or_default());
         match call {
             DirectoryCall::Create {
                 spec,
@@ -146,6 +148,8 @@ impl Directory {
             DirectoryCall::Moved { server, hosts } => {
                 (DirectoryReply::Done, self.moved(*server, hosts))
             }
+            DirectoryCall::Regroup(server, proposal) => done(self.regroup(*server, proposal)),
+            DirectoryCall::Place(server, hosts) => done(self.place_group(*server, hosts)),
         }
     }
 
@@ -156,6 +160,7 @@ impl Directory {
         owner: Option<u128>,
     ) -> Result<Change, DirectoryReply> {
         let replicas = self.check(spec)?;
+        let is_logical = spec.protocol == Replication::Logical;
         let hosts = self.shared().hosts.clone();
         let loads: Vec<HostLoad> = hosts
             .iter()
@@ -170,7 +175,7 @@ impl Directory {
             replicas: replicas as usize,
             preferred: &spec.hosts,
             disjoint: spec.disjoint,
-            alive_only: !spec.durable,
+            alive_only: !spec.durable || is_logical,
         };
         let placed = place(wanted, &loads);
         let starting = |id: &HostId| {
@@ -190,7 +195,7 @@ impl Directory {
             let lives = set
                 .iter()
                 .map(|id| hosts.iter().find(|host| host.id == *id));
-            let incarnations = lives
+            let incarnations: Vec<u64> = lives
                 .map(|life| life.map_or(0, |life| life.incarnation))
                 .collect();
             Arc::new(Entry {
@@ -202,8 +207,9 @@ impl Directory {
                 tolerance: spec.tolerance,
                 priority: spec.priority,
                 durable: spec.durable,
+                group: is_logical.then(|| groups::first_group(&set, &incarnations)),
                 hosts: set,
-                incarnations: if spec.durable {
+                incarnations: if spec.durable || is_logical {
                     Vec::new()
                 } else {
                     incarnations
@@ -232,9 +238,12 @@ impl Directory {
                 "server {class}: at most {SERVERS_PER_CREATION_MAX} at once"
             ));
         }
-        let replicas = spec
-            .replicas
-            .max(spec.tolerance.saturating_mul(2).saturating_add(1));
+        let replicas = match spec.protocol {
+            Replication::Executive => spec
+                .replicas
+                .max(spec.tolerance.saturating_mul(2).saturating_add(1)),
+            Replication::Logical => self.logical_replicas(spec, about)?,
+        };
         if replicas > 1 && about.unreplicable {
             return invalid(format!(
                 "server {class}: a class that holds resources can have one replica only, not {replicas}"

@@ -8,6 +8,7 @@ mod agreement;
 mod belonging;
 mod clients;
 mod events;
+mod groups;
 mod members;
 mod noticed;
 mod orphans;
@@ -19,7 +20,7 @@ use super::directory::{HostLife, Shared};
 use super::founding::Founding;
 pub use super::machine::Configure;
 use super::membership::Membership;
-use super::replica::{ClientId, Done, Replica, Seeds, Surroundings};
+use super::replica::{ClientId, Done, ForHost, Replica, Seeds, Surroundings};
 use crate::clock::Time;
 use crate::identity::{HostId, Secret, ServerId, Standing};
 use crate::message::ToPeer;
@@ -68,6 +69,8 @@ pub struct HostOptions {
     pub key: Option<Secret>,
     /// Each call leaves lines in the log.
     pub logs_calls: bool,
+    /// How many packets its receive buffer holds.
+    pub receive_packets: usize,
     /// Changes the usual settings of its replicas' protocol.
     pub configure: Configure,
 }
@@ -85,6 +88,8 @@ pub struct Host {
     generation: u64,
     replicas: BTreeMap<ServerId, Replica>,
     opening: BTreeSet<ServerId>,
+    /// What replicas have left to it during this event.
+    for_host: Vec<(ServerId, ForHost)>,
     /// The connected clients, with their sessions.
     clients: BTreeMap<ClientId, Option<u128>>,
     /// Those that may not ask for everything.
@@ -123,6 +128,7 @@ impl Host {
             generation: 0,
             replicas: BTreeMap::new(),
             opening: BTreeSet::new(),
+            for_host: Vec::new(),
             clients: BTreeMap::new(),
             limited: BTreeMap::new(),
             listed: Listed::default(),
@@ -150,13 +156,25 @@ impl Host {
             effects.push(Effect::Fail(why));
         }
         self.belong(effects);
-        if self.follow_members(now, effects)
-            && let Err(why) = self.hosts_changed(now, effects)
-        {
+        if let Err(why) = self.follow_directory(now, effects) {
             effects.push(Effect::Fail(why));
         }
-        self.follow_keys(effects);
-        self.reconcile(effects);
+    }
+
+    fn follow_directory(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
+        loop {
+            self.serve_replicas(now, effects)?;
+            if self.follow_members(now, effects) {
+                self.hosts_changed(now, effects)?;
+            }
+            self.follow_keys(effects);
+            for server in self.reconcile(effects) {
+                self.tell_group(server, now, effects)?;
+            }
+            if self.for_host.is_empty() {
+                return Ok(());
+            }
+        }
     }
 
     fn try_handle(
@@ -365,8 +383,13 @@ impl Host {
             return Ok(());
         };
         let membership = &self.membership;
-        let group = replica.group().into_iter();
+        let group = match replica.entry.group {
+            // Any host may become a spare.
+            Some(_) => self.peers.keys().copied().collect(),
+            None => replica.group(),
+        };
         let devices = group
+            .into_iter()
             .filter(|host| membership.is_alive(*host))
             .map(|host| Device(host.0))
             .collect();
@@ -423,6 +446,7 @@ impl Host {
             now,
             seeds: &mut self.seeds,
             effects,
+            for_host: &mut self.for_host,
             tally: &mut self.seen.tally,
             logs_calls: self.options.logs_calls,
         };

@@ -49,6 +49,8 @@ pub struct Job {
 pub(super) struct Journal {
     pub(super) told: Option<Box<Journaled>>,
     pub(super) gate: Arc<StepGate>,
+    /// All replicas execute it, with the same build, time, seed and host.
+    pub(super) is_stamped: bool,
 }
 
 /// What the reply to a call begins with that was given up instead of executed; others begin with
@@ -191,6 +193,9 @@ impl Job {
         let session = u128::from(now.unsigned_abs()) << 64 | u128::from(seed);
         let (_, has_names) = with_names(method);
         let nested = Nested::begin(journal.told.map(|told| *told), session, journal.gate)?;
+        if journal.is_stamped {
+            return Ok(connector.for_execution(nested.at_all_replicas()));
+        }
         let nested = nested.of_first_release(!has_names);
         let connector = connector.for_execution(nested);
         let text = |error: crate::client::CallError| error.to_string();

@@ -3,6 +3,7 @@
 use super::host::{Kept, Stored};
 use crate::clock::Time;
 use crate::protocol::executive::{Config, Configuration, Executive, Recovered};
+use crate::protocol::multicast::{self, Group, Logical, Member, Storage};
 use crate::protocol::{Device, Output, Protocol};
 use std::sync::Arc;
 
@@ -19,6 +20,17 @@ pub(super) struct MachineOptions {
     pub seed: u64,
     pub kept: Kept,
     pub configure: Configure,
+    /// None for the protocol `executive`.
+    pub logical: Option<LogicalOptions>,
+}
+
+/// What the protocol `logical` is told besides.
+pub(super) struct LogicalOptions {
+    pub group: Group,
+    pub incarnation: u64,
+    pub build: u64,
+    pub volatile: bool,
+    pub receive_packets: usize,
 }
 
 /// The machine, and what is to be done at once.
@@ -39,6 +51,27 @@ pub(super) fn machine(
         records: stored.records,
     };
     let mut outputs = Vec::new();
+    if let Some(logical) = options.logical {
+        let config = multicast::Config {
+            me: Member {
+                device: options.me,
+                incarnation: logical.incarnation,
+            },
+            group: logical.group,
+            build: logical.build,
+            storage: match options.kept {
+                _ if logical.volatile => Storage::Volatile,
+                Kept::All => Storage::Whole,
+                Kept::Copy => Storage::Copied,
+                Kept::Lost => Storage::Lost,
+            },
+            receive_packets: logical.receive_packets,
+            limits: config,
+        };
+        let machine = Logical::recover(config, options.seed, now, &recovered, &mut outputs)
+            .map_err(|damaged| damaged.to_string())?;
+        return Ok((Box::new(machine), outputs));
+    }
     let machine = Executive::recover(config, options.seed, now, &recovered, &mut outputs)
         .map_err(|damaged| damaged.to_string())?;
     Ok((Box::new(machine), outputs))

@@ -2,6 +2,7 @@
 
 use super::host::ListedReplica;
 use super::tally::{CLASSES, Tally, Times};
+use crate::identity::Replication;
 use crate::status::WriteTimes;
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -88,7 +89,10 @@ const GAUGES: [Gauge; 9] = [
         "gauge",
         "How many more hosts may fail now; shown by the leader.",
         |listed| {
-            let quorum = listed.hosts / 2 + 1;
+            let quorum = match listed.protocol {
+                Replication::Executive => listed.hosts / 2 + 1,
+                Replication::Logical => 1,
+            };
             let spare = listed.replica.hears.len().saturating_sub(quorum);
             listed.replica.leads.then_some(spare as u64)
         },
@@ -210,6 +214,7 @@ mod tests {
         tally.calls.note(Duration::from_micros(250), Time::ZERO);
         tally.calls.note(Duration::from_secs(20), Time::ZERO);
         let listed = |server, leads| ListedReplica {
+            protocol: Replication::Executive,
             class: "store".to_owned(),
             name: Some("a \"b\"".to_owned()),
             tolerance: 1,

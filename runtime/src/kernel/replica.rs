@@ -7,6 +7,7 @@
 mod aside;
 mod backup;
 mod hash;
+mod outputs;
 mod show;
 mod versions;
 mod watched;
@@ -16,6 +17,7 @@ pub use aside::{Aside, Done};
 use backup::Copied;
 use hash::Hashes;
 pub use hash::{HashJob, Hashed};
+pub(super) use outputs::ForHost;
 use show::Shown;
 use versions::Versions;
 use watched::Watched;
@@ -37,7 +39,7 @@ use crate::protocol::{
 };
 use crate::status::ReplicaStatus;
 use crate::wire::Part;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// Names a client's connection to this kernel.
@@ -51,6 +53,7 @@ pub(super) struct Surroundings<'a> {
     /// Seeds of `random()`, one an execution.
     pub seeds: &'a mut Seeds,
     pub effects: &'a mut Vec<Effect>,
+    pub for_host: &'a mut Vec<(ServerId, ForHost)>,
     pub tally: &'a mut Tally,
     pub logs_calls: bool,
 }
@@ -91,6 +94,8 @@ pub struct Replica {
     outputs: Vec<Output>,
     /// The requests whose answers are to go to clients, and since when.
     waiting: BTreeMap<RequestId, (ClientId, Time)>,
+    /// Who sent the same requests before: the other replicas of a caller.
+    also_waiting: BTreeMap<RequestId, BTreeSet<ClientId>>,
     wake: Time,
     issued: u64,
     hashes: Hashes,
@@ -119,6 +124,8 @@ pub struct Replica {
     copied: Option<Copied>,
     /// Where the method that runs waits for its steps.
     gate: Option<(Ticket, Arc<StepGate>)>,
+    /// Those of methods that have draws before they begin.
+    early_gates: BTreeMap<Ticket, Arc<StepGate>>,
     versions: Versions,
     watched: Watched,
     /// What was stored here before is being read.
@@ -150,6 +157,7 @@ impl Replica {
             work: VecDeque::new(),
             outputs: Vec::new(),
             waiting: BTreeMap::new(),
+            also_waiting: BTreeMap::new(),
             wake: Time::NEVER,
             issued: 0,
             hashes: Hashes::default(),
@@ -167,6 +175,7 @@ impl Replica {
             has_snapshot: false,
             copied: None,
             gate: None,
+            early_gates: BTreeMap::new(),
             versions: Versions::default(),
             watched: Watched::default(),
             begins: true,
@@ -262,71 +271,6 @@ impl Replica {
         leads && !self.constructing
     }
 
-    fn distribute(&mut self, around: &mut Surroundings<'_>, inner: &mut VecDeque<Inner>) {
-        let server = self.entry.id;
-        let mut outputs = std::mem::take(&mut self.outputs);
-        for output in outputs.drain(..) {
-            match output {
-                Output::Send { to, message } => {
-                    around.effects.push(Effect::ToPeer {
-                        to: HostId(to.0),
-                        server,
-                        message,
-                    });
-                }
-                Output::Persist { token, .. } if self.volatile => {
-                    inner.push_back(Inner::Durable(token));
-                }
-                Output::SaveSnapshot { token, .. } if self.volatile => {
-                    inner.extend(token.map(Inner::Durable));
-                }
-                Output::Persist { token, records } => {
-                    self.watched.writes(token, around.now);
-                    around.effects.push(Effect::Persist {
-                        server,
-                        token,
-                        records,
-                    });
-                }
-                Output::SaveSnapshot {
-                    token,
-                    number,
-                    snapshot,
-                } => {
-                    around.effects.push(Effect::SaveSnapshot {
-                        server,
-                        token,
-                        number,
-                        snapshot,
-                    });
-                }
-                Output::Journaled { ticket } => {
-                    self.gate_of(ticket).into_iter().for_each(StepGate::open);
-                }
-                Output::Cancel { ticket } => {
-                    if let Some(gate) = self.gate_of(ticket) {
-                        gate.close();
-                    }
-                }
-                Output::Reply { id, reply } => {
-                    let request = ServerRequest { server, id };
-                    let reply = reply.to_vec();
-                    self.answer(id, ToClient::Reply { request, reply }, around);
-                }
-                Output::Refused { id, why } => {
-                    let message = self.refusal(id, why);
-                    self.answer(id, message, around);
-                }
-                Output::Wake { at } => self.wake = at,
-                Output::Votes { again } => around.effects.push(Effect::Votes { server, again }),
-                // The rest is work of the service.
-                other => self.work.extend(Work::of(other)),
-            }
-        }
-        // Its memory serves the next step.
-        self.outputs = outputs;
-    }
-
     /// A request to this server, as messages name it.
     fn named(&self, id: RequestId) -> ServerRequest {
         let server = self.entry.id;
@@ -336,47 +280,6 @@ impl Replica {
     fn gate_of(&self, ticket: Ticket) -> Option<&StepGate> {
         let (waiting, gate) = self.gate.as_ref()?;
         (*waiting == ticket).then_some(gate)
-    }
-
-    fn refusal(&self, id: RequestId, why: protocol::Refusal) -> ToClient {
-        let request = self.named(id);
-        match why {
-            protocol::Refusal::NotLeader { hint } => ToClient::Redirect {
-                request,
-                leader: hint.map(|device| HostId(device.0)),
-                hosts: self.entry.hosts.clone(),
-            },
-            protocol::Refusal::Trimmed | protocol::Refusal::UnknownSession => ToClient::Refused {
-                request,
-                why: Refusal::Forgotten,
-            },
-            protocol::Refusal::Busy => ToClient::Unknown { request },
-            protocol::Refusal::TooLarge => ToClient::Refused {
-                request,
-                why: Refusal::TooLarge,
-            },
-            protocol::Refusal::NeedsCommand => ToClient::Refused {
-                request,
-                why: Refusal::NeedsCommand,
-            },
-        }
-    }
-
-    fn answer(&mut self, id: RequestId, message: ToClient, around: &mut Surroundings<'_>) {
-        if let Some((client, since)) = self.waiting.remove(&id) {
-            let took = around.now.since(since);
-            around.tally.calls.note(took, around.now);
-            self.log_call(id, around, |server| {
-                format!(
-                    "{server} answers after {:.1} ms",
-                    took.as_secs_f64() * 1000.0
-                )
-            });
-            around.effects.push(Effect::ToClient {
-                to: client,
-                message,
-            });
-        }
     }
 
     /// A method came back.
@@ -434,7 +337,11 @@ impl Replica {
             });
             return Ok(());
         }
-        self.waiting.insert(id, (client, around.now));
+        if let Some((other, _)) = self.waiting.insert(id, (client, around.now))
+            && other != client
+        {
+            self.also_waiting.entry(id).or_default().insert(other);
+        }
         self.log_call(id, around, |server| format!("arrives for {server}"));
         self.step(Input::Request(request), around)
     }
@@ -471,6 +378,10 @@ impl Replica {
     /// A client is gone: nobody waits for its replies.
     pub(super) fn forget(&mut self, client: ClientId) {
         self.waiting.retain(|_, (waiting, _)| *waiting != client);
+        self.also_waiting.retain(|_, others| {
+            others.remove(&client);
+            !others.is_empty()
+        });
         self.copied.take_if(|copied| copied.client == client);
     }
 

@@ -423,6 +423,8 @@ impl Protocol for Executive {
             Input::Reachable { devices } => self.handle_reachable(&devices),
             Input::MayLead(may_lead) => self.may_lead = may_lead,
             Input::Members { devices } => self.handle_members(devices, out),
+            // Its own commands say who its devices are.
+            Input::Group(_) => {}
         }
         self.give_way(out);
         self.end_step(ticked, out);
@@ -459,6 +461,7 @@ impl Protocol for Executive {
             votes: self.votes(),
             devices: devices.to_vec(),
             waiting: self.executor.waiting() + reads,
+            needs_other_build: false,
             garbage: self.garbage,
         }
     }

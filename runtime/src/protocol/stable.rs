@@ -104,6 +104,11 @@ impl<Held> Stable<Held> {
         }
     }
 
+    /// Whether a write is under way.
+    pub fn is_writing(&self) -> bool {
+        !self.begun.is_empty()
+    }
+
     /// How long writes take until they are durable: as long as lately, or as the one that is not.
     pub fn takes(&self, now: Time) -> Duration {
         let waits = self.begun.front().map(|(_, begun)| now.since(*begun));

@@ -294,7 +294,9 @@ impl Client {
                 self.held.push_back(call);
                 matches!(call, Call::Balance(_))
             }
-            Refusal::Trimmed | Refusal::UnknownSession | Refusal::TooLarge => true,
+            Refusal::Trimmed | Refusal::UnknownSession | Refusal::TooLarge | Refusal::StateLost => {
+                true
+            }
         }
     }
 }

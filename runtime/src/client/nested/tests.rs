@@ -43,7 +43,7 @@ fn reply(text: &str) -> Result<Reply, CallError> {
 fn an_execution_that_is_repeated_draws_the_same_and_makes_the_same_calls() {
     let mut first = begin(None);
     assert_eq!(first.repeated::<u64>(), Ok(None));
-    first.keep(&41_u64).unwrap();
+    first.keep(41_u64).unwrap();
     first.call(3, false, b"one".to_vec()).unwrap();
     first.call(4, false, b"two".to_vec()).unwrap();
     let step = first.step().unwrap().unwrap();
@@ -107,10 +107,10 @@ fn a_journal_that_is_none_is_refused() {
 fn a_method_that_learns_too_much_is_stopped() {
     let mut nested = begin(None);
     let too_large = vec![0_u8; DRAW_BYTES_MAX];
-    assert!(nested.keep(&too_large).is_err());
+    assert!(nested.keep(too_large).is_err());
     let large = vec![0_u8; DRAW_BYTES_MAX - 8];
     for _ in 0..=DRAWS_BYTES_MAX / DRAW_BYTES_MAX {
-        nested.keep(&large).unwrap();
+        nested.keep(large.clone()).unwrap();
     }
     nested.call(3, false, Vec::new()).unwrap();
     assert!(matches!(
@@ -122,9 +122,9 @@ fn a_method_that_learns_too_much_is_stopped() {
 #[test]
 fn what_is_drawn_does_not_grow_beyond_a_message_before_it_is_in_the_journal() {
     let mut nested = begin(None);
-    nested.keep(&vec![0_u8; 100]).unwrap();
+    nested.keep(vec![0_u8; 100]).unwrap();
     assert_eq!(nested.step(), Ok(None));
-    nested.keep(&vec![0_u8; STEP_BYTES]).unwrap();
+    nested.keep(vec![0_u8; STEP_BYTES]).unwrap();
     let step = nested.step().unwrap().unwrap();
     assert!(step.calls.is_empty() && step.draws.len() > STEP_BYTES);
     assert_eq!(nested.step(), Ok(None));
@@ -151,7 +151,7 @@ fn a_server_that_called_very_many_begins_a_new_session() {
 fn a_session_is_renewed_between_methods_after_a_while() {
     let step = {
         let mut first = begin(None);
-        first.keep(&41_u64).unwrap();
+        first.keep(41_u64).unwrap();
         first.call(3, false, b"one".to_vec()).unwrap();
         first.step().unwrap().unwrap()
     };

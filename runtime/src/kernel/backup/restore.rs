@@ -13,9 +13,10 @@ use crate::kernel::options::KernelOptions;
 use crate::program::Program;
 use crate::protocol::Device;
 use crate::protocol::executive::Backup;
+use crate::protocol::multicast::Snapshot;
 use crate::storage::{Folder, Store, log_name};
 use crate::wall::WallClock;
-use crate::wire::{Part, Wire};
+use crate::wire::{Part, Wire, WireError};
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -41,7 +42,7 @@ pub fn restore(
         )));
     }
     let is_new = is_free(data)?;
-    let directory = read(&whole, ServerId::DIRECTORY)?;
+    let directory = read(&whole, ServerId::DIRECTORY, Backup::read)?;
     let catalogue = Catalogue::from_bytes(directory.state()).map_err(Failed::new)?;
     let servers: Vec<ServerId> = whole
         .servers()
@@ -50,14 +51,19 @@ pub fn restore(
     for server in &servers {
         let entry = catalogue.entry(*server);
         let entry = entry.ok_or_else(|| Failed::new(format_args!("{server} has no entry")))?;
-        check(program, entry, &read(&whole, *server)?)?;
+        let state = match entry.group {
+            Some(_) => read(&whole, *server, Snapshot::read)?.state,
+            None => read(&whole, *server, Backup::read)?.state().clone(),
+        };
+        check(program, entry, &state)?;
     }
-    let state = Part::from(catalogue.alone(host.me, &servers).to_bytes());
+    let catalogue = catalogue.alone(host.me, &servers);
+    let state = Part::from(catalogue.to_bytes());
     let directory = directory.with_state(state);
     let written = tenant(program, host)
         .map_err(Failed::from)
         .and_then(|tenant| Ok(Folder::open(data, tenant).map_err(Failed::new)?.0))
-        .and_then(|folder| write((&whole, &servers), directory, host.me, &folder));
+        .and_then(|folder| write((&whole, &catalogue), directory, host.me, &folder));
     if let Err(why) = written {
         // Of a folder that is no host's nothing is left, if the disk allows it.
         let _ = remove(data, is_new);
@@ -97,13 +103,17 @@ fn remove(data: &Path, is_new: bool) -> io::Result<()> {
     Ok(())
 }
 
-fn read(whole: &Whole, server: ServerId) -> Result<Backup, Failed> {
-    Backup::read(&whole.read(server)?)
+fn read<T>(
+    whole: &Whole,
+    server: ServerId,
+    decode: fn(&Part) -> Result<T, WireError>,
+) -> Result<T, Failed> {
+    decode(&whole.read(server)?)
         .map_err(|error| Failed::new(format_args!("{server} cannot be read: {error}")))
 }
 
 /// Whether this program can go on with that state.
-fn check(program: &Program, entry: &Entry, backup: &Backup) -> Result<(), Failed> {
+fn check(program: &Program, entry: &Entry, state: &Part) -> Result<(), Failed> {
     let (server, class) = (entry.id, &entry.class);
     let missing = || {
         Failed::new(format_args!(
@@ -111,29 +121,33 @@ fn check(program: &Program, entry: &Entry, backup: &Backup) -> Result<(), Failed
         ))
     };
     let known = program.class(class).ok_or_else(missing)?;
-    let read = (known.blank)().restore(backup.state());
+    let read = (known.blank)().restore(state);
     read.map_err(|why| Failed::new(format_args!("{server} ({class}): {why}")))
 }
 
 /// Writes the data folder, whose last file makes it a host's.
 fn write(
-    (whole, servers): (&Whole, &[ServerId]),
+    (whole, catalogue): (&Whole, &Catalogue),
     directory: Backup,
     host: HostId,
     folder: &Folder,
 ) -> Result<(), Failed> {
     let cluster = new_cluster();
     let now = WallClock::new().now();
-    let save = |server: ServerId, backup: Backup| {
+    let save = |server: ServerId, parts: Vec<Part>| {
         let replica = u128::from(server.0);
         let (mut log, ..) = folder.open_log(cluster, &log_name(replica), replica)?;
         let mut snapshot = log.begin_snapshot()?;
-        snapshot.write(&backup.founds(Device(host.0), now), &mut || ())?;
+        snapshot.write(&parts, &mut || ())?;
         log.end_snapshot().map(drop)
     };
-    save(ServerId::DIRECTORY, directory).map_err(Failed::new)?;
-    for server in servers {
-        save(*server, read(whole, *server)?).map_err(Failed::new)?;
+    save(ServerId::DIRECTORY, directory.founds(Device(host.0), now)).map_err(Failed::new)?;
+    for entry in catalogue.entries() {
+        let parts = match entry.group {
+            Some(_) => read(whole, entry.id, Snapshot::read)?.founds(now),
+            None => read(whole, entry.id, Backup::read)?.founds(Device(host.0), now),
+        };
+        save(entry.id, parts).map_err(Failed::new)?;
     }
     folder.store(Standing::Member(cluster)).map_err(Failed::new)
 }

@@ -1,7 +1,8 @@
 //! The directory's state: which servers run, where, and under which names.
 
 use super::members::{Members, Moves};
-use crate::identity::{HostId, ServerId};
+use crate::identity::{HostId, Replication, ServerId};
+use crate::protocol::multicast::Group;
 use crate::wire::{Reader, Wire, WireError, Writer};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,6 +30,35 @@ pub struct Entry {
     pub hosts: Vec<HostId>,
     /// For a server that is not durable, the life of each host that holds its state.
     pub incarnations: Vec<u64>,
+    /// Its members, under the protocol `logical`. Then `hosts` are those that are to be members.
+    pub group: Option<Group>,
+}
+
+/// The bits of the byte that says how a server is kept.
+const DURABLE: u8 = 1;
+const HAS_GROUP: u8 = 2;
+
+impl Entry {
+    /// How its replicas are kept in step.
+    #[must_use]
+    pub fn protocol(&self) -> Replication {
+        match self.group {
+            Some(_) => Replication::Logical,
+            None => Replication::Executive,
+        }
+    }
+
+    /// Its hosts, and those of members that are about to go.
+    #[must_use]
+    pub fn all_hosts(&self) -> Vec<HostId> {
+        let mut hosts = self.hosts.clone();
+        for device in self.group.iter().flat_map(Group::devices) {
+            if !hosts.contains(&HostId(device.0)) {
+                hosts.push(HostId(device.0));
+            }
+        }
+        hosts
+    }
 }
 
 /// One change of the catalogue: the delta of a directory command.
@@ -188,9 +218,12 @@ impl Wire for Entry {
         to.option(self.owner, |to, session| to.u128(session));
         to.u32(self.tolerance);
         to.i32(self.priority);
-        to.bool(self.durable);
+        to.u8(u8::from(self.durable) * DURABLE + u8::from(self.group.is_some()) * HAS_GROUP);
         self.hosts.write(to);
         self.incarnations.write(to);
+        if let Some(group) = &self.group {
+            group.write(to);
+        }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let id: ServerId = from.value()?;
@@ -198,6 +231,7 @@ impl Wire for Entry {
         if id == ServerId::DIRECTORY || id.0 == u64::MAX {
             return Err(WireError::BadValue("number of a server"));
         }
+        let kept;
         Ok(Self {
             id,
             class: from.value()?,
@@ -206,9 +240,17 @@ impl Wire for Entry {
             owner: from.option(Reader::u128)?,
             tolerance: from.u32()?,
             priority: from.i32()?,
-            durable: from.bool()?,
+            durable: {
+                kept = from.u8()?;
+                kept & DURABLE != 0
+            },
             hosts: from.value()?,
             incarnations: from.value()?,
+            group: match kept & !DURABLE {
+                0 => None,
+                HAS_GROUP => Some(from.value()?),
+                _ => return Err(WireError::BadValue("how a server is kept")),
+            },
         })
     }
 }

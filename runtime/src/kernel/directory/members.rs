@@ -329,7 +329,10 @@ impl Directory {
     /// A host that was let go has no replicas any more.
     pub(super) fn left(&self, host: HostId) -> Decided {
         let mut members = self.members();
-        let has_replicas = self.live.entries().any(|entry| entry.hosts.contains(&host));
+        let has_replicas = self
+            .live
+            .entries()
+            .any(|entry| entry.all_hosts().contains(&host));
         if !has_replicas && members.get(host).is_some_and(|member| member.leaves) {
             members.hosts.remove(&host);
         }
@@ -378,10 +381,8 @@ impl Directory {
             ..Entry::clone(entry)
         };
         Change {
-            begin: vec![Arc::new(entry)],
-            end: vec![server],
             moves: vec![(server, Some(moves))],
-            ..Change::default()
+            ..Change::of_entry(entry)
         }
     }
 }
@@ -411,6 +412,10 @@ impl Catalogue {
             }
             change.begin.push(Arc::new(Entry {
                 hosts: vec![host],
+                group: entry
+                    .group
+                    .as_ref()
+                    .map(|_| super::groups::first_group(&[host], &[0])),
                 ..Entry::clone(entry)
             }));
         }
@@ -537,6 +542,7 @@ mod tests {
                 durable: true,
                 hosts: hosts.iter().copied().map(HostId).collect(),
                 incarnations: Vec::new(),
+                group: None,
             })
         };
         let mut before = Catalogue::default();

@@ -19,8 +19,8 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
 /// Methods that run get so long to end: before the host stops, and once more before it says so.
-const PATIENCE: Duration = Duration::from_secs(5);
-const LOOK_AGAIN: Duration = Duration::from_millis(2);
+pub(super) const PATIENCE: Duration = Duration::from_secs(5);
+pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
 /// How a kernel has ended; none while it runs.
 type Outcome = Option<Result<(), String>>;

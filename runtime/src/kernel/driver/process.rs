@@ -1,5 +1,7 @@
 //! A kernel that is a process of its own: it ends with a signal, and the process with it.
 
+use super::Driver;
+use super::embedded::{LOOK_AGAIN, PATIENCE};
 use super::ending::Ending;
 use super::start::{StartError, launch};
 use crate::kernel::options::KernelOptions;
@@ -9,6 +11,7 @@ use crate::thread;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{self, Read, Write};
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
 
@@ -28,10 +31,25 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     let _ = writeln!(io::stdout(), "listening {}", running.listening.address());
     let _ = io::stdout().flush();
     runtime.block_on(told_to_end(options.with_parent));
+    rest(&running.driver);
     drop(running);
     // Methods that never return must not keep the process.
     runtime.shutdown_background();
     Ok(())
+}
+
+/// Returns when the replicas that need an orderly end have had it.
+fn rest(driver: &Arc<Driver>) {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let mut rests = true;
+        let ready = driver.handle(|host, now, effects| rests = host.rest(now, effects));
+        ready.into_iter().for_each(|job| driver.run_elsewhere(job));
+        if rests || Instant::now() > deadline {
+            return;
+        }
+        std::thread::sleep(LOOK_AGAIN);
+    }
 }
 
 /// Each log and each connection is an open file: this process may have as many as the system allows

@@ -264,6 +264,7 @@ fn driver(
             orphan_after: orphan_after(),
             key: options.key.clone(),
             logs_calls: options.watching.logs_calls,
+            receive_packets: crate::transport::udp::receive_packets(),
             configure: Arc::new(|_| {}),
         },
         clock.now(),

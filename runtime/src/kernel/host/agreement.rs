@@ -97,7 +97,8 @@ impl Host {
             return Ok(());
         };
         let entry = &replica.entry;
-        if !entry.hosts.contains(&from) {
+        // Replicas that all execute compare their results themselves.
+        if !entry.hosts.contains(&from) || entry.group.is_some() {
             return Ok(());
         }
         let both = (self.options.me, from);

@@ -222,9 +222,9 @@ impl Host {
                 class: entry.class.clone(),
                 name: entry.name.clone(),
                 tolerance: entry.tolerance,
-                protocol: Replication::Executive,
+                protocol: entry.protocol(),
                 durable: entry.durable && !self.options.volatile,
-                hosts: entry.hosts.clone(),
+                hosts: entry.all_hosts(),
             })
             .collect();
         HostStatus {
@@ -296,6 +296,7 @@ impl Host {
             class: replica.entry.class.clone(),
             name: replica.entry.name.clone(),
             tolerance: replica.entry.tolerance,
+            protocol: replica.entry.protocol(),
             hosts: replica.entry.hosts.len(),
             behind: replica.follows().2,
             replica: replica.standing(self.seen.now),
@@ -313,6 +314,8 @@ pub struct ListedReplica {
     pub name: Option<String>,
     /// Its declared tolerance.
     pub tolerance: u32,
+    /// How its replicas are kept in step.
+    pub protocol: Replication,
     /// How many replicas it has.
     pub hosts: usize,
     /// How many commands are known to be issued and are missing here.

@@ -384,7 +384,10 @@ impl Host {
         let shared = self.shared();
         let catalogue = &shared.settled;
         for server in catalogue.moving().filter(|server| self.leads(*server)) {
-            let known = catalogue.entry(server).map(|entry| entry.hosts.clone());
+            let known = catalogue
+                .entry(server)
+                .filter(|entry| entry.group.is_none());
+            let known = known.map(|entry| entry.hosts.clone());
             let group = self.replicas.get(&server).map(Replica::group);
             if let (Some(mut known), Some(hosts)) = (known, group) {
                 known.sort_unstable();
@@ -397,7 +400,10 @@ impl Host {
             return calls;
         }
         for entry in catalogue.entries() {
-            calls.extend(self.move_to_make(catalogue, entry, now));
+            calls.extend(match entry.group {
+                Some(_) => self.place_to_ask_for(catalogue, entry, now),
+                None => self.move_to_make(catalogue, entry, now),
+            });
         }
         for (host, member) in catalogue.members().joined() {
             let peer = self.peers.get(&host).filter(|peer| peer.said);
@@ -409,7 +415,9 @@ impl Host {
                     key: None,
                 });
             }
-            let is_used = catalogue.entries().any(|entry| entry.hosts.contains(&host));
+            let is_used = catalogue
+                .entries()
+                .any(|entry| entry.all_hosts().contains(&host));
             if member.leaves && !is_used && !self.directory_hosts().contains(&host) {
                 calls.push(DirectoryCall::Left(host));
             }

@@ -44,6 +44,8 @@ struct Noticed {
 #[derive(Clone, Debug, Default)]
 struct Server {
     leader: Option<HostId>,
+    /// Who its members are, if it has no leader by its protocol.
+    members: String,
     leaderless: Lasting,
     behind: Lasting,
 }
@@ -146,6 +148,14 @@ impl Host {
         for (id, replica) in &self.replicas {
             let known = noticed.servers.entry(*id).or_default();
             let title = title(replica);
+            if replica.entry.group.is_some() {
+                let members = self.membership_text(replica, now);
+                if known.members != members {
+                    lines.push(format!("{title} {members}"));
+                    known.members = members;
+                }
+                continue;
+            }
             let (leader, stood_for, behind) = replica.follows();
             let is_other = leader.is_some() && known.leader != leader;
             if let Some(leader) = leader.filter(|_| is_other) {

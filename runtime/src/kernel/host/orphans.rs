@@ -124,6 +124,7 @@ mod tests {
                 durable: true,
                 hosts: Vec::new(),
                 incarnations: Vec::new(),
+                group: None,
             })
         });
         let mut catalogue = Catalogue::default();

@@ -18,12 +18,14 @@ impl Host {
         self.shared().settled.is_gone(server)
     }
 
-    /// Brings the replicas of this host in line with the settled catalogue.
-    pub(super) fn reconcile(&mut self, effects: &mut Vec<Effect>) {
+    /// Brings the replicas of this host in line with the settled catalogue. Gives those whose
+    /// entries have changed.
+    pub(super) fn reconcile(&mut self, effects: &mut Vec<Effect>) -> Vec<ServerId> {
+        let mut changed = Vec::new();
         let (ended, left, begun) = {
             let shared = self.shared();
             if shared.generation == self.generation {
-                return;
+                return changed;
             }
             let catalogue = &shared.settled;
             let ended: Vec<ServerId> = self
@@ -50,6 +52,7 @@ impl Host {
             drop(shared);
             for entry in stays {
                 if let Some(replica) = self.replicas.get_mut(&entry.id) {
+                    changed.extend((!Arc::ptr_eq(&replica.entry, &entry)).then_some(entry.id));
                     replica.entry = entry;
                 }
             }
@@ -77,10 +80,14 @@ impl Host {
             self.opening.insert(entry.id);
             effects.push(Effect::Open(entry.id));
         }
+        changed
     }
 
     /// Whether a replica of that server belongs on this host in this life.
     pub(super) fn has_replica(&self, entry: &Entry) -> bool {
+        if entry.group.is_some() {
+            return entry.all_hosts().contains(&self.options.me);
+        }
         let Some(position) = entry.hosts.iter().position(|host| *host == self.options.me) else {
             return false;
         };
@@ -131,7 +138,7 @@ impl Host {
             (entry, service, Some(class))
         };
         note_kept(&entry, kept, effects);
-        if kept == Kept::Lost && entry.hosts.len() == 1 {
+        if kept == Kept::Lost && entry.all_hosts().len() == 1 {
             self.lost.insert(server);
             return Ok(());
         }
@@ -145,6 +152,7 @@ impl Host {
             seed: self.seeds.draw(),
             kept,
             configure: Arc::clone(&self.options.configure),
+            logical: class.and_then(|class| self.logical_options(&entry, class)),
         };
         let (machine, outputs) = machine(options, stored, now)
             .map_err(|why| format!("{server}: what is on disk cannot be used: {why}"))?;
@@ -165,6 +173,7 @@ impl Host {
         self.with_replica(server, now, effects, |replica, around| {
             replica.begin(outputs, around)
         })?;
+        self.tell_group(server, now, effects)?;
         self.tell_reachable(server, now, effects)
     }
 
@@ -214,6 +223,7 @@ impl Host {
             durable: !self.options.volatile,
             hosts,
             incarnations: Vec::new(),
+            group: None,
         }
     }
 
@@ -241,6 +251,9 @@ fn note_kept(entry: &Entry, kept: Kept, effects: &mut Vec<Effect>) {
         }
         Kept::Lost if entry.hosts.len() == 1 => {
             "its data is missing, and there was no other replica: its state is lost"
+        }
+        Kept::Lost if entry.group.is_some() => {
+            "its data is missing: it copies the state of a member"
         }
         Kept::Lost => "its data is missing: it copies the state of the others, and has no vote",
     };

@@ -1,7 +1,7 @@
 //! Where the thread of a method waits until a step of it is issued.
 
 use crate::client::Gate;
-use crate::protocol::Step;
+use crate::protocol::{Bytes, Step};
 use crate::world::{self, Parker};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -20,6 +20,8 @@ pub struct StepGate {
 struct State {
     issued: bool,
     closed: bool,
+    /// The draws that count, where all replicas execute.
+    drawn: Vec<Bytes>,
     /// Where the thread waits, in a world of its own.
     parker: Option<Arc<dyn Parker>>,
 }
@@ -34,6 +36,11 @@ impl StepGate {
     /// The step that was handed in is issued.
     pub fn open(&self) {
         self.change(|state| state.issued = true);
+    }
+
+    /// The next draw that counts is this one.
+    pub fn push(&self, draw: Bytes) {
+        self.change(|state| state.drawn.push(draw));
     }
 
     /// The execution is of no use any more.
@@ -56,10 +63,9 @@ impl StepGate {
         // No code that can panic runs under the lock.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
 
-impl Gate for StepGate {
-    fn issue(&self, step: Step) -> bool {
+    /// Hands a step to the core, and waits until it is done with; false if the gate is closed.
+    fn hand_in(&self, step: Step, is_done: impl Fn(&State) -> bool) -> bool {
         let Some(post) = self.post.get() else {
             return false;
         };
@@ -70,7 +76,7 @@ impl Gate for StepGate {
             state.parker.clone_from(&parker);
         }
         post(step);
-        let waits = |state: &mut State| !state.issued && !state.closed;
+        let waits = |state: &mut State| !is_done(state) && !state.closed;
         if let Some(parker) = parker {
             while waits(&mut self.state()) {
                 parker.park();
@@ -80,6 +86,20 @@ impl Gate for StepGate {
         let state = self.state();
         let state = self.changed.wait_while(state, waits);
         !state.unwrap_or_else(PoisonError::into_inner).closed
+    }
+}
+
+impl Gate for StepGate {
+    fn issue(&self, step: Step) -> bool {
+        self.hand_in(step, |state| state.issued)
+    }
+
+    fn order(&self, step: Step, index: usize) {
+        self.hand_in(step, |state| state.drawn.len() > index);
+    }
+
+    fn drawn(&self, index: usize) -> Option<Bytes> {
+        self.state().drawn.get(index).cloned()
     }
 
     fn is_closed(&self) -> bool {

@@ -65,7 +65,7 @@ impl Replica {
             server: self.entry.id,
             leads: status.role == Role::Leading,
             votes: status.votes,
-            outdated: self.versions.is_outdated(),
+            outdated: self.versions.is_outdated() || status.needs_other_build,
             ballot: status.round,
             issued: self.issued,
             leader_changes: status.leader_changes,
@@ -105,7 +105,7 @@ impl Replica {
         });
     }
 
-    fn name_of(&self, method: u64) -> &'static str {
+    pub(super) fn name_of(&self, method: u64) -> &'static str {
         let known = self.calls.iter().find(|(_, known)| *known == method);
         known.map_or("?", |(name, _)| name)
     }

@@ -3,12 +3,12 @@
 use super::{Inner, Replica, Surroundings};
 use crate::call::Call;
 use crate::clock::Time;
-use crate::identity::{RequestId, ServerId};
+use crate::identity::{HostId, RequestId, ServerId};
 use crate::kernel::host::Effect;
-use crate::kernel::job::{Finished, Job, Journal, StepGate};
+use crate::kernel::job::{Job, Journal};
 use crate::limits::CallLimits;
 use crate::object::{Environment, Service};
-use crate::protocol::{Bytes, Execution, Journaled, Number, Output, Ticket, Verdict};
+use crate::protocol::{Bytes, Execution, Journaled, Number, Output, Stamped, Ticket, Verdict};
 use crate::wire::Part;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,6 +21,7 @@ pub(super) enum Work {
         call: Bytes,
         time: Time,
         journaled: Option<Box<Journaled>>,
+        stamped: Option<Stamped>,
     },
     Apply(Bytes),
     Undo,
@@ -43,12 +44,14 @@ impl Work {
                 call,
                 time,
                 journaled,
+                stamped,
             } => Work::Execute {
                 ticket,
                 id,
                 call,
                 time,
                 journaled,
+                stamped,
             },
             Output::Apply { delta, .. } => Work::Apply(delta),
             Output::Undo => Work::Undo,
@@ -57,6 +60,10 @@ impl Work {
             Output::Install { number, state } => Work::Install { number, state },
             Output::TakeSnapshot { number } => Work::TakeSnapshot(number),
             Output::Send { .. }
+            | Output::Multicast { .. }
+            | Output::Directory(_)
+            | Output::Differs { .. }
+            | Output::Drawn { .. }
             | Output::Persist { .. }
             | Output::SaveSnapshot { .. }
             | Output::Journaled { .. }
@@ -111,21 +118,17 @@ impl Replica {
                     call,
                     time,
                     journaled,
+                    stamped,
                 } => {
                     let is_open = journaled
                         .as_ref()
                         .is_some_and(|told| !told.draws.is_empty());
                     let mut job = self.job(ticket, (call, is_open), time, service, around);
-                    job.journal = self.journal(ticket, journaled);
+                    self.make_repeatable(&mut job, journaled, stamped);
                     if self.entry.id == ServerId::DIRECTORY {
-                        let Finished {
-                            ticket,
-                            service,
-                            execution,
-                            ..
-                        } = job.run();
-                        self.service = Some(service);
-                        inner.push_back(Inner::Executed(ticket, execution));
+                        let finished = job.run();
+                        self.service = Some(finished.service);
+                        inner.push_back(Inner::Executed(ticket, finished.execution));
                     } else {
                         self.watch(&job.call, id, around);
                         around.effects.push(Effect::Run(Box::new(job)));
@@ -191,14 +194,34 @@ impl Replica {
         }
     }
 
-    /// What makes an execution repeatable, if anything could repeat it.
-    fn journal(&mut self, ticket: Ticket, told: Option<Box<Journaled>>) -> Option<Journal> {
-        let forgets = self.volatile && self.entry.hosts.len() == 1;
-        if !self.may_block || forgets {
-            return None;
+    /// Makes an execution repeatable, if anything could repeat it.
+    fn make_repeatable(
+        &mut self,
+        job: &mut Job,
+        told: Option<Box<Journaled>>,
+        stamped: Option<Stamped>,
+    ) {
+        if let Some(Stamped { seed, device }) = stamped {
+            (job.environment.seed, job.environment.host) = (seed, HostId(device.0));
         }
-        let gate = Arc::<StepGate>::default();
-        self.gate = Some((ticket, Arc::clone(&gate)));
-        Some(Journal { told, gate })
+        let forgets = self.volatile && self.entry.hosts.len() == 1 && self.entry.group.is_none();
+        if !self.may_block || forgets {
+            return;
+        }
+        let gate = self.early_gates.remove(&job.ticket).unwrap_or_default();
+        self.gate = Some((job.ticket, Arc::clone(&gate)));
+        job.journal = Some(Journal {
+            told,
+            gate,
+            is_stamped: stamped.is_some(),
+        });
+    }
+
+    /// A draw counts, for a method that runs or is about to.
+    pub(super) fn drawn(&mut self, ticket: Ticket, draw: Bytes) {
+        match self.gate_of(ticket) {
+            Some(gate) => gate.push(draw),
+            None => self.early_gates.entry(ticket).or_default().push(draw),
+        }
     }
 }

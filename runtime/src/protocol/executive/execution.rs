@@ -391,6 +391,7 @@ impl Executive {
             call: Bytes::clone(&request.call),
             time,
             journaled,
+            stamped: None,
         });
         self.executor.ahead += 1;
         self.executor.executing = Some(Executing {

@@ -201,6 +201,7 @@ impl Executive {
             call,
             time,
             journaled: None,
+            stamped: None,
         });
         // It leaves nothing behind, whatever it does.
         out.push(Output::Undo);

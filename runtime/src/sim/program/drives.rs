@@ -110,6 +110,18 @@ impl Drives {
         Ok(recovered)
     }
 
+    /// Writes what waits, and keeps the log for a replica that may come back.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub(super) fn close(&mut self, server: ServerId) -> Result<(), StorageError> {
+        self.sync(server, Time::NEVER)?;
+        if let Some(drive) = self.drives.get_mut(&server) {
+            drive.log = None;
+        }
+        Ok(())
+    }
+
     /// Something is to be durable at that time, or after what is before it; says when.
     pub(super) fn write(
         &mut self,

@@ -27,6 +27,8 @@ use std::time::Duration;
 
 /// A server without a name ends when its program has been gone for so long.
 const ORPHAN_AFTER: Duration = Duration::from_secs(60);
+/// So many packets fit the receive buffer of a host.
+const RECEIVE_PACKETS: usize = 1024;
 /// Opening a store takes so long.
 const OPENING: Duration = Duration::from_millis(1);
 /// What a slow host does takes so long.
@@ -118,6 +120,7 @@ impl SimulatedHost {
             orphan_after: ORPHAN_AFTER,
             key: None,
             logs_calls: false,
+            receive_packets: RECEIVE_PACKETS,
             configure: Arc::clone(&inner.configure),
         };
         let now = inner.now;
@@ -478,8 +481,9 @@ impl SimulatedHost {
             }
             Effect::Tell { to, message } => self.send(to, message, inner),
             Effect::Run(job) => inner.for_kernel(now, place, ForKernel::Run(job)),
-            // The hosts stay the same, and so do their replicas.
-            Effect::Peers(_) | Effect::Close(_) => {}
+            Effect::Close(server) => self.drives.close(server).map_err(Stop::Disk)?,
+            // The hosts stay the same.
+            Effect::Peers(_) => {}
             // Nobody asks for it here: the simulator looks at the kernels themselves.
             Effect::Status { .. } => {}
             Effect::Hash(job) => inner.for_kernel(now, place, ForKernel::Hashed(job.run())),

@@ -220,6 +220,7 @@ impl Record {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::identity::Replication;
     use crate::status::ReplicaStatus;
     use std::time::Duration;
 
@@ -260,6 +261,7 @@ mod tests {
             ..Record::default()
         };
         let replica = |leads, ballot, issued| ListedReplica {
+            protocol: Replication::Executive,
             class: "counter".to_owned(),
             name: None,
             tolerance: 1,

@@ -63,6 +63,10 @@ impl World {
                 self.soon.extend(done.map(|done| (index, done)));
             }
             // The rest is for the service, which has taken it.
+            Output::Multicast { .. }
+            | Output::Directory(_)
+            | Output::Differs { .. }
+            | Output::Drawn { .. } => unreachable!("of the other protocol"),
             Output::Execute { .. }
             | Output::Apply { .. }
             | Output::Undo
@@ -202,7 +206,7 @@ impl World {
             Refusal::Busy => (None, None),
             Refusal::Trimmed => (None, Some(0)),
             Refusal::UnknownSession => (None, Some(1)),
-            Refusal::TooLarge => (None, Some(2)),
+            Refusal::TooLarge | Refusal::StateLost => (None, Some(2)),
             Refusal::NeedsCommand => (None, Some(3)),
         };
         for at in self.route_to_client(from, client) {

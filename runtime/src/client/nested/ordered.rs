@@ -1,0 +1,96 @@
+//! Draws of a method that all replicas execute.
+//!
+//! Each replica hands in what it has learnt, and goes on with the draw that comes first in the
+//! total order. So all make the same calls under the same numbers, and these need no step before
+//! they leave. A replica that finds the draw ordered already does not wait for its own.
+
+use super::{Draw, Nested, diverged};
+use crate::client::CallError;
+use crate::protocol::Step;
+use crate::wire::{Reader, Wire, Writer};
+
+/// How far such an execution has come.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Ordered {
+    /// How many draws it has taken.
+    taken: usize,
+    /// It waits for other servers, to learn the next one.
+    waits: bool,
+}
+
+impl Nested {
+    /// The same, for a method that all replicas execute.
+    #[must_use]
+    pub fn at_all_replicas(self) -> Nested {
+        let ordered = Some(Ordered::default());
+        Nested { ordered, ..self }
+    }
+
+    /// Whether a failure at this replica alone would part it from the others.
+    pub(in crate::client) fn must_go_on(&self) -> bool {
+        self.ordered.is_some() && !self.is_closed()
+    }
+
+    /// The next draw, if an earlier execution or another replica has fixed it.
+    pub(super) fn known(&mut self) -> Result<Option<Draw>, CallError> {
+        let Some(ordered) = &mut self.ordered else {
+            return Ok(self.replay.pop_front());
+        };
+        ordered.waits = false;
+        let index = ordered.taken;
+        self.check_size()?;
+        let Some(bytes) = self.gate.drawn(index) else {
+            return Ok(None);
+        };
+        self.ordered = Some(Ordered {
+            taken: index + 1,
+            waits: false,
+        });
+        self.fresh.clear();
+        self.fresh_bytes = 0;
+        self.draws_bytes += bytes.len();
+        let mut from = Reader::new(&bytes);
+        from.varint()
+            .and_then(|_| from.value())
+            .map(Some)
+            .map_err(|_| diverged())
+    }
+
+    /// Takes what was learnt here. Gives the draw that counts instead, where that may be another.
+    pub(super) fn agree(&mut self, own: Draw) -> Result<Option<Draw>, CallError> {
+        let Some(Ordered { taken, .. }) = self.ordered else {
+            self.drew(own);
+            return Ok(None);
+        };
+        let mut draws = Writer::new();
+        draws.length(taken);
+        own.write(&mut draws);
+        let step = Step {
+            session: self.session,
+            calls: self.fresh_calls(),
+            draws: draws.into_bytes().into(),
+        };
+        self.gate.order(step, taken);
+        self.known()?.map(Some).ok_or(CallError::Stopped)
+    }
+
+    pub(super) fn begin_to_wait(&mut self) {
+        if let Some(ordered) = &mut self.ordered {
+            ordered.waits = true;
+        }
+    }
+
+    /// Whether the draw for which it waits is ordered.
+    pub(super) fn is_overtaken(&self) -> bool {
+        self.ordered
+            .is_some_and(|ordered| ordered.waits && self.gate.drawn(ordered.taken).is_some())
+    }
+
+    /// The method ends. The numbers of its last calls are kept with a draw that says nothing.
+    pub(super) fn end(&mut self) -> Result<(), CallError> {
+        if self.ordered.is_some() && !self.fresh.is_empty() {
+            self.agree(Draw::Value(Vec::new()))?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,89 @@
+//! Waiting for nested calls: which reply comes first and what it says are draws.
+
+use super::{Draw, STEP_BYTES, diverged, unknown};
+use crate::client::{CallError, Client, Reply, Ticket};
+use std::time::Duration;
+
+impl Client {
+    /// The next draw: the one that is known, or else what `live` finds out, once that counts.
+    fn draw(
+        &mut self,
+        live: impl FnOnce(&mut Self) -> Result<Draw, CallError>,
+    ) -> Result<Draw, CallError> {
+        if let Some(known) = unknown(self.nested.as_mut())?.known()? {
+            return Ok(known);
+        }
+        self.let_leave()?;
+        unknown(self.nested.as_mut())?.begin_to_wait();
+        let own = live(self);
+        let nested = unknown(self.nested.as_mut())?;
+        if let Some(known) = nested.known()? {
+            return Ok(known);
+        }
+        let own = own?;
+        Ok(nested.agree(own.clone())?.unwrap_or(own))
+    }
+
+    /// The reply to a nested call.
+    pub(in crate::client) fn nested_reply(&mut self, ticket: Ticket) -> Result<Reply, CallError> {
+        let (index, call) = unknown(unknown(self.nested.as_mut())?.call_of(ticket))?;
+        if let Some(outcome) = &call.outcome {
+            return outcome.clone();
+        }
+        let sent = |client: &mut Self| client.nested.as_mut()?.call_of(ticket)?.1.sent;
+        let draw = self.draw(|client| {
+            let sent = unknown(sent(client))?;
+            match client.session_reply(sent) {
+                Err(CallError::Stopped) => Err(CallError::Stopped),
+                outcome => Ok(Draw::Replied {
+                    call: index,
+                    outcome,
+                }),
+            }
+        });
+        if let Some(sent) = sent(self) {
+            self.session.forget(sent);
+        }
+        let outcome = match draw? {
+            Draw::Replied { call, outcome } if call == index => outcome,
+            _ => return Err(diverged()),
+        };
+        let nested = unknown(self.nested.as_mut())?;
+        nested.replied(ticket, &outcome);
+        if nested.fresh_bytes >= STEP_BYTES {
+            self.let_leave()?;
+        }
+        outcome
+    }
+
+    /// The first of these nested calls that has its reply.
+    pub(in crate::client) fn nested_wait(
+        &mut self,
+        tickets: &[Ticket],
+        timeout: Option<Duration>,
+    ) -> Result<Option<usize>, CallError> {
+        let draw = self.draw(|client| {
+            let nested = unknown(client.nested.as_mut())?;
+            let mut sent = Vec::with_capacity(tickets.len());
+            let mut known = None;
+            for (place, ticket) in tickets.iter().enumerate() {
+                let (_, call) = unknown(nested.call_of(*ticket))?;
+                if call.outcome.is_some() {
+                    known = known.or(Some(place));
+                }
+                sent.push(call.sent.unwrap_or(*ticket));
+            }
+            let ready = match known {
+                Some(place) => Some(place),
+                None => client.session_wait(&sent, timeout)?,
+            };
+            Ok(Draw::Ready(
+                ready.and_then(|place| u32::try_from(place).ok()),
+            ))
+        })?;
+        match draw {
+            Draw::Ready(ready) => Ok(ready.and_then(|index| usize::try_from(index).ok())),
+            _ => Err(diverged()),
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! Between the directory and the replicas of the protocol `logical`.
+//!
+//! The replicas make proposals about their members, and are told what the settled directory says.
+//! The host that leads the directory names a spare in place of a host that is lost or is to go.
+
+use super::{Effect, Host};
+use crate::call::directory::DirectoryCall;
+use crate::clock::Time;
+use crate::identity::{HostId, ServerId};
+use crate::kernel::directory::{Catalogue, Entry};
+use crate::kernel::machine::LogicalOptions;
+use crate::kernel::replica::{ForHost, Replica};
+use crate::program::ServerClass;
+use crate::protocol::{Device, Input};
+use crate::wire::{Wire, checksum};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A host that is silent for so long gives its place to a spare.
+const SPARE_AFTER: Duration = Duration::from_millis(500);
+
+impl Host {
+    pub(super) fn logical_options(
+        &self,
+        entry: &Entry,
+        class: &ServerClass,
+    ) -> Option<LogicalOptions> {
+        Some(LogicalOptions {
+            group: entry.group.clone()?,
+            incarnation: self.options.incarnation,
+            build: class.code ^ u64::from(checksum(&[self.options.fingerprint.as_bytes()])),
+            volatile: self.is_volatile(entry),
+            receive_packets: self.options.receive_packets,
+        })
+    }
+
+    /// Tells a replica what its entry says of its group.
+    pub(super) fn tell_group(
+        &mut self,
+        server: ServerId,
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), String> {
+        self.with_replica(server, now, effects, |replica, around| {
+            let entry = Arc::clone(&replica.entry);
+            let Some(group) = &entry.group else {
+                return Ok(());
+            };
+            let devices = entry.hosts.iter().map(|host| Device(host.0)).collect();
+            replica.step(Input::Members { devices }, around)?;
+            replica.step(Input::Group(group), around)
+        })
+    }
+
+    /// Does what replicas have left to their host.
+    pub(super) fn serve_replicas(
+        &mut self,
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), String> {
+        for (server, what) in std::mem::take(&mut self.for_host) {
+            match what {
+                ForHost::Proposal(proposal) => {
+                    let call = DirectoryCall::Regroup(server, proposal.to_bytes());
+                    self.ask_directory(call.to_bytes(), now, effects)?;
+                }
+                ForHost::Differs(host, number, methods) => {
+                    let (host, methods) =
+                        (self.name_of(host), Vec::from_iter(methods).join(" or "));
+                    effects.push(Effect::Note(format!(
+                        "{server}: by command {number}, {methods} had another result on {host} than here. \
+                         If most replicas agree, they go on. Otherwise the server answers no more \
+                         until you stop the host whose state is not to count"
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Where the members of a server are to be, if that is to change.
+    pub(super) fn place_to_ask_for(
+        &self,
+        catalogue: &Catalogue,
+        entry: &Entry,
+        now: Time,
+    ) -> Option<DirectoryCall> {
+        let group = entry.group.as_ref()?;
+        let stays = |host: &HostId| {
+            self.peers.contains_key(host)
+                && !catalogue
+                    .members()
+                    .get(*host)
+                    .is_some_and(|member| member.leaves)
+        };
+        let is_member = |host: &HostId| group.devices().any(|device| device.0 == host.0);
+        let is_gone = |host: &HostId| {
+            !stays(host)
+                || (!is_member(host) && self.membership.silent_for(*host, now) > SPARE_AFTER)
+        };
+        let mut hosts = entry.hosts.clone();
+        if hosts.len() >= usize::from(catalogue.replicas(entry)) {
+            hosts.remove(hosts.iter().position(is_gone)?);
+        }
+        let spares = self.peers.keys().filter(|host| {
+            stays(host) && self.membership.is_alive(**host) && !entry.hosts.contains(host)
+        });
+        hosts.push(*spares.min_by_key(|host| (!is_member(host), catalogue.load(**host)))?);
+        Some(DirectoryCall::Place(entry.id, hosts))
+    }
+
+    /// How a replica stands in its group, for the log.
+    pub(super) fn membership_text(&self, replica: &Replica, now: Time) -> String {
+        let status = replica.standing(now);
+        let members: Vec<_> = replica
+            .group()
+            .into_iter()
+            .map(|host| self.name_of(host))
+            .collect();
+        let waits = if status.outdated {
+            "; the replica here waits, for another build of the program executes it. If no host \
+             runs that build any more, start it once and stop it with SIGTERM"
+        } else {
+            ""
+        };
+        format!(
+            "is in epoch {} on {}{waits}",
+            status.ballot,
+            members.join(", ")
+        )
+    }
+
+    /// This host is about to stop. Whether the replicas of this protocol have left their groups, or
+    /// have saved a snapshot from which another build can go on.
+    pub fn rest(&mut self, now: Time, effects: &mut Vec<Effect>) -> bool {
+        let logical = self
+            .replicas
+            .values()
+            .filter(|replica| replica.entry.group.is_some());
+        let servers: Vec<ServerId> = logical.map(|replica| replica.entry.id).collect();
+        for server in &servers {
+            if let Err(why) = self.with_replica(*server, now, effects, Replica::hand_over) {
+                effects.push(Effect::Fail(why));
+            }
+        }
+        !servers.into_iter().any(|server| self.leads(server))
+    }
+}

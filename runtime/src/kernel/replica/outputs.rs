@@ -1,0 +1,178 @@
+//! What the protocol asks for that does not concern the service: it is done at once.
+
+use super::work::Work;
+use super::{Inner, Replica, Surroundings};
+use crate::call::Call;
+use crate::identity::HostId;
+use crate::kernel::host::Effect;
+use crate::kernel::job::StepGate;
+use crate::message::{Refusal, ServerRequest, ToClient};
+use crate::protocol::multicast::Proposal;
+use crate::protocol::{self, Bytes, Number, Output, RequestId};
+use std::collections::{BTreeSet, VecDeque};
+
+/// What a replica leaves to its host.
+#[derive(Debug)]
+pub(in crate::kernel) enum ForHost {
+    /// To ask this of the directory.
+    Proposal(Proposal),
+    /// To say that the replica there has other results after that command, by one of these methods.
+    Differs(HostId, Number, BTreeSet<&'static str>),
+}
+
+impl Replica {
+    pub(super) fn distribute(
+        &mut self,
+        around: &mut Surroundings<'_>,
+        inner: &mut VecDeque<Inner>,
+    ) {
+        let server = self.entry.id;
+        let mut outputs = std::mem::take(&mut self.outputs);
+        for output in outputs.drain(..) {
+            match output {
+                Output::Send { to, message } => {
+                    around.effects.push(Effect::ToPeer {
+                        to: HostId(to.0),
+                        server,
+                        message,
+                    });
+                }
+                Output::Multicast { to, packets } => {
+                    let to = to.into_iter().map(|device| HostId(device.0)).collect();
+                    around.effects.push(Effect::Multicast {
+                        to,
+                        server,
+                        packets,
+                    });
+                }
+                Output::Directory(proposal) => {
+                    around.for_host.push((server, ForHost::Proposal(proposal)))
+                }
+                Output::Differs {
+                    device,
+                    number,
+                    calls,
+                } => {
+                    let differs = ForHost::Differs(HostId(device.0), number, self.names_of(&calls));
+                    around.for_host.push((server, differs));
+                }
+                Output::Drawn { ticket, draw } => self.drawn(ticket, draw),
+                Output::Journaled { ticket } => {
+                    self.gate_of(ticket).into_iter().for_each(StepGate::open);
+                }
+                Output::Cancel { ticket } => {
+                    if let Some(gate) = self.gate_of(ticket) {
+                        gate.close();
+                    }
+                }
+                Output::Reply { id, reply } => {
+                    let request = ServerRequest { server, id };
+                    let reply = reply.to_vec();
+                    self.answer(id, ToClient::Reply { request, reply }, around);
+                }
+                Output::Refused { id, why } => {
+                    let message = self.refusal(id, why);
+                    self.answer(id, message, around);
+                }
+                Output::Wake { at } => self.wake = at,
+                Output::Votes { again } => around.effects.push(Effect::Votes { server, again }),
+                other => self.store_or_queue(other, around, inner),
+            }
+        }
+        // Its memory serves the next step.
+        self.outputs = outputs;
+    }
+
+    /// What is no write is work of the service.
+    fn store_or_queue(
+        &mut self,
+        output: Output,
+        around: &mut Surroundings<'_>,
+        inner: &mut VecDeque<Inner>,
+    ) {
+        let server = self.entry.id;
+        match output {
+            Output::Persist { token, .. } if self.volatile => {
+                inner.push_back(Inner::Durable(token));
+            }
+            Output::SaveSnapshot { token, .. } if self.volatile => {
+                inner.extend(token.map(Inner::Durable));
+            }
+            Output::Persist { token, records } => {
+                self.watched.writes(token, around.now);
+                around.effects.push(Effect::Persist {
+                    server,
+                    token,
+                    records,
+                });
+            }
+            Output::SaveSnapshot {
+                token,
+                number,
+                snapshot,
+            } => {
+                around.effects.push(Effect::SaveSnapshot {
+                    server,
+                    token,
+                    number,
+                    snapshot,
+                });
+            }
+            other => self.work.extend(Work::of(other)),
+        }
+    }
+
+    fn names_of(&self, calls: &[Bytes]) -> BTreeSet<&'static str> {
+        let calls = calls.iter().filter_map(|call| Call::decode(call).ok());
+        calls.map(|call| self.name_of(call.method())).collect()
+    }
+
+    pub(super) fn refusal(&self, id: RequestId, why: protocol::Refusal) -> ToClient {
+        let request = self.named(id);
+        match why {
+            protocol::Refusal::NotLeader { hint } => ToClient::Redirect {
+                request,
+                leader: hint.map(|device| HostId(device.0)),
+                hosts: self.entry.hosts.clone(),
+            },
+            protocol::Refusal::Trimmed | protocol::Refusal::UnknownSession => ToClient::Refused {
+                request,
+                why: Refusal::Forgotten,
+            },
+            protocol::Refusal::StateLost => ToClient::Refused {
+                request,
+                why: Refusal::StateLost,
+            },
+            protocol::Refusal::Busy => ToClient::Unknown { request },
+            protocol::Refusal::TooLarge => ToClient::Refused {
+                request,
+                why: Refusal::TooLarge,
+            },
+            protocol::Refusal::NeedsCommand => ToClient::Refused {
+                request,
+                why: Refusal::NeedsCommand,
+            },
+        }
+    }
+
+    fn answer(&mut self, id: RequestId, message: ToClient, around: &mut Surroundings<'_>) {
+        for to in self.also_waiting.remove(&id).into_iter().flatten() {
+            let message = message.clone();
+            around.effects.push(Effect::ToClient { to, message });
+        }
+        if let Some((client, since)) = self.waiting.remove(&id) {
+            let took = around.now.since(since);
+            around.tally.calls.note(took, around.now);
+            self.log_call(id, around, |server| {
+                format!(
+                    "{server} answers after {:.1} ms",
+                    took.as_secs_f64() * 1000.0
+                )
+            });
+            around.effects.push(Effect::ToClient {
+                to: client,
+                message,
+            });
+        }
+    }
+}

@@ -1,0 +1,396 @@
+//! The protocol `logical`: reliable multicast, ordered by logical clocks.
+//!
+//! There is no leader. Any member stamps the requests that come to it, and every replica executes
+//! them when all members hold them. So t + 1 replicas survive t failures. The directory decides who
+//! is a member, as in Vertical Paxos: a wrong suspicion costs time, and never an answered command.
+//!
+//! | layer | gives | joined to the rest by |
+//! | --- | --- | --- |
+//! | `link` | the messages of each source, whole, once and in order | `member` |
+//! | `order` | one total order of the messages of an epoch | `member`, `intake` |
+//! | `epoch` | the members, and with `group` which history counts | `install`, `watch` |
+//! | `vote` | one execution of a request, and the same draws everywhere | `snapshot`, `learner` |
+//!
+//! Invariant: what any device has ever delivered is a prefix of one history.
+
+#[macro_use]
+mod encode;
+
+mod batch;
+mod config;
+mod epoch;
+mod group;
+mod hashes;
+mod install;
+mod intake;
+mod learner;
+mod link;
+mod member;
+mod message;
+mod order;
+mod snapshot;
+mod store;
+mod vote;
+mod watch;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+pub use super::offered::Piece;
+pub use batch::{Batch, Draw, Stamp};
+pub use config::{Config, Storage};
+pub use epoch::Heartbeat;
+pub use group::{Epoch, Group, Member, Proposal};
+pub use hashes::Mark;
+pub use link::{Fragment, Nak};
+pub use message::{Install, Message, Traffic};
+pub use order::Ack;
+pub use snapshot::Snapshot;
+pub use store::Record;
+
+use self::epoch::Epochs;
+use self::install::Donation;
+use self::intake::Intake;
+use self::learner::Learner;
+use self::member::Membership;
+use self::snapshot::Executed;
+use self::store::Store;
+use self::vote::Vote;
+use self::watch::Awaited;
+use super::executive::Random;
+use super::offered::Offered;
+use super::recovered::{Damaged, Recovered};
+use super::stable::Stable;
+use super::{Bytes, Device, Input, MayLead, Number, Output, Protocol, Role, Status};
+use crate::clock::Time;
+use crate::wire::{Part, Wire};
+
+/// No packet of an [`Output::Multicast`] is larger.
+pub const PACKET_BYTES_MAX: usize = 1400;
+
+/// One device of a group that runs the protocol.
+#[derive(Debug, Clone)]
+pub struct Logical {
+    config: Config,
+    /// With an incarnation of its own, unless it is a member of a new server.
+    me: Member,
+    random: Random,
+    now: Time,
+    store: Store,
+    stable: Stable<Pending>,
+    /// The serial number of the last record.
+    serial: Number,
+    epochs: Epochs,
+    /// None while it takes no part in an epoch.
+    member: Option<Membership>,
+    donation: Option<Donation>,
+    intake: Intake,
+    vote: Vote,
+    learner: Learner,
+    offered: Offered,
+    /// The last snapshot whose durability is reported, and the last one for which it was.
+    saving: Number,
+    saved: Number,
+    /// Its host is about to stop.
+    stops: bool,
+    /// What it waits for, and since when.
+    awaited: (Awaited, Time),
+    /// The members whose other results were reported.
+    differing: BTreeSet<Device>,
+    /// When the next heartbeat is due, the next proposal may leave, and the driver will tick.
+    beat: Time,
+    proposed: Time,
+    wake: Time,
+    garbage: u64,
+}
+
+/// What happens when all that was written before it is durable.
+#[derive(Debug, Clone, Copy)]
+enum Pending {
+    /// So many messages of that source count as held.
+    Holds {
+        epoch: u64,
+        source: usize,
+        count: u64,
+    },
+    /// That donor is told that the cut of that epoch is here.
+    Installed(Device, u64),
+    /// Storage counts as whole.
+    Trusted,
+    /// The snapshot with this number is saved.
+    Saved(Number),
+}
+
+impl Logical {
+    /// A device that begins with what it had made stable, if anything. `out` receives what brings
+    /// the service, which is in its initial state, to the last delivered command.
+    ///
+    /// # Errors
+    /// If the bytes are not what such a device writes.
+    pub fn recover(
+        config: Config,
+        seed: u64,
+        now: Time,
+        recovered: &Recovered,
+        out: &mut Vec<Output>,
+    ) -> Result<Self, Damaged> {
+        let mut device = Self {
+            me: config.me,
+            random: Random::new(seed),
+            now,
+            store: Store::new(),
+            stable: Stable::default(),
+            serial: Number(0),
+            epochs: Epochs::new(config.group.clone(), now),
+            member: None,
+            donation: None,
+            intake: Intake::default(),
+            vote: Vote::new(config.build, Executed::default()),
+            learner: Learner::default(),
+            offered: Offered::default(),
+            saving: Number(0),
+            saved: Number(0),
+            stops: false,
+            awaited: (Awaited::default(), now),
+            differing: BTreeSet::new(),
+            beat: now,
+            proposed: now,
+            wake: Time::NEVER,
+            garbage: 0,
+            config,
+        };
+        device.read_storage(recovered, out)?;
+        let is_blank = recovered.snapshot.is_none() && recovered.records.is_empty();
+        let (storage, active) = (device.config.storage, &device.epochs.group.active);
+        let is_first = is_blank && active.number == 1 && active.place(device.me.device).is_some();
+        let founds = is_first && active.members.contains(&device.me);
+        if !founds {
+            device.me.incarnation = device.random.bits();
+        }
+        if is_blank {
+            // A first member that has written nothing has acknowledged nothing.
+            let holds = founds || (is_first && matches!(storage, Storage::Whole | Storage::Copied));
+            device.write(Record::Adopted(u64::from(holds)));
+        }
+        if storage == Storage::Lost {
+            device.trust_storage();
+        }
+        device.follow_group();
+        device.end_step(out);
+        Ok(device)
+    }
+
+    /// The last commands that were delivered here, with their numbers, the latest first.
+    pub fn history(&self) -> impl Iterator<Item = (Number, &Arc<Batch>)> {
+        let numbers = (1..=self.store.delivered().0).rev().map(Number);
+        numbers.zip(self.store.after(Number(0)).rev())
+    }
+
+    /// Changes what is stable. What can be found out again waits for the next write.
+    fn write(&mut self, record: Record) {
+        self.serial = self.serial.next();
+        let numbered = (record, self.serial);
+        match numbered.0 {
+            _ if self.config.storage == Storage::Volatile => {}
+            Record::Delivered(_) | Record::Adopted(_) => self.stable.write_lazily(&numbered),
+            Record::Held(_) | Record::Learnt(_) | Record::Aside { .. } | Record::Cut(_) => {
+                self.stable.write(&numbered)
+            }
+        }
+        self.store.apply(numbered.0);
+    }
+
+    /// Sends a message to these devices, but not to itself.
+    fn send(&self, to: impl IntoIterator<Item = Device>, message: &Message, out: &mut Vec<Output>) {
+        let message = Bytes::from(message.to_bytes());
+        let others = to.into_iter().filter(|to| *to != self.me.device);
+        out.extend(others.map(|to| Output::Send {
+            to,
+            message: Bytes::clone(&message),
+        }));
+    }
+
+    fn handle_message(&mut self, from: Device, message: Message, out: &mut Vec<Output>) {
+        match message {
+            Message::InEpoch(epoch, traffic) => self.handle_traffic(from, epoch, traffic, out),
+            Message::Heartbeat(other) if other.member.device != from => self.garbage += 1,
+            Message::Heartbeat(other) => self.handle_heartbeat(*other, out),
+            Message::Install(install) => self.handle_install(from, install, out),
+            Message::MoreCut(epoch, first) => self.handle_more_cut(from, epoch, first, out),
+            Message::Installed(epoch) => self.handle_installed(from, epoch, out),
+            Message::CatchUp(after) => self.handle_catch_up(from, after, out),
+            Message::Commands(after, batches) => self.handle_commands(from, after, batches, out),
+            Message::MoreSnapshot {
+                number,
+                offset,
+                sum,
+            } => self.send_snapshot(from, (number, offset, sum), out),
+            Message::Snapshot(piece) => self.handle_snapshot(from, &piece, out),
+        }
+    }
+
+    fn release(&mut self, pending: Pending, out: &mut Vec<Output>) {
+        match pending {
+            Pending::Holds {
+                epoch,
+                source,
+                count,
+            } => {
+                if let Some(member) = self
+                    .member
+                    .as_mut()
+                    .filter(|member| member.epoch.number == epoch)
+                {
+                    member.order.hold(source, count);
+                }
+            }
+            Pending::Installed(donor, epoch) if donor == self.me.device => {
+                self.handle_installed(donor, epoch, out)
+            }
+            Pending::Installed(donor, epoch) => self.send([donor], &Message::Installed(epoch), out),
+            Pending::Trusted => out.push(Output::Votes { again: true }),
+            Pending::Saved(number) => self.saved = number,
+        }
+    }
+
+    /// Does all that the event has made possible.
+    fn end_step(&mut self, out: &mut Vec<Output>) {
+        self.redirect(out);
+        loop {
+            while let Some(pending) = self.stable.release() {
+                self.release(pending, out);
+            }
+            self.deliver(out);
+            if !self.stamp() {
+                break;
+            }
+        }
+        self.confirm_reads();
+        self.plan_snapshot();
+        self.vote.run(self.now, out);
+        let mut due = self.beat;
+        if let Some(member) = &mut self.member {
+            member.flush(self.vote.executed.mark, self.now, out);
+            due = due.min(member.due());
+        }
+        self.stable.end_step(self.now, out);
+        if due < self.wake {
+            self.wake = due;
+            out.push(Output::Wake { at: due });
+        }
+        self.invariants();
+    }
+
+    fn invariants(&self) {
+        assert_eq!(
+            self.vote.delivered(),
+            self.store.delivered(),
+            "the history is executed, all of it"
+        );
+        if let Some(member) = &self.member {
+            let number = member.epoch.number;
+            assert_eq!(
+                self.epochs.group.version(),
+                (number, number),
+                "a sealed epoch is left"
+            );
+            assert_eq!(self.store.epoch, number, "a member holds its epoch");
+        }
+    }
+}
+
+impl Protocol for Logical {
+    fn step(&mut self, input: Input<'_>, now: Time, out: &mut Vec<Output>) {
+        self.now = self.now.max(now);
+        match input {
+            Input::Message { from, message } => match Message::all(message) {
+                Ok(all) if from != self.me.device => all
+                    .into_iter()
+                    .for_each(|one| self.handle_message(from, one, out)),
+                Ok(_) | Err(_) => self.garbage += 1,
+            },
+            Input::Request(request) => self.handle_request(request, out),
+            Input::Executed { ticket, execution } => {
+                self.vote.end(ticket, execution, &self.config.limits, out)
+            }
+            Input::Journal { ticket, step } => self.vote.draw(ticket, step, out),
+            Input::Durable { token } => self.stable.durable(token, self.now),
+            Input::SnapshotTaken { number, state } => {
+                self.handle_snapshot_taken(number, state, out)
+            }
+            Input::WantSnapshot => self.vote.wants_snapshot |= self.vote.taking.is_none(),
+            Input::Tick => {
+                self.wake = Time::NEVER;
+                self.repeat(out);
+                if self.now >= self.beat {
+                    self.handle_beat(out);
+                }
+            }
+            Input::Reachable { devices } => {
+                self.epochs.reachable = Some(devices);
+                self.propose(out);
+            }
+            Input::MayLead(may_lead) => {
+                self.stops = matches!(may_lead, MayLead::HandOver | MayLead::No);
+                self.send_heartbeat(out);
+            }
+            Input::Members { devices } => self.epochs.wanted = devices,
+            Input::Group(group) => self.handle_group(group, out),
+        }
+        self.end_step(out);
+    }
+
+    fn status(&self) -> Status {
+        let (me, active) = (self.me, &self.epochs.group.active);
+        let is_heard = |member: &&Member| {
+            **member == me
+                || (member.device != me.device && !self.epochs.is_gone(**member, self.now))
+        };
+        let connected: Vec<Device> = active
+            .members
+            .iter()
+            .filter(is_heard)
+            .map(|member| member.device)
+            .collect();
+        let answers = self.takes_requests();
+        let is_needed = answers || (self.stops && !self.is_at_rest());
+        let furthest = self
+            .epochs
+            .others()
+            .map(|other| other.delivered)
+            .max()
+            .filter(|_| self.member.is_none());
+        let runs_another = |other: &Heartbeat| {
+            other.build != self.config.build && active.members.contains(&other.member)
+        };
+        Status {
+            device: me.device,
+            role: if answers {
+                Role::Leading
+            } else {
+                Role::Following
+            },
+            leader: is_needed
+                .then_some(me.device)
+                .or_else(|| self.other_member()),
+            round: active.number,
+            issued: self.store.length(),
+            behind: furthest.map_or(0, |number| number.0.saturating_sub(self.vote.number().0)),
+            leader_changes: 0,
+            stood_for: None,
+            devices: active.devices().collect(),
+            quorum_connected: answers
+                && self.member.is_some()
+                && connected.len() == active.members.len(),
+            connected,
+            votes: active.members.contains(&me),
+            needs_other_build: !self.can_execute() || self.epochs.others().any(runs_another),
+            waiting: self.vote.waiting.len(),
+            garbage: self.garbage,
+        }
+    }
+
+    fn snapshot(&self) -> Option<(Number, Vec<Part>)> {
+        self.offered.latest()
+    }
+}

@@ -1,0 +1,151 @@
+//! What the members put in order: batches of requests and draws, each with a logical timestamp.
+
+use std::fmt;
+
+use crate::clock::Time;
+use crate::protocol::{Device, Number, Request, RequestId, Step};
+use crate::wire::{Reader, Wire, WireError, Writer};
+
+/// A Lamport timestamp. Stamps rise along the history, also from one epoch to the next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Stamp {
+    /// The logical clock of the source.
+    pub time: u64,
+    /// The source; it decides between equal times.
+    pub device: Device,
+}
+
+/// What one member sends to all. Once delivered it is a command, and has a number.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Batch {
+    /// Its place in the order.
+    pub stamp: Stamp,
+    /// The build of the source.
+    pub build: u64,
+    /// The time of the source, for `now()`.
+    pub now: Time,
+    /// For `random()`.
+    pub seed: u64,
+    /// The requests, in order.
+    pub requests: Vec<Request>,
+    /// What the method that runs at the source has learnt.
+    pub draw: Option<Draw>,
+}
+
+/// Something that a method learnt at one replica. The first in the order counts at all.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Draw {
+    /// The command, and the place of the method's request in it.
+    pub execution: (Number, u64),
+    /// What it learnt, and which calls it made since its last draw.
+    pub step: Step,
+}
+
+impl Stamp {
+    /// Before all others.
+    pub const ZERO: Self = Self {
+        time: 0,
+        device: Device(0),
+    };
+}
+
+impl fmt::Display for Stamp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "({},{})", self.time, self.device)
+    }
+}
+
+impl Batch {
+    /// Bytes that it takes, about.
+    pub(super) fn size(&self) -> usize {
+        let calls = self.requests.iter().map(|request| request.call.len() + 32);
+        let draw = self
+            .draw
+            .iter()
+            .map(|draw| draw.step.draws.len() + 16 * draw.step.calls.len());
+        128 + calls.chain(draw).sum::<usize>()
+    }
+}
+
+impl Draw {
+    /// How many draws of the same execution come before it.
+    pub(super) fn index(&self) -> Option<usize> {
+        let index = Reader::new(&self.step.draws).varint().ok()?;
+        usize::try_from(index).ok()
+    }
+}
+
+impl Wire for Number {
+    const BYTES_MIN: usize = 1;
+    fn write(&self, to: &mut Writer) {
+        to.varint(self.0);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        // There is room to count on.
+        let number = Some(from.varint()?).filter(|number| *number < 1 << 62);
+        number.map(Self).ok_or(WireError::BadValue("number"))
+    }
+}
+
+impl Wire for Time {
+    const BYTES_MIN: usize = 8;
+    fn write(&self, to: &mut Writer) {
+        to.i64(self.nanos());
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        from.i64().map(Self::from_nanos)
+    }
+}
+
+impl Wire for Stamp {
+    const BYTES_MIN: usize = 3;
+    fn write(&self, to: &mut Writer) {
+        (Number(self.time), self.device).write(to);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        let (Number(time), device) = from.value()?;
+        Ok(Self { time, device })
+    }
+}
+
+impl Wire for Request {
+    const BYTES_MIN: usize = 19;
+    fn write(&self, to: &mut Writer) {
+        to.u128(self.id.session);
+        to.varint(self.id.sequence);
+        to.varint(self.acknowledged);
+        to.bytes(&self.call);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Self {
+            id: RequestId {
+                session: from.u128()?,
+                sequence: from.varint()?,
+            },
+            acknowledged: from.varint()?,
+            call: from.bytes()?.into(),
+        })
+    }
+}
+
+impl Wire for Draw {
+    const BYTES_MIN: usize = 27;
+    fn write(&self, to: &mut Writer) {
+        self.execution.write(to);
+        to.u128(self.step.session);
+        self.step.calls.write(to);
+        to.bytes(&self.step.draws);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Self {
+            execution: from.value()?,
+            step: Step {
+                session: from.u128()?,
+                calls: from.value()?,
+                draws: from.bytes()?.into(),
+            },
+        })
+    }
+}
+
+fields!(Batch, 29, { stamp, build, now, seed, requests, draw });

@@ -1,0 +1,206 @@
+//! Who the members are, as the directory decides it.
+//!
+//! Both proposals are compare-and-set, so an active epoch gets one active successor, made from the
+//! cut of one of its members. Proposals may be lost, late or doubled.
+
+use crate::protocol::Device;
+use crate::protocol::executive::DEVICES_MAX;
+use crate::wire::{Reader, Wire, WireError, Writer};
+
+/// A device between one start and the next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Member {
+    /// The device.
+    pub device: Device,
+    /// Another one after each start.
+    pub incarnation: u64,
+}
+
+/// A time with the same members.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Epoch {
+    /// From 1 on; that of an epoch which never became active is not used again.
+    pub number: u64,
+    /// The donor first.
+    pub members: Vec<Member>,
+}
+
+/// What the directory keeps of a server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Group {
+    /// The epoch whose history counts.
+    pub active: Epoch,
+    /// The one that its donor is installing.
+    pub next: Option<Epoch>,
+}
+
+/// What a device asks of the directory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Proposal {
+    /// Let the next epoch have these members.
+    Renew {
+        /// The highest number given out, as far as the device knows.
+        latest: u64,
+        /// The epoch whose messages it holds.
+        holds: u64,
+        /// The device itself, which is to be the donor, and the others.
+        members: Vec<Member>,
+    },
+    /// All members of this epoch have the cut.
+    Ready {
+        /// Its number.
+        number: u64,
+    },
+}
+
+impl Epoch {
+    /// The devices of its members.
+    pub fn devices(&self) -> impl Iterator<Item = Device> + Clone + '_ {
+        self.members.iter().map(|member| member.device)
+    }
+
+    /// The place of a device among the members, in whatever incarnation.
+    #[must_use]
+    pub fn place(&self, device: Device) -> Option<usize> {
+        self.devices().position(|known| known == device)
+    }
+
+    /// The member whose cut it begins with.
+    #[must_use]
+    pub fn donor(&self) -> Option<Member> {
+        self.members.first().copied()
+    }
+}
+
+impl Group {
+    /// That of a new server.
+    #[must_use]
+    pub fn new(members: Vec<Member>) -> Self {
+        let active = Epoch { number: 1, members };
+        Self { active, next: None }
+    }
+
+    /// The epoch with the highest number.
+    #[must_use]
+    pub fn latest(&self) -> &Epoch {
+        self.next.as_ref().unwrap_or(&self.active)
+    }
+
+    /// Grows with each change.
+    #[must_use]
+    pub fn version(&self) -> (u64, u64) {
+        (self.active.number, self.latest().number)
+    }
+
+    /// The devices of both epochs; some come twice.
+    pub fn devices(&self) -> impl Iterator<Item = Device> + Clone + '_ {
+        self.active
+            .devices()
+            .chain(self.next.iter().flat_map(Epoch::devices))
+    }
+
+    /// What a proposal makes of it; none if the proposal does not count.
+    #[must_use]
+    pub fn after(&self, proposal: &Proposal) -> Option<Self> {
+        match proposal {
+            Proposal::Renew {
+                latest,
+                holds,
+                members,
+            } => {
+                let is_member = self.active.place(members.first()?.device).is_some();
+                let may_donate = is_member && *holds == self.active.number;
+                let next = Epoch {
+                    number: latest.checked_add(1)?,
+                    members: members.clone(),
+                };
+                (may_donate && *latest == self.latest().number).then(|| Self {
+                    active: self.active.clone(),
+                    next: Some(next),
+                })
+            }
+            Proposal::Ready { number } => {
+                let active = self.next.clone().filter(|next| next.number == *number)?;
+                Some(Self { active, next: None })
+            }
+        }
+    }
+}
+
+impl Wire for Device {
+    const BYTES_MIN: usize = 2;
+    fn write(&self, to: &mut Writer) {
+        to.u16(self.0);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        from.u16().map(Self)
+    }
+}
+
+fields!(Member, 10, { device, incarnation });
+fields!(Group, 20, { active, next });
+
+fn read_members(from: &mut Reader<'_>) -> Result<Vec<Member>, WireError> {
+    let members: Vec<Member> = from.value()?;
+    let is_once = |one: &Member| {
+        members
+            .iter()
+            .filter(|other| other.device == one.device)
+            .count()
+            == 1
+    };
+    if (1..=DEVICES_MAX).contains(&members.len()) && members.iter().all(is_once) {
+        Ok(members)
+    } else {
+        Err(WireError::BadValue("members"))
+    }
+}
+
+impl Wire for Epoch {
+    const BYTES_MIN: usize = 19;
+    fn write(&self, to: &mut Writer) {
+        to.u64(self.number);
+        self.members.write(to);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Self {
+            number: from.u64()?,
+            members: read_members(from)?,
+        })
+    }
+}
+
+impl Wire for Proposal {
+    const BYTES_MIN: usize = 9;
+    fn write(&self, to: &mut Writer) {
+        match self {
+            Self::Renew {
+                latest,
+                holds,
+                members,
+            } => {
+                to.u8(0);
+                to.u64(*latest);
+                to.u64(*holds);
+                members.write(to);
+            }
+            Self::Ready { number } => {
+                to.u8(1);
+                to.u64(*number);
+            }
+        }
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(match from.u8()? {
+            0 => Self::Renew {
+                latest: from.u64()?,
+                holds: from.u64()?,
+                members: read_members(from)?,
+            },
+            1 => Self::Ready {
+                number: from.u64()?,
+            },
+            _ => return Err(WireError::BadTag("proposal")),
+        })
+    }
+}

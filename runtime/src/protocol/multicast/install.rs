@@ -1,0 +1,215 @@
+//! From one epoch to the next: seal, cut, install, adopt.
+//!
+//! Whoever learns of a next epoch says no more in the active one. The donor's cut is its history
+//! and then all else that it holds, in the order of stamps: whatever was delivered anywhere is a
+//! prefix of it. The new members lay it aside, and deliver it when the directory has made their
+//! epoch the active one.
+
+use std::collections::BTreeSet;
+
+use super::config::Storage;
+use super::group::{Group, Proposal};
+use super::learner::Learner;
+use super::member::Membership;
+use super::message::{Install, Message};
+use super::store::{Record, up_to};
+use super::{Logical, Pending};
+use crate::clock::Time;
+use crate::protocol::{Device, Number, Output};
+
+/// What the donor of the next epoch waits for.
+#[derive(Debug, Clone)]
+pub(super) struct Donation {
+    epoch: u64,
+    /// The last command that it had delivered.
+    after: Number,
+    /// The members that have not said that they have the cut.
+    pub missing: BTreeSet<Device>,
+}
+
+impl Donation {
+    /// What the directory is told when all have the cut.
+    pub(super) fn ready(&self) -> Option<Proposal> {
+        self.missing
+            .is_empty()
+            .then_some(Proposal::Ready { number: self.epoch })
+    }
+}
+
+impl Logical {
+    /// The directory has decided this, now or long ago.
+    pub(super) fn handle_group(&mut self, group: &Group, out: &mut Vec<Output>) {
+        if self.epochs.learn(group, self.now) {
+            self.follow_group();
+            self.send_heartbeat(out);
+            self.offer_cut(out);
+        }
+    }
+
+    /// A member speaks in this epoch: so the directory has made it the active one.
+    pub(super) fn is_active(&mut self, number: u64, out: &mut Vec<Output>) {
+        if let Some(group) = self.epochs.group.after(&Proposal::Ready { number }) {
+            self.handle_group(&group, out);
+        }
+    }
+
+    /// Does what follows from another group than before.
+    pub(super) fn follow_group(&mut self) {
+        let Group { active, next } = self.epochs.group.clone();
+        self.member = None;
+        (self.donation, self.proposed) = (None, Time::ZERO);
+        if self.store.epoch < active.number {
+            let aside = self.store.aside.as_ref();
+            if aside.is_some_and(|aside| aside.epoch == active.number && aside.is_whole()) {
+                self.adopt(active.number);
+            } else if self.store.epoch != 0 {
+                self.write(Record::Adopted(0));
+            }
+        }
+        if self.store.epoch != active.number {
+            return;
+        }
+        match next {
+            None => {
+                self.member = Membership::new(&active, self.me, self.store.last, &self.config);
+                self.learner = Learner::default();
+            }
+            Some(next) if next.donor() == Some(self.me) => {
+                self.cut(next.number, next.devices().collect())
+            }
+            Some(_) => {}
+        }
+    }
+
+    fn adopt(&mut self, epoch: u64) {
+        self.write(Record::Adopted(epoch));
+        if self.config.storage == Storage::Copied
+            && self.epochs.group.active.members.contains(&self.me)
+        {
+            self.trust_storage();
+        }
+    }
+
+    /// Storage holds all that this device answers for, once what was written is durable.
+    pub(super) fn trust_storage(&mut self) {
+        self.config.storage = Storage::Whole;
+        self.stable.flush_lazy();
+        self.stable.hold(Pending::Trusted);
+    }
+
+    fn cut(&mut self, epoch: u64, missing: BTreeSet<Device>) {
+        assert!(
+            self.member.is_none(),
+            "the donor has sealed the active epoch"
+        );
+        assert_eq!(
+            self.store.epoch, self.epochs.group.active.number,
+            "and holds it"
+        );
+        let batches: Vec<_> = self.store.held.values().cloned().collect();
+        self.write(Record::Aside {
+            epoch,
+            count: batches.len() as u64,
+        });
+        batches
+            .into_iter()
+            .for_each(|batch| self.write(Record::Cut(batch)));
+        self.stable.hold(Pending::Installed(self.me.device, epoch));
+        self.donation = Some(Donation {
+            epoch,
+            after: self.store.delivered(),
+            missing,
+        });
+    }
+
+    /// The donor tells those of its cut that do not have it.
+    pub(super) fn offer_cut(&self, out: &mut Vec<Output>) {
+        if let Some((donation, install)) = self.donation.as_ref().zip(self.part_of_cut(None)) {
+            self.send(
+                donation.missing.iter().copied(),
+                &Message::Install(install),
+                out,
+            );
+        }
+    }
+
+    /// The batches of the cut from this one on, or none of them.
+    fn part_of_cut(&self, first: Option<u64>) -> Option<Install> {
+        let (donation, aside) = self.donation.as_ref().zip(self.store.aside.as_ref())?;
+        let rest = first.and_then(|first| aside.batches.get(usize::try_from(first).ok()?..));
+        Some(Install {
+            epoch: donation.epoch,
+            after: donation.after,
+            count: aside.count,
+            first: first.unwrap_or(0),
+            batches: up_to(rest.into_iter().flatten(), self.config.limits.piece_bytes),
+        })
+    }
+
+    pub(super) fn handle_more_cut(
+        &self,
+        from: Device,
+        epoch: u64,
+        first: u64,
+        out: &mut Vec<Output>,
+    ) {
+        if let Some(install) = self
+            .part_of_cut(Some(first))
+            .filter(|install| install.epoch == epoch)
+        {
+            self.send([from], &Message::Install(install), out);
+        }
+    }
+
+    /// It counts only for the next epoch as it is known here. Then the active one is known too, and
+    /// a cut that was laid aside for that has been adopted.
+    pub(super) fn handle_install(&mut self, from: Device, install: Install, out: &mut Vec<Output>) {
+        let Install {
+            epoch,
+            after,
+            count,
+            first,
+            batches,
+        } = install;
+        let next = self.epochs.group.next.as_ref();
+        if !next.is_some_and(|next| next.number == epoch && next.members.contains(&self.me)) {
+            return;
+        }
+        if self.store.delivered() < after {
+            return self.catch_up(out);
+        }
+        let aside = self
+            .store
+            .aside
+            .as_ref()
+            .filter(|aside| aside.epoch == epoch);
+        let mut has = aside.map_or(0, |aside| aside.batches.len() as u64);
+        if aside.is_none() {
+            self.write(Record::Aside { epoch, count });
+            self.learner.answered(from);
+        }
+        if first == has && has < count && !batches.is_empty() {
+            has += batches.len() as u64;
+            batches
+                .into_iter()
+                .for_each(|batch| self.write(Record::Cut(batch)));
+            self.learner.answered(from);
+        }
+        if has == count {
+            self.stable.hold(Pending::Installed(from, epoch));
+        } else if self.learner.may_ask(self.now) {
+            self.send([from], &Message::MoreCut(epoch, has), out);
+        }
+    }
+
+    pub(super) fn handle_installed(&mut self, from: Device, epoch: u64, out: &mut Vec<Output>) {
+        if let Some(donation) = self
+            .donation
+            .as_mut()
+            .filter(|donation| donation.epoch == epoch)
+            && donation.missing.remove(&from)
+        {
+            out.extend(donation.ready().map(Output::Directory));
+        }
+    }
+}

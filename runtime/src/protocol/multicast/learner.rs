@@ -1,0 +1,221 @@
+//! Catching up: a device that takes no part in an epoch copies what others have delivered.
+//!
+//! What anybody has delivered is final, so it is executed at once. One question is open at a time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Logical;
+use super::batch::Batch;
+use super::epoch::Heartbeat;
+use super::message::Message;
+use super::snapshot::Snapshot;
+use super::store::{Record, up_to};
+use crate::clock::Time;
+use crate::protocol::offered::{Piece, SNAPSHOT_BYTES_MAX};
+use crate::protocol::{Device, Number, Output};
+use crate::wire::checksum_from;
+
+/// A question is repeated after so long, doubled up to so many times.
+const ASK_AGAIN: Duration = Duration::from_millis(100);
+const DOUBLINGS_MAX: u32 = 4;
+/// While its writes take longer, a device asks for no more.
+const WRITE_MAX: Duration = Duration::from_secs(1);
+
+/// What a device has asked for.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Learner {
+    /// When it asked last without an answer, and how often before.
+    open: Option<(Time, u32)>,
+    /// Who answered last.
+    source: Option<Device>,
+    /// The beginning of a snapshot.
+    incoming: Option<Incoming>,
+}
+
+#[derive(Debug, Clone)]
+struct Incoming {
+    from: Device,
+    number: Number,
+    total: u64,
+    bytes: Vec<u8>,
+    sum: u32,
+}
+
+impl Learner {
+    /// Whether a question may leave now; then it counts as open.
+    pub(super) fn may_ask(&mut self, now: Time) -> bool {
+        self.open = match self.open {
+            Some((at, tries)) if now.since(at) < ASK_AGAIN * (1 << tries) => return false,
+            Some((_, tries)) => Some((now, (tries + 1).min(DOUBLINGS_MAX))),
+            None => Some((now, 0)),
+        };
+        true
+    }
+
+    pub(super) fn answered(&mut self, from: Device) {
+        (self.open, self.source) = (None, Some(from));
+    }
+}
+
+impl Logical {
+    /// Whether its own state is of no use: of another build, or with other results than a member's.
+    fn needs_snapshot(&self) -> bool {
+        let members = &self.epochs.group.active.members;
+        let differs = |other: &Heartbeat| {
+            members.contains(&other.member) && self.differs(other.member.device)
+        };
+        !self.can_execute() || (!members.contains(&self.me) && self.epochs.others().any(differs))
+    }
+
+    /// Asks for what it lacks, if somebody has that.
+    pub(super) fn catch_up(&mut self, out: &mut Vec<Output>) {
+        let is_writing = self.stable.is_writing() && self.stable.takes(self.now) > WRITE_MAX;
+        if self.member.is_some() || self.stops || is_writing {
+            return;
+        }
+        let (delivered, anew) = (self.store.delivered(), self.needs_snapshot());
+        let members = &self.epochs.group.active.members;
+        let helps = |other: &&Heartbeat| {
+            let has_more = if anew {
+                members.contains(&other.member)
+            } else {
+                other.delivered > delivered
+            };
+            has_more
+                && other.build == self.config.build
+                && other.can_execute
+                && other.hears.contains(&self.me.device)
+        };
+        let rank = |other: &&Heartbeat| {
+            (
+                members.contains(&other.member),
+                self.learner.source == Some(other.member.device),
+                other.delivered,
+            )
+        };
+        let Some(source) = self
+            .epochs
+            .others()
+            .filter(helps)
+            .max_by_key(rank)
+            .map(|other| other.member.device)
+        else {
+            return;
+        };
+        if !self.learner.may_ask(self.now) {
+            return;
+        }
+        self.learner
+            .incoming
+            .take_if(|incoming| incoming.from != source || incoming.number < delivered);
+        let question = match &self.learner.incoming {
+            Some(incoming) => Message::MoreSnapshot {
+                number: incoming.number,
+                offset: incoming.bytes.len() as u64,
+                sum: incoming.sum,
+            },
+            None if anew => Message::MoreSnapshot {
+                number: delivered,
+                offset: 0,
+                sum: 0,
+            },
+            None => Message::CatchUp(delivered),
+        };
+        self.send([source], &question, out);
+    }
+
+    /// Another device asks for the commands after this one.
+    pub(super) fn handle_catch_up(&mut self, from: Device, after: Number, out: &mut Vec<Output>) {
+        if self.store.reaches_back_to(after) {
+            let batches = up_to(self.store.after(after), self.config.limits.piece_bytes);
+            self.send([from], &Message::Commands(after, batches), out);
+        } else {
+            self.send_snapshot(from, (after.next(), 0, 0), out);
+        }
+    }
+
+    /// Sends a piece of a snapshot with at least that number, or has one taken.
+    pub(super) fn send_snapshot(
+        &mut self,
+        to: Device,
+        has: (Number, u64, u32),
+        out: &mut Vec<Output>,
+    ) {
+        let piece = self
+            .offered
+            .piece(has, self.config.limits.piece_bytes, self.now);
+        match piece.filter(|piece| piece.number >= has.0) {
+            Some(piece) => self.send([to], &Message::Snapshot(piece), out),
+            None => {
+                self.vote.wants_snapshot |=
+                    self.vote.taking.is_none() && self.vote.number() >= has.0
+            }
+        }
+    }
+
+    pub(super) fn handle_commands(
+        &mut self,
+        from: Device,
+        after: Number,
+        batches: Vec<Arc<Batch>>,
+        out: &mut Vec<Output>,
+    ) {
+        if self.member.is_some() || after != self.store.delivered() || batches.is_empty() {
+            return;
+        }
+        batches
+            .into_iter()
+            .for_each(|batch| self.write(Record::Learnt(batch)));
+        self.learner.answered(from);
+        self.catch_up(out);
+    }
+
+    pub(super) fn handle_snapshot(&mut self, from: Device, piece: &Piece, out: &mut Vec<Output>) {
+        let Piece {
+            number,
+            offset,
+            total,
+            ..
+        } = *piece;
+        let delivered = self.store.delivered();
+        let is_of_use = number > delivered || (number == delivered && self.needs_snapshot());
+        // One that the driver is still taking would be saved behind it.
+        if self.member.is_some()
+            || self.vote.taking.is_some()
+            || !is_of_use
+            || total > SNAPSHOT_BYTES_MAX
+        {
+            return;
+        }
+        let current = &mut self.learner.incoming;
+        if offset == 0 {
+            *current = Some(Incoming {
+                from,
+                number,
+                total,
+                bytes: Vec::new(),
+                sum: 0,
+            });
+        }
+        let continues = |one: &&mut Incoming| {
+            (one.from, one.number, one.total, one.bytes.len() as u64)
+                == (from, number, total, offset)
+        };
+        let Some(incoming) = current.as_mut().filter(continues) else {
+            return;
+        };
+        incoming.bytes.extend_from_slice(&piece.bytes);
+        incoming.sum = checksum_from(incoming.sum, &piece.bytes);
+        if let Some(whole) = current.take_if(|incoming| incoming.bytes.len() as u64 >= total) {
+            match Snapshot::read(&whole.bytes.into()) {
+                Ok(snapshot) if snapshot.executed.mark.number == number => {
+                    self.install_snapshot(&snapshot, out)
+                }
+                Ok(_) | Err(_) => self.garbage += 1,
+            }
+        }
+        self.learner.answered(from);
+        self.catch_up(out);
+    }
+}

@@ -1,0 +1,241 @@
+//! What a device keeps on stable storage: the history, what it holds beyond that, and a cut that it
+//! has laid aside.
+//!
+//! All of it changes by records alone, and in the same way when they are read again.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use super::batch::{Batch, Stamp};
+use crate::protocol::Number;
+use crate::wire::{Reader, Wire, WireError, Writer};
+
+/// One change. On stable storage its serial number follows it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Record {
+    /// A message of the epoch is here.
+    Held(Arc<Batch>),
+    /// What is held is delivered up to this stamp.
+    Delivered(Stamp),
+    /// The next command of the history, which another device has delivered.
+    Learnt(Arc<Batch>),
+    /// A cut is laid aside, in place of any other. Its batches follow.
+    Aside {
+        /// The epoch that is to begin with it.
+        epoch: u64,
+        /// How many batches it has beyond the donor's history.
+        count: u64,
+    },
+    /// The next batch of that cut.
+    Cut(Arc<Batch>),
+    /// The device holds this epoch from now on, and has delivered its cut. 0 stands for none.
+    Adopted(u64),
+}
+
+/// A cut of which nothing may be delivered before its epoch is active.
+#[derive(Debug, Clone)]
+pub(super) struct Aside {
+    pub epoch: u64,
+    pub count: u64,
+    pub batches: Vec<Arc<Batch>>,
+}
+
+/// The state that the records give.
+#[derive(Debug, Clone)]
+pub(super) struct Store {
+    /// The epoch whose messages it holds; 0 if there is none.
+    pub epoch: u64,
+    /// The last command that is in a snapshot alone.
+    base: Number,
+    history: VecDeque<Arc<Batch>>,
+    /// The stamp of the last command.
+    pub last: Stamp,
+    pub held: BTreeMap<Stamp, Arc<Batch>>,
+    pub aside: Option<Aside>,
+}
+
+impl Aside {
+    pub(super) fn is_whole(&self) -> bool {
+        self.batches.len() as u64 == self.count
+    }
+}
+
+impl Store {
+    pub(super) fn new() -> Self {
+        Self {
+            epoch: 0,
+            base: Number(0),
+            history: VecDeque::new(),
+            last: Stamp::ZERO,
+            held: BTreeMap::new(),
+            aside: None,
+        }
+    }
+
+    pub(super) fn apply(&mut self, record: Record) {
+        match record {
+            Record::Held(batch) => drop(self.held.insert(batch.stamp, batch)),
+            Record::Delivered(stamp) => {
+                while let Some(first) = self
+                    .held
+                    .first_entry()
+                    .filter(|first| *first.key() <= stamp)
+                {
+                    let batch = first.remove();
+                    self.deliver(batch);
+                }
+            }
+            Record::Learnt(batch) => {
+                self.deliver(batch);
+                self.held.retain(|stamp, _| *stamp > self.last);
+            }
+            Record::Aside { epoch, count } => {
+                self.aside = Some(Aside {
+                    epoch,
+                    count,
+                    batches: Vec::new(),
+                })
+            }
+            Record::Cut(batch) => {
+                if let Some(aside) = &mut self.aside {
+                    aside.batches.push(batch);
+                }
+            }
+            Record::Adopted(epoch) => {
+                if let Some(aside) = self.aside.take_if(|aside| aside.epoch == epoch) {
+                    aside
+                        .batches
+                        .into_iter()
+                        .for_each(|batch| self.deliver(batch));
+                }
+                self.held.clear();
+                self.epoch = epoch;
+            }
+        }
+    }
+
+    /// A cut may begin with what was delivered here before.
+    fn deliver(&mut self, batch: Arc<Batch>) {
+        if batch.stamp > self.last {
+            self.last = batch.stamp;
+            self.history.push_back(batch);
+        }
+    }
+
+    /// The number of the last command.
+    pub(super) fn delivered(&self) -> Number {
+        Number(self.base.0 + self.history.len() as u64)
+    }
+
+    /// The same if all that is held were delivered.
+    pub(super) fn length(&self) -> Number {
+        Number(self.delivered().0 + self.held.len() as u64)
+    }
+
+    /// Whether all commands after this one are here.
+    pub(super) fn reaches_back_to(&self, number: Number) -> bool {
+        number >= self.base
+    }
+
+    /// Those of them that are.
+    pub(super) fn after(&self, number: Number) -> impl DoubleEndedIterator<Item = &Arc<Batch>> {
+        let first = usize::try_from(number.0.saturating_sub(self.base.0)).unwrap_or(usize::MAX);
+        self.history.range(first.min(self.history.len())..)
+    }
+
+    /// The history is that of a snapshot from now on.
+    pub(super) fn skip_to(&mut self, number: Number, last: Stamp) {
+        assert!(
+            number >= self.delivered(),
+            "a snapshot never takes a device back"
+        );
+        (self.base, self.last) = (number, last);
+        self.history.clear();
+        self.held.retain(|stamp, _| *stamp > last);
+    }
+
+    /// Forgets the commands up to this one, but for the last so many bytes of them.
+    pub(super) fn compact(&mut self, number: Number, keep_bytes: usize) {
+        assert!(
+            number <= self.delivered(),
+            "a snapshot holds delivered commands only"
+        );
+        let covered = self.history.len() - self.after(number).count();
+        let kept = up_to(self.history.range(..covered).rev(), keep_bytes).len();
+        self.history.drain(..covered - kept);
+        self.base.0 += (covered - kept) as u64;
+    }
+
+    /// The records that give this state again, after a snapshot of that command.
+    pub(super) fn records_after(&self, number: Number) -> Vec<Record> {
+        assert!(
+            self.reaches_back_to(number),
+            "nothing is missing behind a snapshot"
+        );
+        let mut records = vec![Record::Adopted(self.epoch)];
+        records.extend(self.after(number).cloned().map(Record::Learnt));
+        records.extend(self.held.values().cloned().map(Record::Held));
+        if let Some(Aside {
+            epoch,
+            count,
+            batches,
+        }) = self.aside.clone()
+        {
+            records.push(Record::Aside { epoch, count });
+            records.extend(batches.into_iter().map(Record::Cut));
+        }
+        records
+    }
+}
+
+/// The first batches, until they have so many bytes.
+pub(super) fn up_to<'a>(
+    batches: impl Iterator<Item = &'a Arc<Batch>>,
+    bytes_max: usize,
+) -> Vec<Arc<Batch>> {
+    let mut bytes = 0;
+    let fits = |batch: &&Arc<Batch>| {
+        let fits = bytes <= bytes_max;
+        bytes += batch.size();
+        fits
+    };
+    batches.take_while(fits).cloned().collect()
+}
+
+impl Wire for Arc<Batch> {
+    const BYTES_MIN: usize = Batch::BYTES_MIN;
+    fn write(&self, to: &mut Writer) {
+        Batch::write(self, to);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Batch::read(from).map(Arc::new)
+    }
+}
+
+impl Wire for Record {
+    const BYTES_MIN: usize = 4;
+    fn write(&self, to: &mut Writer) {
+        match self {
+            Self::Held(batch) => tagged!(to, 0x80, batch),
+            Self::Delivered(stamp) => tagged!(to, 0x81, stamp),
+            Self::Learnt(batch) => tagged!(to, 0x82, batch),
+            Self::Aside { epoch, count } => tagged!(to, 0x83, epoch, count),
+            Self::Cut(batch) => tagged!(to, 0x84, batch),
+            Self::Adopted(epoch) => tagged!(to, 0x85, epoch),
+        }
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(match from.u8()? {
+            0x80 => Self::Held(from.value()?),
+            0x81 => Self::Delivered(from.value()?),
+            0x82 => Self::Learnt(from.value()?),
+            0x83 => Self::Aside {
+                epoch: from.value()?,
+                count: from.value()?,
+            },
+            0x84 => Self::Cut(from.value()?),
+            0x85 => Self::Adopted(from.value()?),
+            _ => return Err(WireError::BadTag("record")),
+        })
+    }
+}

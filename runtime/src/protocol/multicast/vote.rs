@@ -1,0 +1,326 @@
+//! The fourth layer: one execution and one reply for all copies of a request, and the same draws at
+//! all replicas.
+//!
+//! Commands are executed in the order of their delivery, one request at a time. A draw is delivered
+//! behind the command whose method waits for it, and goes to that method at once. Nothing but the
+//! history decides what is executed, so the reply table is the same wherever the number is.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use super::batch::{Batch, Draw};
+use super::hashes::Hashes;
+use super::snapshot::Executed;
+use crate::clock::Time;
+use crate::protocol::executive::{Config, Random};
+use crate::protocol::sessions::{Answer, Known};
+use crate::protocol::{
+    Bytes, Execution, Number, Output, Refusal, Request, RequestId, Stamped, Step, Ticket, Verdict,
+};
+use crate::wire::checksum_from;
+
+/// The layer at one device.
+#[derive(Debug, Clone)]
+pub(super) struct Vote {
+    build: u64,
+    pub executed: Executed,
+    pub hashes: Hashes,
+    /// The requests for which somebody waits here.
+    pub waiting: BTreeSet<RequestId>,
+    /// What is delivered and not executed, and how many requests of the first are.
+    commands: VecDeque<Arc<Batch>>,
+    place: usize,
+    /// The draws that count, of the executions that have not ended.
+    draws: BTreeMap<(Number, u64), Vec<Step>>,
+    /// What the running method has drawn here, while no draw is ordered in its place.
+    pub drawn: Option<Draw>,
+    /// Confirmed reads, each with the command that is to be executed before it.
+    pub reads: VecDeque<(Number, Request)>,
+    running: Option<Running>,
+    ticket: Ticket,
+    /// The size of the commands since the last snapshot.
+    pub bytes: usize,
+    /// A snapshot is to be taken between two commands.
+    pub wants_snapshot: bool,
+    /// The one that the driver is taking.
+    pub taking: Option<Executed>,
+}
+
+#[derive(Debug, Clone)]
+enum Running {
+    Command(Request),
+    Read { id: RequestId, calls_servers: bool },
+}
+
+impl Vote {
+    pub(super) fn new(build: u64, executed: Executed) -> Self {
+        Self {
+            build,
+            hashes: Hashes::new(executed.mark),
+            executed,
+            waiting: BTreeSet::new(),
+            commands: VecDeque::new(),
+            place: 0,
+            draws: BTreeMap::new(),
+            drawn: None,
+            reads: VecDeque::new(),
+            running: None,
+            ticket: Ticket(0),
+            bytes: 0,
+            wants_snapshot: false,
+            taking: None,
+        }
+    }
+
+    /// Gives up what it was doing, to go on from a snapshot.
+    pub(super) fn skip_to(&mut self, executed: Executed, out: &mut Vec<Output>) {
+        let ticket = self.ticket;
+        if self.running.is_some() {
+            out.extend([Output::Cancel { ticket }, Output::Undo]);
+        }
+        self.refuse_all(Refusal::Busy, out);
+        *self = Self {
+            ticket,
+            ..Self::new(self.build, executed)
+        };
+    }
+
+    /// Nobody gets an answer here.
+    pub(super) fn refuse_all(&mut self, why: Refusal, out: &mut Vec<Output>) {
+        self.reads.clear();
+        let waiting = std::mem::take(&mut self.waiting).into_iter();
+        out.extend(waiting.map(|id| Output::Refused { id, why }));
+    }
+
+    /// The last command that is executed.
+    pub(super) fn number(&self) -> Number {
+        self.executed.mark.number
+    }
+
+    /// The last one that was delivered.
+    pub(super) fn delivered(&self) -> Number {
+        Number(self.number().0 + self.commands.len() as u64)
+    }
+
+    /// The execution that runs, or is the next.
+    fn execution(&self) -> (Number, u64) {
+        (self.number().next(), self.place as u64)
+    }
+
+    /// Takes the next command.
+    pub(super) fn deliver(&mut self, batch: &Arc<Batch>, out: &mut Vec<Output>) {
+        self.commands.push_back(Arc::clone(batch));
+        let current = self.execution();
+        let Some(draw) = batch.draw.as_ref().filter(|draw| draw.execution >= current) else {
+            return;
+        };
+        let steps = self.draws.entry(draw.execution).or_default();
+        if draw.index() != Some(steps.len()) {
+            return;
+        }
+        steps.push(draw.step.clone());
+        if draw.execution == current && matches!(self.running, Some(Running::Command(_))) {
+            self.drawn = None;
+            let (ticket, draw) = (self.ticket, Bytes::clone(&draw.step.draws));
+            out.push(Output::Drawn { ticket, draw });
+        }
+    }
+
+    /// A method hands in what it has learnt.
+    pub(super) fn draw(&mut self, ticket: Ticket, step: Step, out: &mut Vec<Output>) {
+        let execution = self.execution();
+        match self.running.as_mut().filter(|_| ticket == self.ticket) {
+            Some(Running::Command(_)) => {
+                let ordered = self.draws.get(&execution).map_or(0, Vec::len);
+                // Otherwise the one that counts is on its way to the method.
+                self.drawn =
+                    Some(Draw { execution, step }).filter(|draw| draw.index() == Some(ordered));
+            }
+            Some(Running::Read { calls_servers, .. }) => {
+                *calls_servers = true;
+                out.push(Output::Cancel { ticket });
+            }
+            None => out.push(Output::Cancel { ticket }),
+        }
+    }
+
+    /// Goes on until a method runs, or nothing can.
+    pub(super) fn run(&mut self, now: Time, out: &mut Vec<Output>) {
+        while self.running.is_none() {
+            let number = self.number();
+            if self.place == 0 && self.taking.is_none() && std::mem::take(&mut self.wants_snapshot)
+            {
+                (self.taking, self.bytes) = (Some(self.executed.clone()), 0);
+                out.push(Output::TakeSnapshot { number });
+            }
+            if let Some((_, read)) = self.reads.pop_front_if(|(after, _)| *after <= number) {
+                self.execute(&read, now.max(self.executed.time), None, out);
+                self.running = Some(Running::Read {
+                    id: read.id,
+                    calls_servers: false,
+                });
+                return;
+            }
+            let Some(batch) = self
+                .commands
+                .front()
+                .filter(|batch| batch.build == self.build)
+                .cloned()
+            else {
+                return;
+            };
+            match batch.requests.get(self.place) {
+                Some(request) => self.begin(&batch, request, out),
+                None => self.end_command(&batch, out),
+            }
+        }
+    }
+
+    /// What a request gets without an execution; none if it may be executed now.
+    pub(super) fn lookup(&self, request: &Request) -> Option<Result<Bytes, Refusal>> {
+        match self
+            .executed
+            .sessions
+            .lookup(request.id, request.acknowledged)
+        {
+            Known::Answered(reply) => Some(Ok(reply)),
+            Known::Trimmed => Some(Err(Refusal::Trimmed)),
+            Known::UnknownSession => Some(Err(Refusal::UnknownSession)),
+            // One that comes too early is passed over, and its client sends it again.
+            Known::New { executed } => (request.id.sequence
+                > executed.max(request.acknowledged) + 1)
+                .then_some(Err(Refusal::Busy)),
+        }
+    }
+
+    fn begin(&mut self, batch: &Batch, request: &Request, out: &mut Vec<Output>) {
+        if let Some(known) = self.lookup(request) {
+            self.place += 1;
+            return self.answer(request.id, known, out);
+        }
+        self.executed.time = self.executed.time.max(batch.now);
+        let stamped = Stamped {
+            seed: Random::new(batch.seed ^ self.place as u64).bits(),
+            device: batch.stamp.device,
+        };
+        self.execute(request, self.executed.time, Some(stamped), out);
+        self.running = Some(Running::Command(request.clone()));
+        for step in self.draws.get(&self.execution()).into_iter().flatten() {
+            let (ticket, draw) = (self.ticket, Bytes::clone(&step.draws));
+            out.push(Output::Drawn { ticket, draw });
+        }
+    }
+
+    fn execute(
+        &mut self,
+        request: &Request,
+        time: Time,
+        stamped: Option<Stamped>,
+        out: &mut Vec<Output>,
+    ) {
+        assert!(self.running.is_none(), "one execution at a time");
+        self.ticket.0 += 1;
+        out.push(Output::Execute {
+            ticket: self.ticket,
+            id: request.id,
+            call: Bytes::clone(&request.call),
+            time,
+            journaled: self.executed.journal.tell(request.id),
+            stamped,
+        });
+    }
+
+    fn end_command(&mut self, batch: &Batch, out: &mut Vec<Output>) {
+        assert!(
+            batch.stamp > self.executed.last,
+            "stamps rise along the history"
+        );
+        let number = self.number().next();
+        self.commands.pop_front();
+        self.place = 0;
+        self.bytes += batch.size();
+        (self.executed.mark.number, self.executed.last) = (number, batch.stamp);
+        self.hashes.push(self.executed.mark);
+        out.push(Output::Issued { number });
+    }
+
+    /// The driver performed an execution.
+    pub(super) fn end(
+        &mut self,
+        ticket: Ticket,
+        execution: Execution,
+        limits: &Config,
+        out: &mut Vec<Output>,
+    ) {
+        let is_too_large =
+            execution.delta.len() + execution.reply.len() > limits.answer_bytes_max();
+        match self.running.take_if(|_| ticket == self.ticket) {
+            // It was undone meanwhile.
+            None => {}
+            Some(Running::Read { id, calls_servers }) => {
+                out.push(Output::Undo);
+                let is_read = !calls_servers && execution.delta.is_empty() && !is_too_large;
+                self.answer(
+                    id,
+                    is_read
+                        .then_some(execution.reply)
+                        .ok_or(Refusal::NeedsCommand),
+                    out,
+                );
+            }
+            Some(Running::Command(Request {
+                id, acknowledged, ..
+            })) => {
+                let steps = self.draws.remove(&self.execution()).unwrap_or_default();
+                self.drawn = None;
+                self.place += 1;
+                self.executed.mark.hash = hash(self.executed.mark.hash, &execution);
+                if is_too_large && steps.is_empty() {
+                    out.push(Output::Undo);
+                    return self.answer(id, Err(Refusal::TooLarge), out);
+                }
+                out.push(Output::Settle);
+                steps
+                    .iter()
+                    .for_each(|step| self.executed.journal.count(step));
+                // A restart executes it again, which takes long if it changed much.
+                self.bytes += execution.delta.len();
+                let answer = Answer {
+                    id,
+                    acknowledged,
+                    reply: execution.reply,
+                };
+                self.executed
+                    .sessions
+                    .enter(self.number().next(), &answer, limits.sessions);
+                self.answer(id, Ok(answer.reply), out);
+            }
+        }
+    }
+
+    /// Tells whoever waits for a request here.
+    pub(super) fn answer(
+        &mut self,
+        id: RequestId,
+        outcome: Result<Bytes, Refusal>,
+        out: &mut Vec<Output>,
+    ) {
+        if self.waiting.remove(&id) {
+            out.push(match outcome {
+                Ok(reply) => Output::Reply { id, reply },
+                Err(why) => Output::Refused { id, why },
+            });
+        }
+    }
+}
+
+/// The checksum with one more execution. The text of an exception is left out: it names lines of
+/// the source, and limits of the host.
+fn hash(before: u32, execution: &Execution) -> u32 {
+    match execution.verdict {
+        Verdict::Completed => {
+            checksum_from(checksum_from(before, &execution.reply), &execution.delta)
+        }
+        Verdict::Raised | Verdict::PreconditionFailed => checksum_from(before, b"raised"),
+    }
+}

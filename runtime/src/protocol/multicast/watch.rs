@@ -1,0 +1,243 @@
+//! How the devices watch each other: heartbeats, members that hold the others up, results that
+//! differ, and what the directory is asked because of these.
+
+use std::collections::BTreeSet;
+
+use super::Logical;
+use super::config::Storage;
+use super::epoch::{Heartbeat, PATIENCE};
+use super::group::Member;
+use super::install::Donation;
+use super::message::Message;
+use crate::protocol::{Bytes, Device, Number, Output};
+
+/// No more calls are named when results differ.
+const SUSPECTED_CALLS_MAX: usize = 4096;
+
+/// What a member waits for. While this stays the same, it has come no further.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(super) struct Awaited {
+    /// The members, and what they have executed.
+    members: Vec<(Device, Number)>,
+    progress: [u64; 3],
+}
+
+impl Logical {
+    pub(super) fn heartbeat(&self) -> Heartbeat {
+        Heartbeat {
+            member: self.me,
+            group: self.epochs.group.clone(),
+            build: self.config.build,
+            holds: self.store.epoch,
+            delivered: self.store.delivered(),
+            length: self.store.length(),
+            mark: self.vote.executed.mark,
+            is_trusted: self.config.storage != Storage::Copied,
+            can_execute: self.can_execute(),
+            is_slow: self.stable.is_writing() && self.stable.takes(self.now) > PATIENCE / 2,
+            stops: self.stops,
+            hears: self
+                .epochs
+                .others()
+                .map(|other| other.member.device)
+                .collect(),
+        }
+    }
+
+    pub(super) fn send_heartbeat(&self, out: &mut Vec<Output>) {
+        let own = self.heartbeat();
+        let known = own.group.devices().chain(own.hears.iter().copied());
+        let all: BTreeSet<Device> = known.chain(self.epochs.wanted.iter().copied()).collect();
+        self.send(all, &Message::Heartbeat(Box::new(own)), out);
+    }
+
+    pub(super) fn handle_heartbeat(&mut self, other: Heartbeat, out: &mut Vec<Output>) {
+        let (device, group) = (other.member.device, other.group.clone());
+        let is_new = self
+            .epochs
+            .other(device)
+            .is_none_or(|known| known.member != other.member);
+        if other.build == self.config.build {
+            self.vote.hashes.heard(device, other.mark);
+        }
+        self.epochs.hear(other, self.now);
+        self.handle_group(&group, out);
+        self.catch_up(out);
+        // One that was not heard before does not know yet that it is.
+        if !is_new {
+            self.propose(out);
+        }
+    }
+
+    /// What is done with each heartbeat.
+    pub(super) fn handle_beat(&mut self, out: &mut Vec<Output>) {
+        if self.now.since(self.beat) > PATIENCE / 4 {
+            // It was this device that paused, not the others.
+            (self.epochs.since, self.awaited.1) = (self.now, self.now);
+        }
+        self.beat = self.now + self.config.limits.heartbeat;
+        self.epochs.beat(&self.heartbeat(), self.now);
+        self.stable.flush_lazy();
+        self.send_heartbeat(out);
+        self.offer_cut(out);
+        self.catch_up(out);
+        self.bar_the_slow();
+        self.propose(out);
+    }
+
+    /// Whether its own build has stamped all that it has yet to execute. Another build begins with
+    /// a snapshot, so its commands are at one end of those.
+    pub(super) fn can_execute(&self) -> bool {
+        let mut unexecuted = self.store.after(self.vote.number());
+        let ends = unexecuted.next().into_iter().chain(unexecuted.next_back());
+        ends.chain(self.store.held.values())
+            .all(|batch| batch.build == self.config.build)
+    }
+
+    /// The members that have too much to execute, and what they have executed.
+    pub(super) fn lagging(&self) -> impl Iterator<Item = (Device, Number)> {
+        let executed = |device| match device == self.me.device {
+            true => (device, self.vote.number()),
+            false => (device, self.vote.hashes.of(device).executed),
+        };
+        self.epochs
+            .group
+            .active
+            .devices()
+            .map(executed)
+            .filter(|(_, executed)| self.lags(*executed))
+    }
+
+    fn bar_the_slow(&mut self) {
+        let unknown = |device| (device, Number(0));
+        let latest = self.epochs.group.latest().number;
+        let awaited = match (&self.member, &self.donation) {
+            (Some(member), _) => Awaited {
+                members: member
+                    .order
+                    .awaited()
+                    .map(unknown)
+                    .chain(self.lagging())
+                    .collect(),
+                progress: [
+                    latest,
+                    member
+                        .link
+                        .progress()
+                        .wrapping_add(member.order.confirmed()),
+                    self.store.delivered().0,
+                ],
+            },
+            (None, Some(donation)) => Awaited {
+                members: donation.missing.iter().copied().map(unknown).collect(),
+                progress: [latest, 0, 0],
+            },
+            (None, None) => Awaited::default(),
+        };
+        // Who is slow itself blames nobody.
+        if awaited != self.awaited.0
+            || awaited
+                .members
+                .iter()
+                .any(|(device, _)| *device == self.me.device)
+        {
+            self.awaited = (awaited, self.now);
+        } else if self.now.since(self.awaited.1) > PATIENCE {
+            awaited
+                .members
+                .iter()
+                .for_each(|(device, _)| self.epochs.bar(*device, self.now));
+        }
+    }
+
+    pub(super) fn differs(&self, device: Device) -> bool {
+        self.vote.hashes.of(device).differs.is_some()
+    }
+
+    /// Whether members have other results, and no majority is known to have those of this one.
+    pub(super) fn is_in_doubt(&self) -> bool {
+        self.vote
+            .hashes
+            .is_in_doubt(self.me.device, self.epochs.group.active.devices())
+    }
+
+    /// Says once that a member has other results, and which calls may be the reason.
+    fn report_differences(&mut self, out: &mut Vec<Output>) {
+        let differing: BTreeSet<Device> = self
+            .epochs
+            .group
+            .active
+            .devices()
+            .filter(|device| self.differs(*device))
+            .collect();
+        for device in differing.difference(&self.differing) {
+            let other = self.vote.hashes.of(*device);
+            let number = other.differs.unwrap_or_default();
+            let later = self.store.after(number).count();
+            let requests = self
+                .store
+                .after(other.agreed)
+                .rev()
+                .skip(later)
+                .flat_map(|batch| &batch.requests);
+            let calls = requests
+                .map(|request| Bytes::clone(&request.call))
+                .take(SUSPECTED_CALLS_MAX)
+                .collect();
+            out.push(Output::Differs {
+                device: *device,
+                number,
+                calls,
+            });
+        }
+        self.differing = differing;
+    }
+
+    /// In doubt a member goes on only when those that differ are gone, and were no majority.
+    fn must_wait(&self) -> bool {
+        let members = &self.epochs.group.active.members;
+        let mut differing = members.iter().filter(|member| self.differs(member.device));
+        let is_outvoted =
+            members.contains(&self.me) && 2 * differing.clone().count() > members.len();
+        self.is_in_doubt()
+            && (is_outvoted || differing.any(|member| !self.epochs.is_gone(*member, self.now)))
+    }
+
+    /// Asks the directory for what is due, at most once between two heartbeats.
+    pub(super) fn propose(&mut self, out: &mut Vec<Output>) {
+        self.report_differences(out);
+        if self.now < self.proposed {
+            return;
+        }
+        let renew = || {
+            self.epochs
+                .proposal(&self.heartbeat(), |device| self.differs(device), self.now)
+                .filter(|_| !self.must_wait())
+        };
+        if let Some(proposal) = self
+            .donation
+            .as_ref()
+            .and_then(Donation::ready)
+            .or_else(renew)
+        {
+            self.proposed = self.now + self.config.limits.heartbeat / 2;
+            out.push(Output::Directory(proposal));
+        }
+    }
+
+    /// A member to which clients can turn.
+    pub(super) fn other_member(&self) -> Option<Device> {
+        let answers = |member: &&Member| {
+            self.epochs
+                .other(member.device)
+                .is_some_and(|other| other.member == **member && !other.stops)
+        };
+        self.epochs
+            .group
+            .latest()
+            .members
+            .iter()
+            .find(answers)
+            .map(|member| member.device)
+    }
+}
