@@ -126,7 +126,7 @@ rules! {
     /// With `protocol logical` every replica runs every method, and all must compute the same. The
     /// replica that receives a call stamps it with its time, its host and a seed; `now ()`,
     /// `my_host ()` and `random ()` give these at all replicas. The next call may be stamped by
-    /// another replica: `my_host ()` then changes, and `now ()` can go back by as much as the clocks
+    /// another replica: `my_host ()` then changes, and `now ()` can go back as far as the clocks
     /// differ. In a class that calls servers time passes within a method, and the replicas agree
     /// on each `now ()` in a round of messages. Pass the value as an argument where that matters.
     ///
