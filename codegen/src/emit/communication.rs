@@ -1,10 +1,12 @@
 //! Servers: creation, `find`, `invoke`, `accept`, replies.
 
-use super::arguments::values;
+use super::arguments::{types, values};
 use super::body::BodyEmitter;
 use super::code::{Code, Cx};
 use crate::format::{Tokens, commas, rust};
-use crate::ir::{Accept, Expr, ExprKind, FaultModel, MethodId, Protocol, ServerCreation};
+use crate::ir::{
+    Accept, Conversion, Expr, ExprKind, FaultModel, Literal, MethodId, Protocol, ServerCreation,
+};
 
 impl BodyEmitter<'_> {
     pub(super) fn communication(&mut self, expr: &Expr) -> Code {
@@ -85,11 +87,21 @@ impl BodyEmitter<'_> {
         } else {
             rust!(ServerOptions { #(#options,)* ..ServerOptions::default() })
         };
-        let served = class.clone();
+        let (served, types) = (class.clone(), self.argument_types(creation));
         Code::fallible(
-            rust!(start_server::<#served, _>(#class::#call, #arguments, #options, cx)),
+            rust!(start_server::<#served, #types>(#class::#call, #arguments, #options, cx)),
             Cx::Writes,
         )
+    }
+
+    /// The types of the constructor's arguments, or `_` if Rust can tell them from the values.
+    fn argument_types(&self, creation: &ServerCreation) -> Tokens {
+        if !creation.arguments.iter().any(needs_type) {
+            return rust!(_);
+        }
+        let body = &self.program().constructor(creation.constructor).body;
+        let parameters = body.locals.iter().take(body.parameters);
+        types(parameters.map(|parameter| self.ty(parameter.ty)))
     }
 
     fn invoke(&mut self, object: &Expr, method: MethodId, arguments: &[Expr]) -> Code {
@@ -144,5 +156,14 @@ impl BodyEmitter<'_> {
                 )
             }
         }
+    }
+}
+
+/// Whether the Rust of a value gets its type only from the place where it stands.
+fn needs_type(value: &Expr) -> bool {
+    match &value.kind {
+        ExprKind::Literal(Literal::Null) | ExprKind::Convert(Conversion::ArrayUpcast, _) => true,
+        ExprKind::Conditional(_, then, otherwise) => needs_type(then) && needs_type(otherwise),
+        _ => false,
     }
 }
