@@ -239,7 +239,7 @@ impl Drop for Load {
 }
 
 /// This thread's sockets are those of a network namespace from now on.
-fn enter(namespace: &str) {
+pub fn enter(namespace: &str) {
     let file = File::open(Path::new("/run/netns").join(namespace)).unwrap();
     move_into_link_name_space(
         std::os::fd::AsFd::as_fd(&file),

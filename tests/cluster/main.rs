@@ -3,6 +3,7 @@
 mod backup;
 mod cables;
 mod campaign;
+mod carriers;
 mod disks;
 mod faults;
 mod garbage;

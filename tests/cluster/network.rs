@@ -81,6 +81,17 @@ impl Network {
         }
     }
 
+    /// Drops the packets to a node that match an expression of nftables.
+    pub fn lose(&self, node: usize, packets: &str) {
+        let rule = format!("add rule inet cut input {packets} counter drop\n");
+        self.nft(node, &format!("{TABLE}{rule}"));
+    }
+
+    /// Lets a node's packets travel one by one, as on a wire; else many are lost or kept as one.
+    pub fn send_singly(&self, node: usize) {
+        assert!(script(&["singly", &self.name, &(node + 1).to_string()]));
+    }
+
     /// Drops nothing any more; how many packets were dropped.
     pub fn heal(&self) -> u64 {
         (0..self.nodes).map(|node| self.heal_one(node)).sum()

@@ -7,6 +7,7 @@
 #   network.sh plug NAME N          puts it back
 #   network.sh slow NAME N KBIT     lets so many kilobits a second through to host N and from it
 #   network.sh quicken NAME N       lets everything through again, and prints what had to wait
+#   network.sh singly NAME N        lets the packets of host N travel one by one
 #   network.sh down NAME HOSTS      takes everything away
 #
 # Needs root and network namespaces; `up` fails where there are none, and leaves nothing behind.
@@ -57,9 +58,10 @@ quicken)
     tc qdisc del dev "${name}c$3" root
     tc -n "$name$3" qdisc del dev eth0 root
     ;;
+singly) ip -n "$name$3" link set eth0 gso_max_segs 1 ;;
 down) down "$3" ;;
 *)
-    echo "network.sh up|pull|plug|slow|quicken|down" >&2
+    echo "network.sh up|pull|plug|slow|quicken|singly|down" >&2
     exit 2
     ;;
 esac

@@ -1,0 +1,271 @@
+//! How the packets of a server on `protocol logical` travel, on networks that block or lose them.
+
+use crate::harness::{APPEND, Cluster, all, append, call, ledger, until, with_ledger};
+use crate::members::{Host, invite};
+use crate::network::Network;
+use cmsl_runtime::client::{Client, ServerSpec};
+use cmsl_runtime::contact::Contact;
+use cmsl_runtime::identity::{Replication, ServerId};
+use cmsl_runtime::status::{self, ClusterStatus};
+use cmsl_runtime::transport::Carrier::{self, Multicast, Tcp, Udp};
+use cmsl_tests::cluster::load::enter;
+use rustix::net::{AddressFamily, RecvFlags, SocketType, eth, recv, socket};
+use rustix::process::Signal;
+use std::net::UdpSocket;
+use std::sync::Arc;
+use tempfile::TempDir;
+
+const HOSTS: usize = 3;
+/// What calls are filled with.
+const TEXT: &[u8] = b"for members only";
+/// The numbers of these protocols in the header of IPv4.
+const TCP: u8 = 6;
+const UDP: u8 = 17;
+/// How many calls are made while the wire is watched.
+const WATCHED: usize = 100;
+
+/// A client that appends 0, 1, 2, … to a ledger on all hosts.
+struct Caller {
+    client: Client,
+    server: ServerId,
+    next: u64,
+}
+
+impl Caller {
+    fn new(mut client: Client) -> Self {
+        let spec = ServerSpec {
+            protocol: Replication::Logical,
+            tolerance: 1,
+            durable: false,
+            ..ledger(3)
+        };
+        let server = client.create(&spec).unwrap()[0];
+        Self {
+            client,
+            server,
+            next: 0,
+        }
+    }
+
+    /// One call, with arguments of so many bytes.
+    fn append(&mut self, bytes: usize) {
+        let mut arguments = [
+            &self.next.to_le_bytes()[..],
+            &TEXT.repeat(bytes / TEXT.len()),
+        ]
+        .concat();
+        arguments.resize(bytes, 0);
+        let reply = call(&mut self.client, self.server, APPEND, &arguments);
+        assert!(!reply.unwrap().raised);
+        self.next += 1;
+    }
+
+    /// Calls until each host serves each other one as `expected` says of their numbers.
+    fn until_served(
+        &mut self,
+        ask: impl Fn() -> Option<ClusterStatus>,
+        expected: impl Fn(u16, u16) -> Carrier,
+    ) {
+        until("these carriers", || {
+            self.append(3000);
+            let hosts = ask()?.answered;
+            let ways = hosts.iter().flat_map(|(from, host)| {
+                host.carriers
+                    .iter()
+                    .filter(|(to, by)| *by == expected(from.0, to.0))
+            });
+            (ways.count() == HOSTS * (HOSTS - 1)).then_some(())
+        });
+    }
+
+    fn has_lost_nothing(&mut self) {
+        assert_eq!(
+            all(&mut self.client, self.server),
+            Vec::from_iter(0..self.next)
+        );
+    }
+}
+
+fn asking(cluster: &Cluster) -> impl Fn() -> Option<ClusterStatus> {
+    || status::ask(&cluster.addresses).ok()
+}
+
+fn network() -> Network {
+    Network::new(HOSTS).expect("root makes network namespaces with `ip`")
+}
+
+/// Hosts that have chosen multicast.
+fn started(network: &Network) -> (Cluster, Caller) {
+    let cluster = Cluster::start_in(network.addresses(HOSTS), network.namespaces(HOSTS));
+    cluster.all_hear();
+    let mut caller = Caller::new(cluster.client());
+    caller.until_served(asking(&cluster), |_, _| Multicast);
+    (cluster, caller)
+}
+
+/// The IPv4 packets between the last host and the other hosts during some calls.
+fn watch(network: &Network, caller: &mut Caller) -> Vec<Vec<u8>> {
+    let namespace = network.namespace(HOSTS - 1);
+    let tap = std::thread::spawn(move || {
+        enter(&namespace);
+        socket(AddressFamily::PACKET, SocketType::DGRAM, Some(eth::ALL)).unwrap()
+    });
+    let tap = tap.join().unwrap();
+    let (mut packets, mut packet) = (Vec::new(), vec![0; 1 << 16]);
+    for _ in 0..WATCHED {
+        caller.append(800);
+        while let Ok((bytes, _)) = recv(&tap, &mut packet[..], RecvFlags::DONTWAIT) {
+            let is_of_client = packet[9] == TCP && [packet[15], packet[19]].contains(&254);
+            if packet[0] >> 4 == 4 && !is_of_client {
+                packets.push(packet[..bytes].to_vec());
+            }
+        }
+    }
+    packets
+}
+
+/// How many packets of a protocol show what was in a call.
+fn readable(packets: &[Vec<u8>], protocol: u8) -> usize {
+    let shows = |packet: &&Vec<u8>| packet.windows(TEXT.len()).any(|bytes| bytes == TEXT);
+    packets
+        .iter()
+        .filter(|packet| packet[9] == protocol)
+        .filter(shows)
+        .count()
+}
+
+/// How many datagrams have the size of a watched call.
+fn calls_in_datagrams(packets: &[Vec<u8>]) -> usize {
+    let is_one = |packet: &&Vec<u8>| packet[9] == UDP && (800..1400).contains(&packet.len());
+    packets.iter().filter(is_one).count()
+}
+
+#[test]
+#[ignore = "needs root, iproute2 and nftables"]
+fn a_host_is_served_by_the_best_carrier_that_reaches_it_and_no_call_is_lost() {
+    let network = network();
+    let (cluster, mut caller) = started(&network);
+    // The second rule lets small datagrams pass, as a tunnel does.
+    for (blocked, left) in [
+        (Some("ip daddr 224.0.0.0/4"), Udp),
+        (Some("udp length > 1300"), Tcp),
+        (None, Multicast),
+    ] {
+        match blocked {
+            Some(packets) => network.lose(2, packets),
+            None => assert!(network.heal() > 0),
+        }
+        caller.until_served(
+            asking(&cluster),
+            |_, to| if to == 2 { left } else { Multicast },
+        );
+        // These hosts have no keys, so calls can be read if and only if TCP carries them. A busy
+        // machine may have a host expelled for a while, or calls repaired that were only late.
+        until("calls by that carrier", || {
+            let packets = watch(&network, &mut caller);
+            assert_eq!(readable(&packets, UDP), 0);
+            let by_tcp = readable(&packets, TCP);
+            match left {
+                Tcp => by_tcp >= WATCHED,
+                Multicast | Udp => by_tcp < WATCHED / 4 && calls_in_datagrams(&packets) >= WATCHED,
+            }
+            .then_some(())
+        });
+    }
+    assert!(cluster.log(0).contains("reaches host3 by udp"));
+    caller.has_lost_nothing();
+    cluster.converged(caller.server, HOSTS);
+}
+
+#[test]
+#[ignore = "needs root, iproute2 and nftables"]
+fn calls_of_any_size_arrive_when_one_datagram_in_twenty_is_lost() {
+    let network = network();
+    let (cluster, mut caller) = started(&network);
+    for host in 0..HOSTS {
+        network.send_singly(host);
+        network.lose(host, "meta l4proto udp numgen random mod 20 0");
+    }
+    let around_one_packet = (1200..1450).step_by(5);
+    for bytes in around_one_packet.chain([8, 65_000, 66_000, 300_000, (1 << 20) - 16]) {
+        caller.append(bytes);
+    }
+    assert!(network.heal() > 0);
+    caller.has_lost_nothing();
+    cluster.converged(caller.server, HOSTS);
+}
+
+#[test]
+#[ignore = "needs root and iproute2"]
+fn a_receiver_that_is_slow_or_stands_still_misses_nothing() {
+    let network = network();
+    let (cluster, mut caller) = started(&network);
+    network.slow(2, 4000);
+    (0..3).for_each(|_| caller.append(200_000));
+    assert!(network.quicken(2) > 0);
+    cluster.converged(caller.server, HOSTS);
+    cluster.signal(2, Signal::STOP);
+    (0..3).for_each(|_| caller.append(200_000));
+    cluster.signal(2, Signal::CONT);
+    caller.until_served(asking(&cluster), |_, _| Multicast);
+    caller.has_lost_nothing();
+    cluster.converged(caller.server, HOSTS);
+}
+
+#[test]
+#[ignore = "needs root and iproute2"]
+fn nothing_can_be_read_between_hosts_with_keys() {
+    let (network, folder) = (network(), TempDir::new().unwrap());
+    let (addresses, at) = (network.addresses(HOSTS), |name: &str| {
+        folder.path().join(name)
+    });
+    let start = |host: usize, how: &[&str], name| {
+        Host::start_in(&network.namespace(host), how, &at(name), addresses[host])
+    };
+    let mut hosts = vec![start(0, &["init", "--name", "a"], "a")];
+    for (host, name) in [(1, "b"), (2, "c")] {
+        let file = invite(&at("a"), &[name], at(name).with_extension("join"));
+        hosts.push(start(host, &["join", file.to_str().unwrap()], name));
+    }
+    let file = invite(&at("a"), &["--client", "test"], at("test.key"));
+    let access = Arc::new(Contact::named(file.to_str().unwrap()).unwrap().access());
+    let ask = || status::ask_with(&addresses, &access).ok();
+    until("a directory on all hosts", || {
+        (ask()?.servers.first()?.effective_tolerance == 1).then_some(())
+    });
+    let mut caller = Caller::new(Client::connect_with(&addresses, Arc::clone(&access)).unwrap());
+    caller.until_served(ask, |_, _| Multicast);
+    // Another list of keys makes every host draw another key for its datagrams.
+    invite(&at("a"), &["--client", "other"], at("other.key"));
+    until("calls in datagrams", || {
+        let packets = watch(&network, &mut caller);
+        assert_eq!(readable(&packets, UDP) + readable(&packets, TCP), 0);
+        let repairs = packets
+            .iter()
+            .filter(|one| one[9] == TCP && one.len() > 800);
+        (calls_in_datagrams(&packets) >= WATCHED && repairs.count() < WATCHED / 4).then_some(())
+    });
+    caller.has_lost_nothing();
+}
+
+#[test]
+fn no_port_is_opened_before_it_is_needed_and_one_that_is_taken_means_tcp() {
+    let (mut cluster, mut client, executive) = with_ledger();
+    append(&mut client, executive, 1);
+    let taken = UdpSocket::bind(cluster.addresses[2]).unwrap();
+    let mut caller = Caller::new(client);
+    caller.until_served(asking(&cluster), |from, to| {
+        if from == 2 || to == 2 { Tcp } else { Multicast }
+    });
+    assert_eq!(cluster.log(2).matches("cannot bind UDP").count(), 1);
+    drop(taken);
+
+    // It comes back with the port, and is told to do without multicast.
+    cluster.kill(2);
+    cluster.set("CMSL_CARRIERS", "udp,tcp");
+    cluster.restart(2);
+    caller.until_served(asking(&cluster), |from, to| {
+        if from == 2 || to == 2 { Udp } else { Multicast }
+    });
+    caller.has_lost_nothing();
+}
