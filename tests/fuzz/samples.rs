@@ -1,5 +1,6 @@
 //! Bytes that are right, of each kind: what is kept in `seeds`.
 
+mod carriers;
 mod status;
 
 use std::sync::Arc;
@@ -26,6 +27,7 @@ use cmsl_runtime::wire::{Wire, Writer, frame};
 
 use super::service::{blank, execute};
 use super::targets::OWNER;
+use carriers::carriers;
 use status::status;
 
 /// Names and bytes for a target.
@@ -38,6 +40,7 @@ pub fn samples(target: &str) -> Vec<(String, Vec<u8>)> {
     match target {
         "frames" => numbered(frames()).collect(),
         "peers" => numbered(peers()).collect(),
+        "carriers" => numbered(carriers()).collect(),
         "clients" => numbered(clients()).collect(),
         "directory" => numbered(directory()).collect(),
         "log" => numbered(vec![log()]).collect(),
@@ -331,8 +334,8 @@ fn entry(id: u64) -> Arc<Entry> {
     })
 }
 
-fn directory() -> Vec<Vec<u8>> {
-    let spec = ServerSpec {
+fn spec() -> ServerSpec {
+    ServerSpec {
         class: "store".to_owned(),
         args: b"arguments".to_vec(),
         count: 2,
@@ -345,10 +348,13 @@ fn directory() -> Vec<Vec<u8>> {
         priority: -3,
         name: Some("main".to_owned()),
         durable: true,
-    };
+    }
+}
+
+fn directory() -> Vec<Vec<u8>> {
     let calls = [
         DirectoryCall::Create {
-            spec,
+            spec: spec(),
             patient: true,
             owner: Some(3),
         },

@@ -7,6 +7,7 @@ use cmsl_parser::{Diagnostic, Sources};
 use cmsl_runtime::call::Call;
 use cmsl_runtime::call::directory::{DirectoryCall, DirectoryReply};
 use cmsl_runtime::clock::Time;
+use cmsl_runtime::identity::{HostId, Secret};
 use cmsl_runtime::kernel::directory::{Catalogue, Change, Entry};
 use cmsl_runtime::kernel::options::KernelOptions;
 use cmsl_runtime::message::{ToClient, ToKernel, ToPeer};
@@ -16,6 +17,7 @@ use cmsl_runtime::protocol::executive::{
 use cmsl_runtime::protocol::{Bytes, Device};
 use cmsl_runtime::storage::disk::{Disk, Simulated};
 use cmsl_runtime::storage::{Log, Owner, Store};
+use cmsl_runtime::transport::udp::{Notice, Sources as Senders};
 use cmsl_runtime::wire::{FRAME_BYTES_MAX, FrameDecoder, Reader, Wire, Writer, frame};
 
 /// Whose log the target reads.
@@ -71,6 +73,14 @@ pub(super) fn peers(bytes: &[u8]) {
         }
     }
     stable::<Message>(bytes);
+}
+
+/// What kernels say about datagrams, and datagrams that were not sealed with the sender's key.
+pub(super) fn carriers(bytes: &[u8]) {
+    stable::<Notice>(bytes);
+    let mut senders = Senders::default();
+    senders.told(HostId(1), Secret::of([9; 32]), 0);
+    assert_eq!(senders.open(&mut bytes.to_vec()), None);
 }
 
 /// What clients send, and what they are sent.

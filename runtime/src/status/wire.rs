@@ -129,10 +129,7 @@ impl Wire for HostStatus {
         self.hosts.write(to);
         self.servers.write(to);
         self.replicas.write(to);
-        to.sequence(&self.carriers, |to, (host, carrier)| {
-            host.write(to);
-            carrier.write(to);
-        });
+        self.carriers.write(to);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
@@ -144,7 +141,7 @@ impl Wire for HostStatus {
             hosts: from.value()?,
             servers: from.value()?,
             replicas: from.value()?,
-            carriers: from.sequence(3, |from| Ok((from.value()?, from.value()?)))?,
+            carriers: from.value()?,
         })
     }
 }
