@@ -263,7 +263,7 @@ impl Cluster {
 }
 
 /// Asks until there is an answer.
-fn wait<T>(otherwise: &str, mut ask: impl FnMut() -> Option<T>) -> Result<T, String> {
+pub fn wait<T>(otherwise: &str, mut ask: impl FnMut() -> Option<T>) -> Result<T, String> {
     let start = Instant::now();
     while start.elapsed() < TIMEOUT {
         if let Some(answer) = ask() {
@@ -274,7 +274,8 @@ fn wait<T>(otherwise: &str, mut ask: impl FnMut() -> Option<T>) -> Result<T, Str
     Err(otherwise.to_owned())
 }
 
-fn text(error: impl std::fmt::Display) -> String {
+/// An error as this program reports it.
+pub fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 

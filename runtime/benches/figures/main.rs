@@ -14,6 +14,7 @@ mod etcd;
 mod front_end;
 mod grpc;
 mod load;
+mod logical;
 mod options;
 mod process;
 mod raw;
@@ -33,6 +34,7 @@ fn main() -> ExitCode {
         ["kernel", ..] => cmsl_runtime::program::run(&service::PROGRAM),
         ["raw-echo"] => raw::echo_server(),
         ["raw-trips", address] => raw::trips(address),
+        ["logical", ref rest @ ..] => logical::main(rest),
         ["etcd-load", ref rest @ ..] => etcd::load_main(rest),
         ["cmsl-load", ref rest @ ..] => cluster::load_main(rest),
         _ if !words.contains(&"--bench") => {
@@ -73,6 +75,9 @@ fn measure(options: &Options) -> Result<(), String> {
     }
     if options.wants("failover") {
         compare::fail_over(folder.path(), &mut report)?;
+    }
+    if options.wants("logical") {
+        logical::measure(options, folder.path(), &mut report)?;
     }
     if options.wants("front-end") {
         front_end::measure(options, &mut report)?;

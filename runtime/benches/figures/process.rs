@@ -5,6 +5,8 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use crate::options::Options;
 
 /// The processors that a process may use.
@@ -82,6 +84,12 @@ impl Running {
         numbers
             .try_into()
             .map_err(|_| format!("{} printed {line:?}", self.name))
+    }
+
+    /// Stops it where it stands: its connections stay open.
+    pub fn stop(&mut self) {
+        // It may have ended by itself.
+        let _ = kill_process(Pid::from_child(&self.child), Signal::STOP);
     }
 
     /// Kills it and waits for its end.

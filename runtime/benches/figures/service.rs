@@ -14,6 +14,8 @@ pub const CLASS: &str = "store";
 pub const CONSTRUCT: u64 = method("construct");
 /// The number of the method that stores a value and gives it back.
 pub const PUT: u64 = method("put");
+/// The number of the method that stores a value and gives nothing.
+pub const SET: u64 = method("set");
 /// The number of the method that gives the value under the key of such a pair.
 pub const GET: u64 = read_only(method("get"));
 
@@ -77,6 +79,10 @@ impl Service for Store {
             (PUT, Some(entry)) => {
                 execution.delta = entry.to_bytes();
                 execution.reply.clone_from(&entry.1);
+                self.put(entry);
+            }
+            (SET, Some(entry)) => {
+                execution.delta = entry.to_bytes();
                 self.put(entry);
             }
             (GET, Some((key, _))) => {

@@ -1,0 +1,131 @@
+//! Any number of kernels that use a given carrier, and servers on them.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use cmsl_runtime::client::{Client, Model, ServerSpec};
+use cmsl_runtime::identity::{Replication, ServerId};
+use cmsl_runtime::status::ask;
+use cmsl_runtime::transport::Carrier;
+use cmsl_runtime::wire::Wire;
+use tempfile::TempDir;
+
+use super::calls::Calls;
+use crate::cluster::{text, wait};
+use crate::load::Load;
+use crate::process::{Cpus, Running, free_port};
+use crate::service;
+
+/// They end with this.
+pub struct Hosts {
+    /// Owns the servers.
+    client: Client,
+    kernels: Vec<Running>,
+    addresses: Vec<SocketAddr>,
+    best: Carrier,
+    _folder: TempDir,
+}
+
+impl Hosts {
+    /// Starts so many, which use no better carrier than `best`.
+    pub fn start(folder: &Path, count: u32, best: Carrier) -> Result<Self, String> {
+        let folder = TempDir::new_in(folder).map_err(text)?;
+        let mut addresses = BTreeSet::new();
+        while addresses.len() < count as usize {
+            addresses.insert(SocketAddr::from(([127, 0, 0, 1], free_port()?)));
+        }
+        let addresses = Vec::from_iter(addresses);
+        let named = || ('a'..).map(String::from).zip(&addresses);
+        let peers: Vec<_> = named().map(|(name, at)| format!("{name}={at}")).collect();
+        let allowed = Carrier::ALL.into_iter().filter(|one| *one >= best);
+        let allowed: Vec<_> = allowed.map(Carrier::name).collect();
+        let own = std::env::current_exe().map_err(text)?;
+        let kernels = named().map(|(name, at)| {
+            Running::start(Cpus::Both, &own, |command| {
+                command
+                    .args(["kernel", "--with-parent", "--name", &name])
+                    .args(["--listen", &at.to_string(), "--peers", &peers.join(",")])
+                    .args(["--log", "warnings", "--data"])
+                    .arg(folder.path().join(&name))
+                    .env("CMSL_CARRIERS", allowed.join(","))
+            })
+        });
+        let kernels = kernels.collect::<Result<_, _>>()?;
+        wait("the hosts do not hear each other", || {
+            let status = ask(&addresses).ok()?;
+            let heard = status
+                .answered
+                .iter()
+                .filter(|(id, host)| host.unheard_by.is_empty() && status.lacks(*id).is_none());
+            (heard.count() == addresses.len()).then_some(())
+        })?;
+        Ok(Self {
+            client: Client::connect(&addresses).map_err(text)?,
+            kernels,
+            addresses,
+            best,
+            _folder: folder,
+        })
+    }
+
+    /// Creates a server in memory.
+    pub fn create(&mut self, protocol: Replication, replicas: u32) -> Result<ServerId, String> {
+        let spec = ServerSpec {
+            class: service::CLASS.to_owned(),
+            args: service::CONSTRUCT.to_le_bytes().to_vec(),
+            replicas,
+            tolerance: 1,
+            model: Model::Crash,
+            protocol,
+            ..ServerSpec::default()
+        };
+        Ok(self.client.create(&spec).map_err(text)?[0])
+    }
+
+    /// Loads a server from the host of its leader, or of its first member.
+    pub fn load(&self, server: ServerId, calls: Calls, time: Duration) -> Result<Load, String> {
+        calls.make(self.addresses[self.answering(server)?[0]], server, time)
+    }
+
+    /// The milliseconds until the next answer when that happens to another member than the
+    /// client's.
+    pub fn pause(&mut self, server: ServerId, fault: fn(&mut Running)) -> Result<f64, String> {
+        let members = self.answering(server)?;
+        let mut client = Client::connect(&[self.addresses[members[0]]]).map_err(text)?;
+        let arguments = (0_u64, vec![7_u8]).to_bytes();
+        let mut call = || {
+            let ticket = client.invoke(server, service::SET, &arguments)?;
+            client.reply(ticket).map(drop)
+        };
+        call().map_err(text)?;
+        let start = Instant::now();
+        fault(&mut self.kernels[members[1]]);
+        call().map_err(text)?;
+        Ok(start.elapsed().as_secs_f64() * 1e3)
+    }
+
+    /// The leader or the members, once all replicas take part and use the carrier.
+    fn answering(&self, server: ServerId) -> Result<Vec<usize>, String> {
+        wait(
+            &format!("{server} is not whole on {}", self.best.name()),
+            || {
+                let status = ask(&self.addresses).ok()?;
+                let view = status
+                    .servers
+                    .iter()
+                    .find(|view| view.about.server == server)?;
+                let leading = view
+                    .replicas
+                    .iter()
+                    .filter(|(_, one)| one.leads && one.has_quorum);
+                let leading: Vec<_> = leading.map(|(host, _)| usize::from(host.0)).collect();
+                let mut ways = status.answered.iter().flat_map(|(_, host)| &host.carriers);
+                let is_whole = view.leader.is_some() || leading.len() == view.about.hosts.len();
+                (is_whole && !leading.is_empty() && ways.all(|(_, by)| *by == self.best))
+                    .then_some(leading)
+            },
+        )
+    }
+}
