@@ -30,6 +30,8 @@ pub(super) struct Vote {
     /// What is delivered and not executed, and how many requests of the first are.
     commands: VecDeque<Arc<Batch>>,
     place: usize,
+    /// The checksum with those.
+    hash: u32,
     /// The draws that count, of the executions that have not ended.
     draws: BTreeMap<(Number, u64), Vec<Step>>,
     /// What the running method has drawn here, while no draw is ordered in its place.
@@ -56,6 +58,7 @@ impl Vote {
     pub(super) fn new(build: u64, executed: Executed) -> Self {
         Self {
             build,
+            hash: executed.mark.hash,
             hashes: Hashes::new(executed.mark),
             executed,
             waiting: BTreeSet::new(),
@@ -240,6 +243,7 @@ impl Vote {
         self.place = 0;
         self.bytes += batch.size();
         (self.executed.mark.number, self.executed.last) = (number, batch.stamp);
+        self.executed.mark.hash = self.hash;
         self.hashes.push(self.executed.mark);
         out.push(Output::Issued { number });
     }
@@ -274,7 +278,7 @@ impl Vote {
                 let steps = self.draws.remove(&self.execution()).unwrap_or_default();
                 self.drawn = None;
                 self.place += 1;
-                self.executed.mark.hash = hash(self.executed.mark.hash, &execution);
+                self.hash = hash(self.hash, &execution);
                 if is_too_large && steps.is_empty() {
                     out.push(Output::Undo);
                     return self.answer(id, Err(Refusal::TooLarge), out);
