@@ -324,7 +324,9 @@ impl Replica {
             return Ok(());
         }
         let blank = self.issued == 0 && self.entry.id != ServerId::DIRECTORY;
-        if blank && (id.is_read() || !self.constructing) {
+        // One that is no member knows best where to ask, or that the state is lost.
+        let is_spare = || self.entry.group.is_some() && self.machine.status().role != Role::Leading;
+        if blank && !is_spare() && (id.is_read() || !self.constructing) {
             // Nothing may come before the construction, and a read is not behind it in the queue.
             let message = ToClient::Redirect {
                 request: self.named(id),
@@ -420,6 +422,12 @@ impl Replica {
                 message,
             });
         }
+    }
+
+    /// Whether other replicas have told it of a later epoch than this entry has.
+    pub(super) fn is_ahead_of(&self, entry: &Entry) -> bool {
+        let group = entry.group.as_ref();
+        group.is_some_and(|group| self.machine.status().round > group.active.number)
     }
 
     /// Who leads, as far as is known here.

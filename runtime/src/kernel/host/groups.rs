@@ -67,6 +67,12 @@ impl Host {
                 ForHost::Differs(host, number, methods) => {
                     let (host, methods) =
                         (self.name_of(host), Vec::from_iter(methods).join(" or "));
+                    // Those of a snapshot are not known.
+                    let methods = if methods.is_empty() {
+                        "a method"
+                    } else {
+                        &methods
+                    };
                     effects.push(Effect::Note(format!(
                         "{server}: by command {number}, {methods} had another result on {host} than here. \
                          If most replicas agree, they go on. Otherwise the server answers no more \

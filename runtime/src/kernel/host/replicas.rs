@@ -38,6 +38,10 @@ impl Host {
                 let coming = catalogue.coming(entry.id);
                 coming.is_some_and(|coming| coming.hosts.contains(&self.options.me))
                     || self.has_replica(entry)
+                    || self
+                        .replicas
+                        .get(&entry.id)
+                        .is_some_and(|replica| replica.is_ahead_of(entry))
             };
             let begun: Vec<Arc<Entry>> = catalogue
                 .entries()

@@ -69,6 +69,8 @@ pub(super) struct Hashes {
     /// The last one, and the number of the command before it.
     last: Option<(u64, [u8; 32])>,
     is_hashing: bool,
+    /// The state that is being hashed was replaced since.
+    is_stale: bool,
     /// After every so many commands the state is compared; a power of two times the usual number,
     /// and the same for replicas that have the same state.
     every: u64,
@@ -79,8 +81,16 @@ impl Default for Hashes {
         Self {
             last: None,
             is_hashing: false,
+            is_stale: false,
             every: COMPARED_EVERY,
         }
+    }
+}
+
+impl Hashes {
+    /// A snapshot replaces the state, perhaps by another one of the same command.
+    pub(super) fn forget(&mut self) {
+        (self.last, self.is_stale) = (None, self.is_hashing);
     }
 }
 
@@ -117,7 +127,7 @@ impl Replica {
     /// A command was issued: the state is compared now and then.
     pub(super) fn compare_if_due(&mut self, service: &dyn Service, around: &mut Surroundings<'_>) {
         let is_due = self.issued.is_multiple_of(self.hashes.every);
-        if is_due && !self.begins && self.entry.hosts.len() > 1 {
+        if is_due && !self.begins && self.entry.hosts.len() > 1 && self.entry.group.is_none() {
             let job = self.hash_job_of(service);
             around.effects.extend(job.map(Effect::Hash));
         }
@@ -126,7 +136,8 @@ impl Replica {
     /// The state was hashed; whether the others are to know it.
     pub(in crate::kernel) fn hashed(&mut self, hashed: &Hashed) -> bool {
         let Hashed { issued, digest, .. } = hashed;
-        self.hashes.last = Some((*issued, digest.hash));
+        let is_stale = std::mem::take(&mut self.hashes.is_stale);
+        self.hashes.last = (!is_stale).then_some((*issued, digest.hash));
         self.hashes.is_hashing = false;
         let rounds = (digest.bytes / BYTES_A_ROUND + 1).next_power_of_two();
         self.hashes.every = COMPARED_EVERY.saturating_mul(rounds);

@@ -97,6 +97,7 @@ impl Replica {
         }
         while let Some(next) = self.work.front() {
             if let Work::Install { .. } = next {
+                self.hashes.forget();
                 self.read_aside(around);
             }
             let Some(mut service) = self.service.take() else {
