@@ -8,7 +8,7 @@ mod later;
 
 use cmsl_runtime::call::{method, read_only};
 use cmsl_runtime::client::{CallError, Client, Model, ServerSpec};
-use cmsl_runtime::identity::{HostId, ServerId};
+use cmsl_runtime::identity::{HostId, Replication, ServerId};
 use cmsl_runtime::message::Digest;
 use cmsl_runtime::object::{Damaged, Environment, Execution, Service, Summary, Verdict};
 use cmsl_runtime::program::{Program, ServerClass, Start, run};
@@ -30,7 +30,7 @@ const COUNT_OF_ANOTHER: u64 = method("count_of_another");
 /// An append that claims to be a read.
 const APPEND_UNNOTICED: u64 = read_only(method("append_unnoticed"));
 
-/// Where this variable is set, replicas take this number for the next one when another appends it.
+/// Where this variable is set, replicas take this number for the next one.
 const MISTAKES: &str = "LEDGER_MISTAKES";
 const MISTAKEN: u64 = 1_234_567;
 
@@ -49,7 +49,7 @@ static PROGRAM: Program = Program {
             unreplicable: false,
             blank: || Box::new(Ledger::default()),
             queries: &[],
-            calls: &[("append_slowly", APPEND_SLOWLY)],
+            calls: &[("append", APPEND), ("append_slowly", APPEND_SLOWLY)],
             first_calls: &[],
         },
         ServerClass {
@@ -121,8 +121,9 @@ impl Service for Ledger {
                 if method == APPEND_SLOWLY {
                     std::thread::sleep(Duration::from_millis(number));
                 }
+                let number = as_taken_here(number);
                 self.live.push(number);
-                completed(arguments[..8].to_vec(), (self.live.len() as u64).to_bytes())
+                completed(number.to_bytes(), (self.live.len() as u64).to_bytes())
             }
             // So many copies of a number: a delta of any size.
             FILL => {
@@ -165,11 +166,8 @@ impl Service for Ledger {
     fn apply(&mut self, delta: &[u8]) -> Result<(), Damaged> {
         self.unsettled.push_back(self.live.len());
         for number in delta.chunks(8) {
-            let mut number = u64::from_bytes(number).map_err(|_| Damaged::new("delta"))?;
-            if number == MISTAKEN && std::env::var_os(MISTAKES).is_some() {
-                number += 1;
-            }
-            self.live.push(number);
+            let number = u64::from_bytes(number).map_err(|_| Damaged::new("delta"))?;
+            self.live.push(as_taken_here(number));
         }
         Ok(())
     }
@@ -206,6 +204,10 @@ impl Service for Ledger {
         };
         Some(Box::new(move || digest))
     }
+}
+
+fn as_taken_here(number: u64) -> u64 {
+    number + u64::from(number == MISTAKEN && std::env::var_os(MISTAKES).is_some())
 }
 
 /// How many numbers another ledger holds.
@@ -324,7 +326,7 @@ fn command(client: &mut Client, words: &[&str]) -> Result<(), CallError> {
         }
         // Appends so many bursts of numbers and looks now and then: everything that was
         // acknowledged is there, once and in order. A ledger that cannot be reached is no mistake.
-        ["book", bursts] => match book(client, bursts.parse().unwrap()) {
+        ["book", bursts, how @ ..] => match book(client, bursts.parse().unwrap(), how) {
             Err(CallError::ServerFailed(why) | CallError::OutcomeUnknown { why, .. }) => {
                 println!("stopped: {why}");
             }
@@ -386,7 +388,7 @@ fn measure(client: &mut Client, name: &str, rounds: u64) -> Result<(), CallError
     Ok(())
 }
 
-fn book(client: &mut Client, bursts: u64) -> Result<(), CallError> {
+fn book(client: &mut Client, bursts: u64, how: &[&str]) -> Result<(), CallError> {
     const AT_ONCE: u64 = 8;
     let wrong = |what: &str| {
         Err(CallError::Invalid(format!(
@@ -395,7 +397,11 @@ fn book(client: &mut Client, bursts: u64) -> Result<(), CallError> {
     };
     let spec = ServerSpec {
         tolerance: 1,
-        ..spec("ledger", 3, "", true)
+        protocol: match how {
+            ["logical"] => Replication::Logical,
+            _ => Replication::Executive,
+        },
+        ..spec("ledger", 0, "", true)
     };
     let server = client.create(&spec)?[0];
     for burst in 0..bursts {

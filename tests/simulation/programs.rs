@@ -52,9 +52,13 @@ impl Showed {
 /// Books 3200 numbers, eight at a time; main fails if one that was acknowledged is missing or there
 /// twice.
 fn book(seed: u64, words: &[&str]) -> Showed {
+    book_under("executive", seed, words)
+}
+
+fn book_under(protocol: &str, seed: u64, words: &[&str]) -> Showed {
     let mut command = Command::new(env!("CARGO_BIN_EXE_cluster-program"));
     command.args(["sim", "--seed", &seed.to_string(), "--seconds", "600"]);
-    command.args(words).args(["--", "book", "400"]);
+    command.args(words).args(["--", "book", "400", protocol]);
     let outcome = run(command);
     Showed {
         stdout: outcome.stdout,
@@ -120,6 +124,16 @@ fn comes_to_its_end(seeds: std::ops::Range<u64>) {
         let showed = book(seed, &[]);
         showed.holds(&format!("seed {seed}"));
         assert!(showed.says("\nbooked\n"), "seed {seed}: {}", showed.stdout);
+    }
+}
+
+#[test]
+fn a_ledger_of_two_logical_replicas_comes_to_its_end_among_faults() {
+    for seed in 0..3 {
+        let showed = book_under("logical", seed, &[]);
+        showed.holds(&format!("seed {seed}"));
+        assert!(showed.says("\nbooked\n"), "seed {seed}: {}", showed.stdout);
+        assert!(showed.effects().values().sum::<u64>() > 0, "seed {seed}");
     }
 }
 

@@ -165,7 +165,7 @@ impl Scene<'_> {
                     leaders.remove(&(*host, *server));
                 }
                 Happened::Ended => leaders.retain(|(known, _), _| known != host),
-                Happened::Issued(..) | Happened::Started => {}
+                Happened::Joins(..) | Happened::Issued(..) | Happened::Started => {}
             }
         }
         let mut beside = BTreeMap::new();
@@ -296,6 +296,11 @@ impl Scene<'_> {
                     Shape::disc("leads", at, 6.0),
                     &format!("{text}, ballot {ballot}, {time}"),
                 );
+            }
+            Happened::Joins(of, epoch) => {
+                let text = format!("{}, epoch {epoch}", server(*of));
+                svg.text("leads", beside, &text);
+                svg.add(Shape::disc("leads", at, 6.0), &format!("{text}, {time}"));
             }
             Happened::Follows(of, ballot) => {
                 let text = format!("{} leads no more, ballot {ballot}, {time}", server(*of));

@@ -5,11 +5,12 @@
 
 mod commands;
 mod content;
+mod logical;
 mod names;
 
 use super::network::End;
 use crate::clock::Time;
-use crate::identity::{HostId, ServerId};
+use crate::identity::{HostId, Replication, ServerId};
 use crate::kernel::host::ListedReplica;
 use crate::protocol::Bytes;
 use commands::Commands;
@@ -60,6 +61,8 @@ pub(super) enum Happened {
     Leads(ServerId, u64),
     /// It does not lead any more.
     Follows(ServerId, u64),
+    /// It is a member of this epoch.
+    Joins(ServerId, u64),
     /// It knows these commands issued, the first and the last of them.
     Issued(ServerId, u64, u64),
     /// The kernel is gone.
@@ -169,16 +172,25 @@ impl Record {
 
     /// A host has handled something; this is what its replicas are now.
     pub(super) fn look(&mut self, host: HostId, at: Time, replicas: &[ListedReplica]) {
-        for ListedReplica { class, replica, .. } in replicas {
+        for ListedReplica {
+            class,
+            replica,
+            protocol,
+            ..
+        } in replicas
+        {
             let server = replica.server;
             self.names.learn(server, class);
             let now = (replica.leads, replica.ballot, replica.issued);
             let before = self.seen.insert((host, server), now);
-            let (led, _, issued) = before.unwrap_or((false, 0, replica.issued));
-            if replica.leads && !led {
+            let (led, ballot, issued) = before.unwrap_or((false, 0, replica.issued));
+            if *protocol == Replication::Logical {
+                if replica.leads && (!led || ballot != replica.ballot) {
+                    self.mark(host, at, Happened::Joins(server, replica.ballot));
+                }
+            } else if replica.leads && !led {
                 self.mark(host, at, Happened::Leads(server, replica.ballot));
-            }
-            if led && !replica.leads {
+            } else if led && !replica.leads {
                 self.mark(host, at, Happened::Follows(server, replica.ballot));
             }
             let first = self.issued.entry(server).or_default();
@@ -220,7 +232,6 @@ impl Record {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::identity::Replication;
     use crate::status::ReplicaStatus;
     use std::time::Duration;
 

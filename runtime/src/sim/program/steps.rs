@@ -2,7 +2,7 @@
 
 use super::record::Record;
 use super::{BEGIN, Play};
-use crate::identity::{HostId, ServerId};
+use crate::identity::{HostId, Replication, ServerId};
 use crate::status::{ClusterStatus, HostStatus, ServerView};
 use std::time::Duration;
 
@@ -102,12 +102,17 @@ impl Play {
                 lines.push(format!("  host{}  has no replica now", host.0 + 1));
                 continue;
             };
-            let leads = if replica.leads { "leads " } else { "" };
+            let role = match (about.protocol, replica.leads) {
+                (Replication::Executive, true) => "leads ballot",
+                (Replication::Executive, false) => "ballot",
+                (Replication::Logical, true) => "member, epoch",
+                (Replication::Logical, false) => "spare, epoch",
+            };
             let state = self.state(*host, about.server);
             let mut state = state.lines();
             let first = state.next().unwrap_or("");
             lines.push(format!(
-                "  host{}  {leads}ballot {}  issued {}  {first}",
+                "  host{}  {role} {}  issued {}  {first}",
                 host.0 + 1,
                 replica.ballot,
                 replica.issued

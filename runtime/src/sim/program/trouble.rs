@@ -7,10 +7,10 @@ use super::kernel::Stop;
 use super::network::Ways;
 use super::shared::Skew;
 use super::{BEGIN, Faults, Play};
-use crate::identity::HostId;
+use crate::identity::{HostId, Replication};
 use crate::kernel::host::Host;
 use crate::protocol::executive::Random;
-use crate::status::HostStatus;
+use crate::status::{ClusterStatus, HostStatus, ServerView};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,6 +49,15 @@ const RUINOUS_ONE_IN: u64 = 12;
 
 /// A wrong clock is up to so many nanoseconds off.
 const SKEW: i64 = 3_600_000_000_000;
+
+/// Under the protocol `logical` a replica that was expelled counts as failed until it is back.
+fn keeps_a_member(view: &ServerView, away: &BTreeSet<HostId>) -> bool {
+    let mut members = view
+        .replicas
+        .iter()
+        .filter(|(_, replica)| view.is_member(replica) && replica.has_quorum);
+    view.about.protocol != Replication::Logical || members.any(|(host, _)| !away.contains(host))
+}
 
 impl Play {
     /// Sees to it that something will fail.
@@ -129,7 +138,11 @@ impl Play {
         servers.into_iter().all(|server| {
             let lost = server.hosts.iter().filter(|host| away.contains(host));
             lost.count() <= server.tolerance as usize
-        })
+        }) && (!fault.disables()
+            || ClusterStatus::merge(&statuses)
+                .servers
+                .iter()
+                .all(|view| keeps_a_member(view, &away)))
     }
 
     pub(super) fn statuses(&mut self) -> Vec<HostStatus> {

@@ -6,6 +6,7 @@ use crate::client::LinkEvent;
 use crate::message::{ServerRequest, ToClient, ToKernel, ToPeer};
 use crate::protocol::RequestId;
 use crate::protocol::executive::{Answered, Message};
+use crate::protocol::multicast;
 use crate::wire::Wire;
 
 /// Sorts of messages, as they are drawn.
@@ -68,6 +69,10 @@ pub(in crate::sim::program) fn of_peer(message: &[u8], names: &Names) -> Option<
     let Ok((_, ToPeer::Group { server, message })) = ToPeer::with_sender(message) else {
         return None;
     };
+    if let Ok(messages) = multicast::Message::all(message) {
+        let (sort, text) = super::logical::told(&messages)?;
+        return content(sort, format!("{}: {text}", names.server(server)));
+    }
     let message = Message::from_bytes(message).ok()?;
     let text = format!("{}: {}", names.server(server), text_of(&message)?);
     content(sort_of(&message), text)
