@@ -14,23 +14,23 @@ const FILL: u64 = method("fill");
 /// Numbers in one command: the state is larger than a piece.
 const NUMBERS: u64 = 400_000;
 
-fn backup(file: &Path, more: &[&str]) -> Output {
+pub fn backup(file: &Path, more: &[&str]) -> Output {
     let arguments = ["backup", file.to_str().unwrap()];
     kernel(&[&arguments, more].concat()).output().unwrap()
 }
 
-fn restore(file: &Path, data: &Path, address: SocketAddr) -> Output {
+pub fn restore(file: &Path, data: &Path, address: SocketAddr) -> Output {
     let (file, data) = (file.to_str().unwrap(), data.to_str().unwrap());
     let mut command = kernel(&["restore", file, "--name", "a", "--data", data]);
     command.args(["--listen", &address.to_string()]);
     command.output().unwrap()
 }
 
-fn said(output: &Output) -> String {
+pub fn said(output: &Output) -> String {
     String::from_utf8([&output.stdout[..], &output.stderr].concat()).unwrap()
 }
 
-fn client(addresses: &[SocketAddr]) -> Client {
+pub fn client(addresses: &[SocketAddr]) -> Client {
     until("a client", || Client::connect(addresses).ok())
 }
 

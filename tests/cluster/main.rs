@@ -11,6 +11,7 @@ mod histories;
 mod keys;
 mod large;
 mod limits;
+mod logical;
 mod lost;
 mod members;
 mod mistakes;

@@ -18,7 +18,7 @@ fn caller(replicas: u32) -> ServerSpec {
     }
 }
 
-fn relay_arguments(to: ServerId, rounds: u64, pause_ms: u64) -> Vec<u8> {
+pub fn relay_arguments(to: ServerId, rounds: u64, pause_ms: u64) -> Vec<u8> {
     [to.0, rounds, pause_ms]
         .into_iter()
         .flat_map(u64::to_le_bytes)
@@ -26,7 +26,12 @@ fn relay_arguments(to: ServerId, rounds: u64, pause_ms: u64) -> Vec<u8> {
 }
 
 /// Begins a relay and waits until the other server holds so many numbers.
-fn begin(client: &mut Client, server: ServerId, arguments: &[u8], until_holds: usize) -> Ticket {
+pub fn begin(
+    client: &mut Client,
+    server: ServerId,
+    arguments: &[u8],
+    until_holds: usize,
+) -> Ticket {
     let target = ServerId(u64::from_le_bytes(*arguments.first_chunk().unwrap()));
     let ticket = client.invoke(server, RELAY, arguments).unwrap();
     until("calls in the middle", || {
@@ -39,7 +44,7 @@ fn begin(client: &mut Client, server: ServerId, arguments: &[u8], until_holds: u
 }
 
 /// What the method says that it appended, which must be what both servers hold.
-fn relayed(client: &mut Client, caller: ServerId, target: ServerId, body: &[u8]) -> Vec<u64> {
+pub fn relayed(client: &mut Client, caller: ServerId, target: ServerId, body: &[u8]) -> Vec<u64> {
     let said = Vec::<u64>::from_bytes(body).unwrap();
     assert_eq!(all(client, target), said, "the other server");
     assert_eq!(all(client, caller), said, "the server itself");

@@ -30,6 +30,8 @@ mod message;
 mod order;
 mod snapshot;
 mod store;
+#[cfg(test)]
+mod tests;
 mod vote;
 mod watch;
 

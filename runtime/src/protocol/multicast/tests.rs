@@ -1,0 +1,21 @@
+//! Each layer by itself. The laboratory runs them together.
+
+mod damage;
+mod epoch;
+mod link;
+mod order;
+mod vote;
+
+use super::Stamp;
+use crate::clock::Time;
+use crate::protocol::Device;
+use std::time::Duration;
+
+fn at(millis: u64) -> Time {
+    Time::ZERO + Duration::from_millis(millis)
+}
+
+fn stamp(time: u64, device: u16) -> Stamp {
+    let device = Device(device);
+    Stamp { time, device }
+}

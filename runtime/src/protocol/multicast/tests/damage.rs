@@ -1,0 +1,155 @@
+//! Messages and records with a changed byte, or cut short, end in no assertion.
+
+use super::at;
+use crate::protocol::executive::{self, Configuration, Recovered};
+use crate::protocol::multicast::{Config, Group, Logical, Member, Message, Storage};
+use crate::protocol::{Bytes, Device, Input, Output, Protocol, Request, RequestId};
+use crate::wire::Wire;
+use std::collections::{BTreeSet, VecDeque};
+
+fn config(device: u16) -> Config {
+    let member = |device| Member {
+        device: Device(device),
+        incarnation: 1,
+    };
+    Config {
+        me: member(device),
+        group: Group::new(vec![member(0), member(1)]),
+        build: 7,
+        storage: Storage::Whole,
+        receive_packets: 100,
+        limits: executive::Config::new(Device(0), Configuration::new(vec![Device(0)]).unwrap()),
+    }
+}
+
+fn damaged(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+    (0..bytes.len()).flat_map(move |place| {
+        let changed = [1, 2, 0x80, 0xff].map(|bits| {
+            let mut changed = bytes.to_vec();
+            changed[place] ^= bits;
+            changed
+        });
+        changed.into_iter().chain([bytes[..place].to_vec()])
+    })
+}
+
+/// Two members and a spare that joins them.
+struct Three {
+    devices: [Logical; 3],
+    group: Group,
+    outputs: VecDeque<(u16, Output)>,
+    millis: u64,
+    /// The kinds of messages that were damaged.
+    tags: BTreeSet<u8>,
+    records: [Vec<Bytes>; 3],
+}
+
+impl Three {
+    fn step(&mut self, device: u16, input: Input<'_>) {
+        let mut out = Vec::new();
+        self.devices[usize::from(device)].step(input, at(self.millis), &mut out);
+        self.outputs
+            .extend(out.into_iter().map(|output| (device, output)));
+    }
+
+    fn arrive(&mut self, from: u16, to: Device, message: &[u8]) {
+        let again: Vec<u8> = Message::all(message)
+            .unwrap()
+            .iter()
+            .flat_map(Wire::to_bytes)
+            .collect();
+        assert_eq!(again, message);
+        self.tags.insert(message[0]);
+        let from = Device(from);
+        for message in damaged(message) {
+            let mut copy = self.devices[usize::from(to.0)].clone();
+            copy.step(
+                Input::Message {
+                    from,
+                    message: &message,
+                },
+                at(self.millis),
+                &mut Vec::new(),
+            );
+            copy.step(Input::Tick, at(self.millis + 50), &mut Vec::new());
+        }
+        self.step(to.0, Input::Message { from, message });
+    }
+
+    fn perform(&mut self, device: u16, output: Output) {
+        match output {
+            Output::Send { to, message } => self.arrive(device, to, &message),
+            Output::Multicast { to, packets } => to
+                .into_iter()
+                .for_each(|to| self.arrive(device, to, &packets.concat())),
+            Output::Persist { token, records } => {
+                self.records[usize::from(device)].extend(records);
+                self.step(device, Input::Durable { token });
+            }
+            Output::Directory(proposal) => {
+                if let Some(group) = self.group.after(&proposal) {
+                    self.step(device, Input::Group(&group));
+                    self.group = group;
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn what_is_damaged_is_taken_or_refused_without_a_panic() {
+    let start = |device, stored: &Recovered| {
+        Logical::recover(config(device), 1, at(0), stored, &mut Vec::new())
+    };
+    let mut three = Three {
+        devices: [0, 1, 2].map(|device| start(device, &Recovered::default()).unwrap()),
+        group: config(0).group,
+        outputs: VecDeque::new(),
+        millis: 0,
+        tags: BTreeSet::new(),
+        records: Default::default(),
+    };
+    for sequence in 1..5 {
+        let id = RequestId {
+            session: 1,
+            sequence,
+        };
+        three.step(
+            0,
+            Input::Request(Request {
+                id,
+                acknowledged: 0,
+                call: [1, 2].into(),
+            }),
+        );
+        for device in 0..3 {
+            three.step(
+                device,
+                Input::Members {
+                    devices: [0, 1, 2].map(Device).into(),
+                },
+            );
+            three.step(device, Input::Tick);
+        }
+        while let Some((device, output)) = three.outputs.pop_front() {
+            three.perform(device, output);
+        }
+        three.millis += 50;
+    }
+    assert_eq!(three.group.active.members.len(), 3);
+    assert!(three.tags.len() >= 6, "{:?}", three.tags);
+    for (records, device) in three.records.iter().zip(0..) {
+        let mut stored = Recovered::default();
+        for record in records {
+            for bytes in damaged(record) {
+                let is_cut = bytes.len() < record.len();
+                stored.records.push(bytes.into());
+                assert!(start(device, &stored).is_err() || !is_cut);
+                stored.records.pop();
+            }
+            stored.records.push(Bytes::clone(record));
+        }
+        assert_eq!(start(device, &stored).unwrap().status().issued.0, 4);
+    }
+}

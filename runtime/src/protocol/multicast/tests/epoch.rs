@@ -1,0 +1,135 @@
+//! What the directory is asked, and what it makes of that.
+
+use super::at;
+use crate::protocol::multicast::epoch::Epochs;
+use crate::protocol::multicast::{Group, Heartbeat, Mark, Member, Proposal};
+use crate::protocol::{Device, Number};
+
+fn member(device: u16) -> Member {
+    Member {
+        device: Device(device),
+        incarnation: 1,
+    }
+}
+
+fn first() -> Group {
+    Group::new(vec![member(0), member(1)])
+}
+
+fn renew(latest: u64, holds: u64, devices: &[u16]) -> Proposal {
+    Proposal::Renew {
+        latest,
+        holds,
+        members: devices.iter().copied().map(member).collect(),
+    }
+}
+
+fn healthy(device: u16) -> Heartbeat {
+    Heartbeat {
+        member: member(device),
+        group: first(),
+        build: 7,
+        holds: 1,
+        delivered: Number(5),
+        length: Number(5),
+        mark: Mark {
+            number: Number(5),
+            hash: 0,
+        },
+        is_trusted: true,
+        can_execute: true,
+        is_slow: false,
+        stops: false,
+        hears: [0, 1, 2].map(Device).into(),
+    }
+}
+
+fn restarted(device: u16, length: u64) -> Heartbeat {
+    let member = Member {
+        incarnation: 2,
+        ..member(device)
+    };
+    Heartbeat {
+        member,
+        length: Number(length),
+        ..healthy(device)
+    }
+}
+
+/// The members that a device proposes when it has heard these others, and no more, for so long.
+fn proposed(own: &Heartbeat, others: &[Heartbeat], millis: u64) -> Option<Vec<u16>> {
+    let mut epochs = Epochs::new(own.group.clone(), at(0));
+    epochs.wanted = [0, 1, 2].map(Device).into();
+    epochs.reachable = Some(others.iter().map(|other| other.member.device).collect());
+    epochs.beat(own, at(0));
+    others
+        .iter()
+        .for_each(|other| epochs.hear(other.clone(), at(millis)));
+    let group = own
+        .group
+        .after(&epochs.proposal(own, |_| false, at(millis))?)
+        .unwrap();
+    Some(group.latest().devices().map(|device| device.0).collect())
+}
+
+#[test]
+fn the_first_proposal_of_a_member_counts_and_only_the_latest_epoch_becomes_active() {
+    assert_eq!(first().after(&renew(1, 1, &[2, 0])), None);
+    let second = first().after(&renew(1, 1, &[1, 2])).unwrap();
+    assert_eq!(second.after(&renew(1, 1, &[0])), None);
+    let third = second.after(&renew(2, 1, &[0])).unwrap();
+    assert_eq!(third.after(&Proposal::Ready { number: 2 }), None);
+    let active = third.after(&Proposal::Ready { number: 3 }).unwrap();
+    assert_eq!(active.version(), (3, 3));
+    assert_eq!(active.after(&renew(3, 1, &[0])), None);
+}
+
+#[test]
+fn a_member_that_is_lost_or_stops_is_left_out() {
+    assert_eq!(proposed(&healthy(0), &[healthy(1)], 9000), None);
+    assert_eq!(proposed(&healthy(0), &[], 0), Some(vec![0]));
+    let stops = Heartbeat {
+        stops: true,
+        ..healthy(1)
+    };
+    assert_eq!(proposed(&healthy(0), &[stops], 0), Some(vec![0]));
+}
+
+#[test]
+fn a_spare_enters_if_it_is_level_of_the_same_build_and_hears_all() {
+    let with = |change: fn(&mut Heartbeat)| {
+        let mut spare = healthy(2);
+        change(&mut spare);
+        proposed(&healthy(0), &[healthy(1), spare], 0)
+    };
+    assert_eq!(with(|_| ()), Some(vec![0, 1, 2]));
+    assert_eq!(with(|spare| spare.mark.number = Number(4)), None);
+    assert_eq!(with(|spare| spare.build = 8), None);
+    assert_eq!(with(|spare| spare.hears = vec![Device(0)]), None);
+}
+
+#[test]
+fn after_a_restart_the_longer_history_is_the_donor_and_a_copy_never_alone() {
+    assert_eq!(proposed(&restarted(0, 5), &[restarted(1, 6)], 9000), None);
+    assert_eq!(
+        proposed(&restarted(1, 6), &[restarted(0, 5)], 0),
+        Some(vec![1, 0])
+    );
+    assert_eq!(proposed(&restarted(0, 5), &[], 1900), None);
+    assert_eq!(proposed(&restarted(0, 5), &[], 2100), Some(vec![0]));
+    let copy = Heartbeat {
+        is_trusted: false,
+        ..restarted(0, 5)
+    };
+    assert_eq!(proposed(&copy, &[], 9000), None);
+}
+
+#[test]
+fn a_donor_that_is_not_heard_gets_some_time() {
+    let own = Heartbeat {
+        group: first().after(&renew(1, 1, &[1])).unwrap(),
+        ..healthy(0)
+    };
+    assert_eq!(proposed(&own, &[], 200), None);
+    assert_eq!(proposed(&own, &[], 300), Some(vec![0]));
+}

@@ -1,0 +1,127 @@
+//! Fragments, gaps and the window.
+
+use super::at;
+use crate::clock::Time;
+use crate::protocol::executive::Random;
+use crate::protocol::multicast::link::{Fragment, Link, Nak};
+use crate::protocol::multicast::{Message, PACKET_BYTES_MAX, Traffic};
+use crate::wire::{FRAME_BYTES_MAX, Wire};
+
+fn leaving(link: &mut Link) -> Vec<Fragment> {
+    std::iter::from_fn(|| link.poll()).collect()
+}
+
+fn nak(numbers: &[u64]) -> Nak {
+    let numbers = numbers.to_vec();
+    Nak { source: 0, numbers }
+}
+
+#[test]
+fn messages_of_any_size_come_whole_once_and_in_order_through_a_bad_network() {
+    let mut random = Random::new(1);
+    let sizes = [1, 1367, 1368, 1369, 2736, FRAME_BYTES_MAX, 5];
+    let sent = sizes.map(|size| {
+        (0..size)
+            .map(|place| (place % 251) as u8)
+            .collect::<Vec<_>>()
+    });
+    let (mut source, mut receiver) = (Link::new(0, 2, 1000), Link::new(1, 2, 1000));
+    sent.iter().for_each(|message| source.send(message));
+    let (mut flying, mut came) = (Vec::new(), Vec::new());
+    for now in (0..100_000).map(at) {
+        flying.extend(leaving(&mut source));
+        for (_, nak) in receiver.naks(now) {
+            flying.extend(source.repair(&nak));
+        }
+        while !flying.is_empty() {
+            let fragment: Fragment = flying.swap_remove(random.below(flying.len() as u64) as usize);
+            flying.extend(random.one_in(10).then(|| fragment.clone()));
+            if !random.one_in(10) {
+                came.extend(receiver.receive(fragment, now));
+            }
+        }
+        receiver.reported(0, &source.report(), now);
+        source.reported(1, &receiver.report(), now);
+    }
+    assert!(came == sent, "{} of {} came", came.len(), sent.len());
+    assert_eq!(receiver.due(), Time::NEVER);
+}
+
+#[test]
+fn the_largest_fragment_fits_a_packet() {
+    let mut link = Link::new(63, 64, 1000);
+    link.send(&[0; 5000]);
+    let fragment = Fragment {
+        number: u64::MAX,
+        ..link.poll().unwrap()
+    };
+    assert!(
+        Message::InEpoch(u64::MAX, Traffic::Data(fragment))
+            .to_bytes()
+            .len()
+            <= PACKET_BYTES_MAX
+    );
+}
+
+#[test]
+fn a_lost_tail_is_asked_for_at_doubled_intervals_of_the_source_and_of_a_holder() {
+    let mut link = Link::new(2, 3, 1000);
+    link.reported(0, &[2, 0, 0], at(0));
+    link.reported(1, &[2, 0, 0], at(0));
+    let mut asked = Vec::new();
+    for millis in 0..330 {
+        for (whom, what) in link.naks(at(millis)) {
+            assert_eq!(what, nak(&[1, 2]));
+            asked.push((millis, whom));
+        }
+    }
+    assert_eq!(
+        asked,
+        [
+            (2, 0),
+            (6, 1),
+            (14, 0),
+            (30, 1),
+            (62, 0),
+            (126, 1),
+            (226, 0),
+            (326, 1)
+        ]
+    );
+}
+
+#[test]
+fn any_holder_repairs_until_all_have_the_fragment() {
+    let (mut source, mut holder) = (Link::new(0, 3, 1000), Link::new(1, 3, 1000));
+    source.send(b"a");
+    let fragment = source.poll().unwrap();
+    holder.receive(fragment.clone(), at(0));
+    holder.reported(0, &[1, 0, 0], at(0));
+    assert_eq!(holder.repair(&nak(&[0, 1, 2, u64::MAX])), [fragment]);
+    holder.reported(2, &[1, 0, 0], at(0));
+    assert_eq!(holder.repair(&nak(&[1])), []);
+}
+
+#[test]
+fn the_window_waits_for_the_slowest_grows_to_its_share_of_the_buffer_and_halves_once_a_loss() {
+    let mut link = Link::new(0, 3, 3 * 66);
+    link.send(&vec![0; 1 << 20]);
+    let mut sent = 0;
+    for (window, loses) in [
+        (64, false),
+        (65, false),
+        (66, false),
+        (66, true),
+        (34, false),
+    ] {
+        assert_eq!(leaving(&mut link).len() as u64, window);
+        sent += window;
+        if loses {
+            link.repair(&nak(&[sent - 1]));
+            link.repair(&nak(&[sent]));
+        }
+        link.reported(1, &[sent, 0, 0], at(0));
+        assert_eq!(link.poll(), None);
+        link.reported(2, &[sent, 0, 0], at(0));
+    }
+}

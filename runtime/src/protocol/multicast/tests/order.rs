@@ -1,0 +1,72 @@
+//! When a message is delivered, and when an epoch is confirmed.
+
+use super::stamp;
+use crate::protocol::Device;
+use crate::protocol::multicast::Stamp;
+use crate::protocol::multicast::order::Order;
+
+fn three() -> [Order; 3] {
+    [0, 1, 2].map(|me| Order::new(me, &[0, 1, 2].map(Device), Stamp::ZERO))
+}
+
+fn hold(order: &mut Order, stamp: Stamp) {
+    let source = usize::from(stamp.device.0);
+    let count = order.receive(source, stamp).unwrap();
+    order.hold(source, count);
+}
+
+/// Each gets the acknowledgements of the others; what each delivers then.
+fn exchange(all: &mut [Order; 3]) -> [Vec<Stamp>; 3] {
+    for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
+        let ack = all[from].ack();
+        all[to].acknowledged(from, &ack);
+    }
+    all.each_mut()
+        .map(|one| std::iter::from_fn(|| one.deliver()).collect())
+}
+
+#[test]
+fn what_all_hold_waits_for_a_smaller_stamp_that_was_sent() {
+    let mut all = three();
+    let (a, b) = (all[0].stamp(), all[1].stamp());
+    assert_eq!((a, b), (stamp(1, 0), stamp(1, 1)));
+    all.iter_mut().for_each(|one| hold(one, b));
+    all[..2].iter_mut().for_each(|one| hold(one, a));
+    assert_eq!(exchange(&mut all), [[]; 3]);
+    assert!(all[2].awaited().eq([Device(0)]));
+    hold(&mut all[2], a);
+    assert_eq!(exchange(&mut all), [[a, b]; 3]);
+    assert_eq!(all[2].stamp(), stamp(2, 2));
+}
+
+#[test]
+fn a_message_waits_for_the_last_disk_and_not_for_later_ones_of_its_source() {
+    let mut all = three();
+    let (a, _later) = (all[0].stamp(), all[0].stamp());
+    all[..2].iter_mut().for_each(|one| hold(one, a));
+    all[2].receive(0, a);
+    assert_eq!(exchange(&mut all), [[]; 3]);
+    all[2].hold(0, 1);
+    assert_eq!(exchange(&mut all), [[a]; 3]);
+}
+
+#[test]
+fn a_round_is_confirmed_by_all_and_a_late_acknowledgement_takes_nothing_back() {
+    let mut all = three();
+    let late = all[0].ack();
+    all[2].ask();
+    exchange(&mut all);
+    assert_eq!(all[2].confirmed(), 0);
+    assert!(all[0].is_ack_due());
+    exchange(&mut all);
+    all[2].acknowledged(0, &late);
+    assert_eq!(all[2].confirmed(), 1);
+}
+
+#[test]
+fn stamps_go_on_from_the_cut_and_others_are_refused() {
+    let mut order = Order::new(0, &[Device(0), Device(1)], stamp(7, 0));
+    assert_eq!(order.receive(1, stamp(7, 1)), None);
+    assert_eq!(order.receive(1, stamp(8, 0)), None);
+    assert_eq!(order.stamp(), stamp(8, 0));
+}

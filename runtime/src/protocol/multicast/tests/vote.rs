@@ -1,0 +1,140 @@
+//! Copies of requests, draws, and results that differ.
+
+use super::{at, stamp};
+use crate::protocol::executive::{Config, Configuration};
+use crate::protocol::multicast::hashes::Hashes;
+use crate::protocol::multicast::snapshot::Executed;
+use crate::protocol::multicast::vote::Vote;
+use crate::protocol::multicast::{Batch, Draw, Mark};
+use crate::protocol::{
+    Bytes, Device, Execution, Number, Output, Refusal, Request, RequestId, Step, Ticket, Verdict,
+};
+use std::sync::Arc;
+
+const BUILD: u64 = 7;
+
+fn id(sequence: u64) -> RequestId {
+    RequestId {
+        session: 9,
+        sequence,
+    }
+}
+
+fn step(index: u8, value: u8) -> Step {
+    Step {
+        session: 3,
+        calls: vec![(4, 1)],
+        draws: [index, value].into(),
+    }
+}
+
+/// Delivers these requests, and a draw of the first execution.
+fn deliver(vote: &mut Vote, sequences: &[u64], step: Option<Step>) -> Vec<Output> {
+    let request = |sequence: &u64| Request {
+        id: id(*sequence),
+        acknowledged: 0,
+        call: Bytes::default(),
+    };
+    let batch = Batch {
+        stamp: stamp(vote.delivered().0 + 1, 1),
+        build: BUILD,
+        now: at(40),
+        seed: 1,
+        requests: sequences.iter().map(request).collect(),
+        draw: step.map(|step| Draw {
+            execution: (Number(1), 0),
+            step,
+        }),
+    };
+    let mut out = Vec::new();
+    vote.deliver(&Arc::new(batch), &mut out);
+    vote.run(at(99), &mut out);
+    out
+}
+
+fn end_first(vote: &mut Vote) -> Vec<Output> {
+    let limits = Config::new(Device(0), Configuration::new(vec![Device(0)]).unwrap());
+    let execution = Execution {
+        delta: [1].into(),
+        reply: [2].into(),
+        verdict: Verdict::Completed,
+    };
+    let mut out = Vec::new();
+    vote.end(Ticket(1), execution, &limits, &mut out);
+    vote.run(at(99), &mut out);
+    out
+}
+
+#[test]
+fn a_copy_is_not_executed_and_a_request_before_its_turn_is_passed_over() {
+    let mut vote = Vote::new(BUILD, Executed::default());
+    vote.waiting.extend([id(1), id(3)]);
+    let [Output::Execute { time, stamped, .. }] = deliver(&mut vote, &[1, 1, 3], None)[..] else {
+        panic!("one execution begins");
+    };
+    assert_eq!((time, stamped.unwrap().device), (at(40), Device(1)));
+    let expected = [
+        Output::Settle,
+        Output::Reply {
+            id: id(1),
+            reply: [2].into(),
+        },
+        Output::Refused {
+            id: id(3),
+            why: Refusal::Busy,
+        },
+        Output::Issued { number: Number(1) },
+    ];
+    assert_eq!(end_first(&mut vote), expected);
+}
+
+#[test]
+fn the_first_draw_in_the_order_counts_and_its_calls_keep_their_numbers() {
+    let mut vote = Vote::new(BUILD, Executed::default());
+    deliver(&mut vote, &[1], None);
+    vote.draw(Ticket(1), step(0, 10), &mut Vec::new());
+    assert_eq!(vote.drawn.as_ref().unwrap().step, step(0, 10));
+    let counts = Output::Drawn {
+        ticket: Ticket(1),
+        draw: [0, 20].into(),
+    };
+    assert_eq!(deliver(&mut vote, &[], Some(step(0, 20))), [counts]);
+    assert_eq!(deliver(&mut vote, &[], Some(step(0, 10))), []);
+    vote.draw(Ticket(1), step(0, 30), &mut Vec::new());
+    assert_eq!(vote.drawn, None);
+    end_first(&mut vote);
+    assert_eq!(
+        *vote.executed.journal.tell(id(2)).unwrap().last,
+        [(4, 1)].into()
+    );
+}
+
+#[test]
+fn the_mark_is_that_of_a_whole_command() {
+    let mut vote = Vote::new(BUILD, Executed::default());
+    deliver(&mut vote, &[1, 2], None);
+    end_first(&mut vote);
+    assert_eq!(vote.executed.mark, Mark::default());
+}
+
+#[test]
+fn what_another_build_has_stamped_waits() {
+    let mut vote = Vote::new(BUILD + 1, Executed::default());
+    assert_eq!(deliver(&mut vote, &[1], None), []);
+}
+
+#[test]
+fn a_difference_is_a_doubt_until_a_majority_agrees() {
+    let mark = |hash| Mark {
+        number: Number(1),
+        hash,
+    };
+    let doubts = |hashes: &Hashes, members| hashes.is_in_doubt(Device(0), (0..members).map(Device));
+    let mut hashes = Hashes::new(Mark::default());
+    hashes.heard(Device(1), mark(6));
+    assert!(!doubts(&hashes, 3));
+    hashes.push(mark(5));
+    assert!(doubts(&hashes, 3));
+    hashes.heard(Device(2), mark(5));
+    assert!(!doubts(&hashes, 3) && doubts(&hashes, 2));
+}
