@@ -17,7 +17,8 @@ Runs programs of tests/programs and compares what they print with what is writte
 Usage: cargo run -p cmsl-tests --bin programs -- [FOLDER/NAME]...
 
 Example: `values/shifts` is tests/programs/values/shifts.cmsl, and what it prints is in shifts.out.
-Without names all programs run, each on one host and, if it has server classes, on the four of a cluster.
+Without names all programs run, each on one host and, if it has server classes, on the four of a cluster:
+as it is written, and with `protocol logical`.
 With UPDATE_EXPECT=1 in the environment, what they print is written: read it before you keep it.
 
 Status: 0 if all print what they should, 1 if one does not, 2 if one is not there or cannot be built.";
@@ -48,7 +49,10 @@ fn run(names: &[String]) -> Result<String, String> {
     eprintln!("building, which takes a minute the first time");
     same_command();
     programs::try_build("programs-chosen", &bundles)?;
-    let report: String = bundles.iter().map(Bundle::differences).collect();
+    let report: String = bundles
+        .iter()
+        .map(|bundle| bundle.differences() + &bundle.differences_under_logical())
+        .collect();
     match (report.is_empty(), count) {
         (false, _) => {}
         (true, 1) => println!("1 program prints what it should"),

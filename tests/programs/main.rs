@@ -9,7 +9,8 @@
 //!
 //! A program runs on one host and, if it has server classes, on the four of a cluster, with equal
 //! output; what says `hosts` runs there only. `UPDATE_EXPECT=1` writes the outputs; read them
-//! against the language's page before you keep them.
+//! against the language's page before you keep them. What runs on four hosts runs there once more,
+//! with `protocol logical` and two or three replicas for each server that uses no Rust code.
 //!
 //! The programs of the book are run too, its other examples are checked, and the Rust that it shows
 //! is compared.
@@ -18,14 +19,54 @@ mod book;
 mod limits;
 mod lint;
 
-use cmsl_tests::programs::{self, Bundle};
+use cmsl_runtime::identity::Replication;
+use cmsl_tests::programs::{self, Bundle, Hosts, LOGICAL, Place};
+use std::sync::LazyLock;
+
+static BUILT: LazyLock<Vec<Bundle>> = LazyLock::new(|| {
+    let bundles = Bundle::of_all_folders();
+    programs::build("programs-in-one", &bundles);
+    bundles
+});
 
 #[test]
 fn each_program_prints_what_is_written_beside_it() {
-    let bundles = Bundle::of_all_folders();
-    programs::build("programs-in-one", &bundles);
-    let report: String = bundles.iter().map(Bundle::differences).collect();
+    let report: String = BUILT.iter().map(Bundle::differences).collect();
     assert!(report.is_empty(), "{report}");
+}
+
+#[test]
+fn each_program_prints_the_same_under_protocol_logical() {
+    let report: String = BUILT
+        .iter()
+        .map(Bundle::differences_under_logical)
+        .collect();
+    assert!(report.is_empty(), "{report}");
+}
+
+#[test]
+fn a_bundle_does_change_the_protocol() {
+    let mut cases = BUILT
+        .iter()
+        .flat_map(|bundle| bundle.cases.iter().map(move |case| (bundle, case)));
+    // A method of it creates a server with a name, which stays.
+    let (bundle, case) = cases
+        .find(|(_, case)| case.name == "replicated_calls_servers")
+        .unwrap();
+    let hosts = Hosts::start_with(&bundle.executable(), &LOGICAL);
+    let mut command = bundle.command(case);
+    command.env("CMSL_CLUSTER", hosts.addresses()).envs(LOGICAL);
+    assert_eq!(case.differences(Place::Logical, command), "");
+    let addresses = hosts.addresses().split(',');
+    let addresses: Vec<_> = addresses.map(|text| text.parse().unwrap()).collect();
+    let servers = cmsl_runtime::status::ask(&addresses).unwrap().servers;
+    let left = servers
+        .iter()
+        .find(|one| one.about.name.is_some() && one.about.class == "account")
+        .unwrap();
+    assert_eq!(left.about.protocol, Replication::Logical);
+    let members = left.replicas.iter().filter(|(_, one)| left.is_member(one));
+    assert!(members.count() >= 2, "{left:?}");
 }
 
 #[test]

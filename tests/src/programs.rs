@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-pub use bundle::{Bundle, build, cargo, try_build, write};
+pub use bundle::{Bundle, LOGICAL, build, cargo, try_build, write};
 pub use case::{Case, Place, compile};
 pub use hosts::Hosts;
 

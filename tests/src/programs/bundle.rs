@@ -4,6 +4,9 @@
 //! runs. The kernels of the executable know the server classes of all of them, so that one cluster
 //! serves all. Files are written only when they change: cargo then builds only the bundles of what
 //! was changed.
+//!
+//! Creations of servers go through a function of the bundle, which makes them `protocol logical` if
+//! `CMSL_TEST_LOGICAL` is set: so one build serves both protocols.
 
 use super::{Case, Hosts, Place, each, folders, sources};
 use crate::{Cmsl, beside_tests, repository, run, write_if_changed};
@@ -14,6 +17,9 @@ use std::process::{Command, Stdio};
 
 /// Says which main runs.
 const PROGRAM: &str = "CMSL_TEST_PROGRAM";
+
+/// The environment in which a bundle creates its servers with `protocol logical`.
+pub const LOGICAL: [(&str, &str); 1] = [("CMSL_TEST_LOGICAL", "1")];
 
 /// The root of a bundle, after its modules.
 const ROOT: &str = r#"
@@ -37,6 +43,37 @@ fn main() {
         classes: classes.leak(),
         main: start_main,
     })))
+}
+"#;
+
+/// Stands between the programs and the runtime's function of this name.
+const START_SERVER: &str = r#"
+use cmsl_runtime::embed::Replication;
+use cmsl_runtime::object::{Arguments, Class, Context, Outcome, Ref, ServerOptions};
+
+#[track_caller]
+fn start_server<T: Class, A: Arguments>(
+    constructor: u64,
+    arguments: A,
+    mut options: ServerOptions,
+    cx: &mut Context,
+) -> Outcome<Ref<T>> {
+    if std::env::var_os("CMSL_TEST_LOGICAL").is_some() {
+        make_logical(T::INFO.name, &mut options);
+    }
+    cmsl_runtime::object::start_server(constructor, arguments, options, cx)
+}
+
+fn make_logical(class: &str, options: &mut ServerOptions) {
+    let class = PROGRAMS.iter().find_map(|(_, program)| program.class(class)).unwrap();
+    if class.calls_rust || class.unreplicable {
+        return;
+    }
+    options.protocol = Replication::Logical;
+    // As many as under `executive`, and at least two. Impossible numbers stay impossible.
+    if options.replicas == 1 {
+        options.replicas = if options.tolerance == 1 { 3 } else { 2 };
+    }
 }
 "#;
 
@@ -126,21 +163,31 @@ impl Bundle {
     /// if nothing does.
     #[must_use]
     pub fn differences(&self) -> String {
-        let report = self.differences_alone();
-        let mut together = self.on(Place::Four).peekable();
+        self.differences_alone() + &self.differences_in_cluster(Place::Four, &[])
+    }
+
+    /// The same for the programs with servers, under `protocol logical`.
+    #[must_use]
+    pub fn differences_under_logical(&self) -> String {
+        self.differences_in_cluster(Place::Logical, &LOGICAL)
+    }
+
+    fn differences_in_cluster(&self, place: Place, variables: &[(&str, &str)]) -> String {
+        let mut together = self.on(place).peekable();
         if together.peek().is_none() {
-            return report;
+            return String::new();
         }
-        let hosts = Hosts::start(&self.executable());
+        let hosts = Hosts::start_with(&self.executable(), variables);
         let reports = each(together, |case| {
             let mut command = self.command(case);
             command.env("CMSL_CLUSTER", hosts.addresses());
-            case.differences(Place::Four, command)
+            command.envs(variables.iter().copied());
+            case.differences(place, command)
         });
-        report + &reports.concat()
+        reports.concat()
     }
 
-    /// The same, each without a cluster.
+    /// The same for all programs, each without a cluster.
     #[must_use]
     pub fn differences_alone(&self) -> String {
         each(self.on(Place::One), |case| {
@@ -160,6 +207,7 @@ impl Bundle {
         // As in the roots of programs whose types nest deeply.
         let mut root = String::from("#![recursion_limit = \"4096\"]\n");
         let mut programs = String::new();
+        let mut creates = false;
         for case in &self.cases {
             let name = &case.name;
             let module = format!("case_{name}");
@@ -167,6 +215,10 @@ impl Bundle {
             let _ = writeln!(programs, "    ({name:?}, {module}::REGISTERED),");
             let inside = |text: &str| text.replace("crate::", &format!("crate::{module}::"));
             let mut main = inside(&case.rust.main);
+            if self.main.is_none() && main.contains("start_server::<") {
+                main = main.replace("start_server::<", "crate::start_server::<");
+                creates = true;
+            }
             main.push_str("\npub static REGISTERED: &Program = &PROGRAM;\n");
             files.insert(folder.join(format!("{module}.rs")), main);
             let folder = folder.join(module.clone());
@@ -189,6 +241,9 @@ impl Bundle {
             root,
             "\nconst PROGRAMS: &[(&str, &Program)] = &[\n{programs}];\n{rest}"
         );
+        if creates {
+            root.push_str(START_SERVER);
+        }
         files.insert(folder.join("main.rs"), root);
         files
     }

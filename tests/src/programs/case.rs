@@ -14,6 +14,8 @@ pub enum Place {
     One,
     /// In a cluster of four hosts.
     Four,
+    /// The same, with `protocol logical` and several replicas for each server that may have them.
+    Logical,
 }
 
 /// What the output is compared with.
@@ -121,6 +123,7 @@ impl Case {
     /// Whether it is to run there.
     pub fn runs_on(&self, place: Place) -> bool {
         match self.only {
+            Some(Place::Four) => place != Place::One,
             Some(only) => only == place,
             None => place == Place::One || !self.servers.is_empty(),
         }

@@ -16,6 +16,11 @@ pub struct Hosts {
 impl Hosts {
     /// Starts the kernels and waits until each listens.
     pub fn start(executable: &Path) -> Hosts {
+        Hosts::start_with(executable, &[])
+    }
+
+    /// The same, with these variables in their environment.
+    pub fn start_with(executable: &Path, variables: &[(&str, &str)]) -> Hosts {
         // All are held until the last is known, so that no two are the same.
         let listeners: Vec<TcpListener> = (0..4)
             .map(|_| TcpListener::bind("127.0.0.1:0").unwrap())
@@ -39,6 +44,7 @@ impl Hosts {
                     .args(["--name", &format!("host{number}"), "--listen", address])
                     .arg("--data")
                     .arg(data.path().join(format!("host{number}")))
+                    .envs(variables.iter().copied())
                     .stdin(Stdio::piped())
                     .stdout(Stdio::piped())
                     .spawn()
