@@ -142,3 +142,22 @@ enum level { none, high, low };";
     prints(&renamed, "11 ann 50 text 7 2 true\n");
     prints(&renamed, "12 ann 50 text 8 2 true\n");
 }
+
+/// Its log holds calls: an edited method must not execute them again.
+#[test]
+fn a_logical_server_goes_on_with_what_the_former_methods_did() {
+    let folder = tempfile::tempdir().unwrap();
+    let former =
+        program(TYPES, ATTRIBUTES, "\"\"").replace("model crash", "model crash protocol logical");
+    let edited = former
+        .replace("total++", "total += 100")
+        .replace("int total", "long total");
+    for (text, expected) in [
+        (&former, "7 ann 5 text 3 1\n"),
+        (&edited, "8 ann 50 text 4 2\n"),
+        (&edited, "108 ann 50 text 5 2\n"),
+    ] {
+        let outcome = run(folder.path(), text).expect_status(0);
+        assert_eq!(outcome.stdout, expected, "{}", outcome.stderr);
+    }
+}

@@ -421,3 +421,18 @@ fn a_time_that_is_none_is_refused() {
         outcome.stderr
     );
 }
+
+#[test]
+fn logical_servers_that_call_each_other_pay_once_among_faults() {
+    let folder = tempfile::tempdir().unwrap();
+    let program = folder.path().join("payments.cmsl");
+    fs::write(
+        &program,
+        PAYMENTS.replace("model crash", "model crash protocol logical"),
+    )
+    .unwrap();
+    for seed in ["1", "2", "3"] {
+        let outcome = simulate(&program, &["--seed", seed]).expect_status(0);
+        assert!(outcome.stdout.contains("\n900\n"), "{}", outcome.stdout);
+    }
+}
