@@ -4,13 +4,15 @@ use cmsl_runtime::identity::ServerId;
 use cmsl_runtime::status::{ClusterStatus, ServerView, ask};
 use std::net::SocketAddr;
 
-/// Who leads the first replicated server.
+/// Who leads the first replicated server; on `protocol logical`, its first member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Leader {
     /// The name of its host.
     pub host: String,
     /// The server, as the user knows it.
     pub server: String,
+    /// What the host is to it.
+    pub role: &'static str,
 }
 
 /// Whether every host answers and the directory has a leader, so that servers can be made.
@@ -35,9 +37,15 @@ fn first_leader(status: &ClusterStatus) -> Option<Leader> {
         .iter()
         .filter(is_replicated)
         .min_by_key(|view| view.about.server)?;
+    let member = first.replicas.iter().find(|(_, one)| first.is_member(one));
+    let (host, role) = match member {
+        Some((host, _)) => (*host, "a member"),
+        None => (first.leader?, "the leader"),
+    };
     Some(Leader {
-        host: status.host_name(first.leader?).to_owned(),
+        host: status.host_name(host).to_owned(),
         server: first.title(),
+        role,
     })
 }
 

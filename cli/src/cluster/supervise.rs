@@ -224,7 +224,7 @@ impl Watch {
         if host.is_running() {
             host.kill();
             let role = leader.as_ref().map_or_else(String::new, |leader| {
-                format!(", the leader of {}", leader.server)
+                format!(", {} of {}", leader.role, leader.server)
             });
             let seconds = self.started.elapsed().as_secs_f64();
             say::note("killed", format!("{name}{role}, at {seconds:.2} s"));
