@@ -45,6 +45,16 @@ fn a_leader_that_comes_back_catches_up() {
 }
 
 #[test]
+fn on_protocol_logical_one_of_two_replicas_dies() {
+    let words = [SPEED, ["--protocol", "logical"]].concat();
+    let account = cluster(&["--kill", "leader@2.5"], &words);
+    let all = account.all();
+    assert!(all.contains(", a member of database"), "{all}");
+    account.assert_undisturbed_tracks();
+    account.assert_gap_below(AWAY_S_MAX);
+}
+
+#[test]
 fn two_leaders_one_after_the_other() {
     let flags = [
         "--kill",

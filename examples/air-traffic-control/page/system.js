@@ -49,23 +49,30 @@ function rowOf(name) {
   return hosts.get(name);
 }
 
+function roleOf(replica, { protocol, epoch }) {
+  if (protocol === "logical") return replica.votes && replica.ballot === epoch ? "member" : "spare";
+  return replica.leads ? "leader" : "follower";
+}
+
 function showHost({ name, alive }, database, hasButtons) {
   const host = rowOf(name);
   if (alive !== host.alive) log(alive ? `${name} is back` : `${name} is suspected: it does not answer`);
   host.alive = alive;
   const replica = database?.replicas.find((replica) => replica.host === name);
-  const role = !alive ? "down" : !replica ? "no replica" : replica.leads ? "leader" : "follower";
+  const role = !alive ? "down" : !replica ? "no replica" : roleOf(replica, database);
   const values = [name, role, replica?.ballot, replica?.issued, replica?.behind, replica?.state_hash?.slice(0, 6)];
   values.forEach((value, column) => show(host.cells[column], value ?? "–"));
-  host.row.className = { down: "alarm", leader: "good" }[role] ?? "";
+  host.row.className = { down: "alarm", leader: "good", member: "good" }[role] ?? "";
   show(host.button, alive ? "Kill" : "Restart");
   host.button.ariaLabel = `${host.button.textContent} ${name}`;
   host.button.hidden = !hasButtons;
 }
 
-function followLeader(leader) {
-  if (leading && (leader.ballot !== leading.ballot || leader.host !== leading.host)) {
-    log(`new ballot ${leader.ballot}: ${leader.host} leads`);
+/** On `protocol logical` a member stands for the leader, and its ballot is the epoch. */
+function followLeader(leader, { protocol }) {
+  const isLogical = protocol === "logical";
+  if (leading && (leader.ballot !== leading.ballot || (!isLogical && leader.host !== leading.host))) {
+    log(isLogical ? `new epoch ${leader.ballot}` : `new ballot ${leader.ballot}: ${leader.host} leads`);
     failover = { until: performance.now() + FAILOVER_MS, longest: 0, after: leading.issued };
   }
   if (failover?.after < leader.issued) {
@@ -80,8 +87,8 @@ export function showSystem({ buttons, cluster }) {
   const database = cluster?.servers.find((server) => server.name === "database");
   const all = cluster?.hosts ?? [...hosts.keys()].map((name) => ({ name, alive: false }));
   for (const host of all) showHost(host, database, buttons && location.hash);
-  const leader = database?.replicas.find((replica) => replica.leads);
-  if (leader) followLeader(leader);
+  const leader = database?.replicas.find((replica) => ["leader", "member"].includes(roleOf(replica, database)));
+  if (leader) followLeader(leader, database);
   let hint = buttons && !location.hash ? "To kill hosts, open the address that the run has printed." : "";
   if (!database && !leading) hint = "No replicated database runs.";
   show(element("hint"), hint);

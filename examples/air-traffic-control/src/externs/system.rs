@@ -14,14 +14,17 @@ pub fn status(outside: &Outside) -> Option<ClusterStatus> {
     status::ask_with(&contact.addresses, &contact.access()).ok()
 }
 
-/// The host that leads the server of this name; empty if there is none.
+/// The host that leads the server of this name, or its first member; empty if there is none.
 pub fn leader_of(outside: &mut Outside, name: &str) -> String {
     let leader = status(outside).and_then(|status| {
         let server = status
             .servers
             .iter()
             .find(|server| server.about.name.as_deref() == Some(name))?;
-        Some(status.host_name(server.leader?).to_owned())
+        let mut replicas = server.replicas.iter();
+        let member = replicas.find(|(_, replica)| server.is_member(replica));
+        let host = server.leader.or(member.map(|(host, _)| *host))?;
+        Some(status.host_name(host).to_owned())
     });
     leader.unwrap_or_default()
 }
