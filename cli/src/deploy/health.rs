@@ -39,20 +39,28 @@ impl Health {
         if !self.is_alive(host) {
             return None;
         }
-        self.list("servers").find_map(|server| {
-            let is_in = |list| names(server, list).any(|one| one == host);
-            let serves = is_in("hosts") && !is_in("missing");
-            // One of two is needed in any case.
-            let has_others = names(server, "hosts").count() > 2;
-            let tolerates = server.get("effective_tolerance").and_then(Value::as_u64);
-            let is_available = text(server, "state") == "available";
-            (serves && is_available && has_others && tolerates == Some(0)).then(|| {
-                let missing: Vec<&str> = names(server, "missing").collect();
-                let missing = missing.join(", ");
-                format!("{} needs it, without {missing}", title(server))
+        self.list("servers")
+            .filter(|server| !waits_for_upgrade(server))
+            .find_map(|server| {
+                let is_in = |list| names(server, list).any(|one| one == host);
+                let serves = is_in("hosts") && !is_in("missing");
+                // One of two is needed in any case.
+                let has_others = names(server, "hosts").count() > 2;
+                let tolerates = server.get("effective_tolerance").and_then(Value::as_u64);
+                let is_available = text(server, "state") == "available";
+                (serves && is_available && has_others && tolerates == Some(0)).then(|| {
+                    let missing: Vec<&str> = names(server, "missing").collect();
+                    let missing = missing.join(", ");
+                    format!("{} needs it, without {missing}", title(server))
+                })
             })
-        })
     }
+}
+
+/// Replicas of `protocol logical` that have the new build join only when the last member has it.
+fn waits_for_upgrade(server: &Value) -> bool {
+    let mut replicas = server["replicas"].as_array().into_iter().flatten();
+    server["protocol"] == "logical" && replicas.any(|replica| replica["outdated"] == true)
 }
 
 fn text<'a>(value: &'a Value, name: &str) -> &'a str {
@@ -83,6 +91,15 @@ mod tests {
                              "missing":[{missing}],"effective_tolerance":{tolerates}}}]}}"#
         );
         Health::read(&text).unwrap()
+    }
+
+    #[test]
+    fn the_last_member_of_a_logical_server_may_get_the_build_that_the_others_have() {
+        let mut health = status(true, "available", r#""b","c""#, 0);
+        health.0["servers"][0]["protocol"] = "logical".into();
+        assert!(health.needs("a").is_some());
+        health.0["servers"][0]["replicas"] = serde_json::json!([{"outdated": true}]);
+        assert_eq!(health.needs("a"), None);
     }
 
     #[test]

@@ -21,13 +21,13 @@ impl ClusterStatus {
             hosts.contains(&host) && (*durable || hosts.len() > 1)
         };
         self.servers.iter().filter(is_here).find_map(|server| {
+            if server.availability != Availability::Available {
+                return Some(format!("{} is not available", server.title()));
+            }
             // It waits for the other hosts to get its build, so these must not wait for it.
             let is_outdated = server.replica(host).is_some_and(|replica| replica.outdated);
             if is_outdated && server.about.protocol == Replication::Logical {
                 return None;
-            }
-            if server.availability != Availability::Available {
-                return Some(format!("{} is not available", server.title()));
             }
             let is_missing = server.missing.contains(&host);
             is_missing.then(|| format!("its replica of {} is not level yet", server.title()))
