@@ -27,10 +27,11 @@ pub struct Target {
 }
 
 /// All of them.
-pub const TARGETS: [Target; 10] = [
+pub const TARGETS: [Target; 11] = [
     Target::new("frames", targets::frames, 3_000),
     Target::new("peers", targets::peers, 3_000),
     Target::new("carriers", targets::carriers, 3_000),
+    Target::new("logical", targets::logical, 3_000),
     Target::new("clients", targets::clients, 3_000),
     Target::new("directory", targets::directory, 3_000),
     Target::new("log", targets::log, 300),

@@ -1,6 +1,7 @@
 //! Bytes that are right, of each kind: what is kept in `seeds`.
 
 mod carriers;
+mod logical;
 mod status;
 
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use cmsl_runtime::wire::{Wire, Writer, frame};
 use super::service::{blank, execute};
 use super::targets::OWNER;
 use carriers::carriers;
+use logical::logical;
 use status::status;
 
 /// Names and bytes for a target.
@@ -41,6 +43,7 @@ pub fn samples(target: &str) -> Vec<(String, Vec<u8>)> {
         "frames" => numbered(frames()).collect(),
         "peers" => numbered(peers()).collect(),
         "carriers" => numbered(carriers()).collect(),
+        "logical" => numbered(logical()).collect(),
         "clients" => numbered(clients()).collect(),
         "directory" => numbered(directory()).collect(),
         "log" => numbered(vec![log()]).collect(),

@@ -14,7 +14,7 @@ use cmsl_runtime::message::{ToClient, ToKernel, ToPeer};
 use cmsl_runtime::protocol::executive::{
     Config, Configuration, Executive, Message, Record, Recovered,
 };
-use cmsl_runtime::protocol::{Bytes, Device};
+use cmsl_runtime::protocol::{Bytes, Device, multicast};
 use cmsl_runtime::storage::disk::{Disk, Simulated};
 use cmsl_runtime::storage::{Log, Owner, Store};
 use cmsl_runtime::transport::udp::{Notice, Sources as Senders};
@@ -81,6 +81,16 @@ pub(super) fn carriers(bytes: &[u8]) {
     let mut senders = Senders::default();
     senders.told(HostId(1), Secret::of([9; 32]), 0);
     assert_eq!(senders.open(&mut bytes.to_vec()), None);
+}
+
+/// What the devices of `protocol logical` send and store.
+pub(super) fn logical(bytes: &[u8]) {
+    if let Ok(messages) = multicast::Message::all(bytes) {
+        let again: Vec<u8> = messages.iter().flat_map(Wire::to_bytes).collect();
+        assert_eq!(multicast::Message::all(&again), Ok(messages));
+    }
+    stable::<multicast::Record>(bytes);
+    stable::<multicast::Group>(bytes);
 }
 
 /// What clients send, and what they are sent.
