@@ -1,11 +1,17 @@
 //! How the packets of a server on `protocol logical` travel, on networks that block or lose them.
 
-use crate::harness::{APPEND, Cluster, all, append, call, ledger, until, with_ledger};
+use crate::greedy;
+use crate::harness::{
+    APPEND, Cluster, all, append, call, free_addresses, ledger, until, with_ledger,
+};
 use crate::members::{Host, invite};
 use crate::network::Network;
+use cmsl_runtime::call::method;
 use cmsl_runtime::client::{Client, ServerSpec};
 use cmsl_runtime::contact::Contact;
+use cmsl_runtime::embed::HostBuilder;
 use cmsl_runtime::identity::{Replication, ServerId};
+use cmsl_runtime::program::Program;
 use cmsl_runtime::status::{self, ClusterStatus};
 use cmsl_runtime::transport::Carrier::{self, Multicast, Tcp, Udp};
 use cmsl_tests::cluster::load::enter;
@@ -13,6 +19,7 @@ use rustix::net::{AddressFamily, RecvFlags, SocketType, eth, recv, socket};
 use rustix::process::Signal;
 use std::net::UdpSocket;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use tempfile::TempDir;
 
 const HOSTS: usize = 3;
@@ -268,4 +275,58 @@ fn no_port_is_opened_before_it_is_needed_and_one_that_is_taken_means_tcp() {
         if from == 2 || to == 2 { Udp } else { Multicast }
     });
     caller.has_lost_nothing();
+}
+
+fn finished<T>(future: impl Future<Output = T>) -> T {
+    let (mut future, mut context) = (Box::pin(future), Context::from_waker(Waker::noop()));
+    until("a host", || match future.as_mut().poll(&mut context) {
+        Poll::Ready(outcome) => Some(outcome),
+        Poll::Pending => None,
+    })
+}
+
+#[test]
+fn a_host_within_a_process_gives_its_port_back() {
+    static PROGRAM: Program = Program {
+        name: "within",
+        fingerprint: "1",
+        classes: &[greedy::CLASS],
+        main: |_| 0,
+    };
+    let (addresses, folder) = (free_addresses(HOSTS), TempDir::new().unwrap());
+    let peers = [0, 1, 2].map(|host| format!("h{host}={}", addresses[host]));
+    let nodes = [0, 1, 2].map(|host| {
+        let builder = HostBuilder::new(&PROGRAM, &greedy::CODE, format!("h{host}"))
+            .listen(addresses[host])
+            .peers(peers.join(","))
+            .data(folder.path().join(host.to_string()))
+            .log("warnings");
+        finished(builder.spawn()).unwrap()
+    });
+    let ask = || status::ask(&addresses).ok();
+    until("a directory on all hosts", || {
+        (ask()?.servers.first()?.effective_tolerance == 1).then_some(())
+    });
+    let spec = ServerSpec {
+        class: "greedy".to_owned(),
+        args: method("greedy()").to_le_bytes().to_vec(),
+        protocol: Replication::Logical,
+        ..ledger(3)
+    };
+    let mut client = Client::connect(&addresses).unwrap();
+    let server = client.create(&spec).unwrap()[0];
+    until("multicast", || {
+        call(&mut client, server, method("long add()"), &[]).unwrap();
+        let hosts = ask()?.answered;
+        let last = &hosts.get(2)?.1.carriers;
+        last.iter().any(|(_, by)| *by == Multicast).then_some(())
+    });
+    assert!(UdpSocket::bind(addresses[2]).is_err());
+    finished(nodes[2].stop()).unwrap();
+    // A process that another test is starting holds all our sockets for a moment.
+    until("the port", || UdpSocket::bind(addresses[2]).ok());
+    drop(client);
+    for node in &nodes[..2] {
+        finished(node.stop()).unwrap();
+    }
 }

@@ -32,7 +32,8 @@ pub const CLASS: ServerClass = ServerClass {
     first_calls: &[],
 };
 
-static CODE: Code = Code {
+/// What its objects are.
+pub static CODE: Code = Code {
     classes: &[Greedy::INFO],
     positions: &[],
 };

@@ -7,6 +7,7 @@ mod carriers;
 mod disks;
 mod faults;
 mod garbage;
+mod greedy;
 mod histories;
 mod keys;
 mod large;
