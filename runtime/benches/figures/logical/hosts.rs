@@ -102,6 +102,8 @@ impl Hosts {
         call().map_err(text)?;
         let start = Instant::now();
         fault(&mut self.kernels[members[1]]);
+        // A call could overtake the signal.
+        std::thread::sleep(Duration::from_millis(5));
         call().map_err(text)?;
         Ok(start.elapsed().as_secs_f64() * 1e3)
     }
