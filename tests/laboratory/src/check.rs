@@ -65,3 +65,36 @@ pub fn all() -> Vec<Box<dyn Property>> {
         Box::new(nested::Nested),
     ]
 }
+
+/// Those that hold whichever protocol keeps the replicas in step.
+pub(crate) fn of_any_protocol() -> Vec<Box<dyn Property>> {
+    vec![
+        Box::new(once::Once::default()),
+        Box::new(hashes::Hashes::default()),
+        Box::new(agreement::Agreement),
+        Box::new(liveness::Liveness),
+        Box::new(linearizable::Linearizable),
+        Box::new(time::Time),
+        Box::new(nested::Nested),
+    ]
+}
+
+/// Shows the properties what happened, and keeps the first violation.
+pub(crate) fn observe(
+    properties: &mut [Box<dyn Property>],
+    history: &History,
+    observation: &Observation<'_>,
+    violation: &mut Option<Violation>,
+) {
+    for property in properties {
+        if violation.is_some() {
+            return;
+        }
+        if let Err(what) = property.observe(observation, history) {
+            *violation = Some(Violation {
+                property: property.name(),
+                what,
+            });
+        }
+    }
+}

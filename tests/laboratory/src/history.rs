@@ -99,6 +99,25 @@ pub struct History {
 }
 
 impl History {
+    /// A client makes a request.
+    pub(crate) fn invoke(&mut self, id: RequestId, call: Call, now: Time) {
+        let operation = Operation {
+            call,
+            invoked: now,
+            answered: None,
+            issued: Number(0),
+            given_up: false,
+        };
+        self.operations.insert(id, operation);
+    }
+
+    /// A client stopped waiting.
+    pub(crate) fn withdraw(&mut self, id: RequestId) {
+        if let Some(operation) = self.operations.get_mut(&id) {
+            operation.given_up = true;
+        }
+    }
+
     /// The devices of the group when a number was to be given.
     #[must_use]
     pub fn group(&self, number: Number) -> &[Device] {

@@ -145,6 +145,7 @@ impl Host {
             id,
             call,
             journaled,
+            ..
         } = &operation
         {
             if self.busy_until == Time::ZERO && random.one_in(slow_one_in) {

@@ -7,9 +7,12 @@
 //! one chosen effect. [`exhaustive`] searches all states of a small group. One seed gives one
 //! trace: nothing here reads a clock or draws randomness from elsewhere.
 //!
+//! All that is about Executive Paxos; [`logical`] has the runs of the other protocol.
+//!
 //! A disturbance counts as a *fault* only if it had an effect: a crash of a device that was up, a
 //! cut that kept a message back, a pause or a disk stall that something waited for.
 
+mod agenda;
 mod bank;
 pub mod check;
 mod client;
@@ -21,6 +24,7 @@ pub mod group;
 mod history;
 mod host;
 pub mod linearizable;
+pub mod logical;
 mod network;
 mod payout;
 pub mod replica;

@@ -8,7 +8,7 @@ use cmsl_laboratory::every_effect::{Crashes, crash_at_every_effect};
 use cmsl_laboratory::exhaustive::{Bounds, Searched, search};
 use cmsl_laboratory::linearizable::{Verdict, judge};
 use cmsl_laboratory::seeds::{Seeds, plan};
-use cmsl_laboratory::{Counts, Plan, record, run, scenarios};
+use cmsl_laboratory::{Counts, Plan, logical, record, run, scenarios};
 
 #[path = "../../cluster/program.rs"]
 mod ledger;
@@ -24,6 +24,8 @@ const USAGE: &str = "usage: laboratory COMMAND
   states [COUNT]      all states of three devices, up to so many
   disks COUNT         a program with hosts on simulated disks, for so many seeds; `disks COUNT beyond` lets more
                       fail than its tolerance promises to survive
+  logical FROM COUNT  as `seeds`, for the protocol `logical`; a single one with its faults and epochs
+  logical minutes N   new seeds of it for so long
 
 It ends with status 1 if something was found.";
 
@@ -45,6 +47,21 @@ fn main() -> ExitCode {
         (["seeds", _, _], [seed, 1]) => one_seed(*seed),
         (["seeds", _, _], [from, count]) => seeds(*from, *count),
         (["groups", _, _], [from, count]) => groups(*from, *count),
+        (["logical", "minutes", _], [minutes]) => {
+            let end = Instant::now() + Duration::from_secs(minutes * 60);
+            logical_seeds(
+                (new_seed()..).take_while(|_| Instant::now() < end),
+                FINDINGS_MAX,
+            )
+        }
+        (["logical", _, _], [seed, 1]) => {
+            logical::run(*seed)
+                .log
+                .iter()
+                .for_each(|line| println!("{line}"));
+            logical_seeds(*seed..=*seed, 1)
+        }
+        (["logical", _, _], [from, count]) => logical_seeds(*from..from + count, 1),
         (["histories", _], [count]) => histories(*count),
         (["crashes"], []) => tell_crashes(&crash_at_every_effect(&scenarios::all())),
         (["states"], []) => tell_states(&states(STATES)),
@@ -101,6 +118,29 @@ fn seeds(from: u64, count: u64) -> usize {
     0
 }
 
+fn logical_seeds(seeds: impl Iterator<Item = u64>, findings_max: usize) -> usize {
+    let (mut all, mut found) = (logical::Figures::default(), 0);
+    for seed in seeds {
+        let report = logical::run(seed);
+        all.add(&report.figures);
+        if let Some(violation) = report.violation {
+            println!("found: seed {seed}: {violation}");
+            found += 1;
+        }
+        if found == findings_max {
+            break;
+        }
+    }
+    print!("{all}");
+    found
+}
+
+/// Another one each time: the tests have the first ones.
+fn new_seed() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    1_000 * since.unwrap_or_default().as_secs()
+}
+
 /// What can be found by looking at clients alone.
 fn histories(count: u64) -> usize {
     let found = (0..count).find(|seed| {
@@ -151,9 +191,7 @@ fn campaign(minutes: u64) -> usize {
     let mut found = tell_states(&states(STATES / part));
     found += tell_crashes(&crash_at_every_effect(&scenarios::all()));
     let mut all = Seeds::default();
-    // Others each time: the tests have the first ones.
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    let mut seed = 1_000 * since.unwrap_or_default().as_secs();
+    let mut seed = new_seed();
     while begun.elapsed() < end && all.violations.len() < FINDINGS_MAX {
         all.add(seed, || begun.elapsed());
         seed += 1;

@@ -77,6 +77,12 @@ impl Network {
         self.cut(other, one);
     }
 
+    /// Whether the link from one device to another is not cut.
+    #[must_use]
+    pub fn is_whole(&self, from: usize, to: usize) -> bool {
+        self.cut.get(from * self.devices + to) != Some(&true)
+    }
+
     /// Repairs all links.
     pub fn mend(&mut self) {
         self.cut.fill(false);
@@ -92,12 +98,7 @@ impl Network {
         random: &mut Random,
     ) -> [Option<Time>; 2] {
         self.traffic.sent += 1;
-        if self
-            .cut
-            .get(from * self.devices + to)
-            .copied()
-            .unwrap_or(false)
-        {
+        if !self.is_whole(from, to) {
             self.traffic.cut += 1;
             self.cut_now += 1;
             return [None, None];

@@ -11,7 +11,7 @@ use cmsl_runtime::protocol::{Bytes, Journaled, RequestId, Step, Ticket};
 use cmsl_runtime::wire::{Reader, Writer};
 
 /// The other server; there is one.
-const OUTSIDE: u64 = 99;
+pub const OUTSIDE: u64 = 99;
 
 /// How many calls the method makes.
 const CALLS: usize = 2;

@@ -11,7 +11,7 @@ use cmsl_runtime::clock::Time;
 use cmsl_runtime::object::{self, Environment, Service, Verdict};
 use cmsl_runtime::protocol::executive::{Config, Executive};
 use cmsl_runtime::protocol::{
-    self, Bytes, Execution, Input, Journaled, Number, Output, Protocol, RequestId, Ticket,
+    self, Bytes, Execution, Input, Journaled, Number, Output, Protocol, RequestId, Stamped, Ticket,
 };
 
 use cmsl_runtime::wire::Part;
@@ -20,10 +20,10 @@ use crate::disk::Disk;
 use crate::payout::Post;
 
 /// One device, its service and its disk.
-#[derive(Debug, Clone, Default)]
-pub struct Replica<S> {
+#[derive(Debug, Clone)]
+pub struct Replica<S, P = Executive> {
     /// The running device; none while it is down.
-    pub device: Option<Executive>,
+    pub device: Option<P>,
     /// The disk, which survives a crash.
     pub disk: Disk,
     /// The replicated service.
@@ -44,6 +44,10 @@ pub enum Operation {
         call: Bytes,
         /// What the journal says.
         journaled: Option<Box<Journaled>>,
+        /// The time for the method.
+        time: Time,
+        /// What is fixed for it, if all replicas execute it.
+        stamped: Option<Stamped>,
     },
     /// Apply a delta.
     Apply(Bytes),
@@ -72,6 +76,17 @@ pub enum Done {
     Damaged(String),
 }
 
+impl<S: Default, P> Default for Replica<S, P> {
+    fn default() -> Self {
+        Replica {
+            device: None,
+            disk: Disk::default(),
+            service: S::default(),
+            operations: VecDeque::new(),
+        }
+    }
+}
+
 impl<S: Service + Default> Replica<S> {
     /// Starts the device with what its disk holds; gives what it asks for at once.
     ///
@@ -85,13 +100,6 @@ impl<S: Service + Default> Replica<S> {
         let device = Executive::recover(config, seed, now, &recovered, &mut out);
         self.device = Some(device.expect("it reads what it wrote"));
         self.perform_all(out, now, seed)
-    }
-
-    /// The process is gone, and with it everything that is not on the disk.
-    pub fn stop(&mut self) {
-        self.device = None;
-        self.service = S::default();
-        self.operations.clear();
     }
 
     /// Hands in an event, and does at once all that follows from it on the disk and in the service.
@@ -153,6 +161,15 @@ impl<S: Service + Default> Replica<S> {
             Done::Damaged(what) => panic!("{what}"),
         }
     }
+}
+
+impl<S: Service + Default, P> Replica<S, P> {
+    /// The process is gone, and with it everything that is not on the disk.
+    pub fn stop(&mut self) {
+        self.device = None;
+        self.service = S::default();
+        self.operations.clear();
+    }
 
     /// Takes what is for the service; gives back what is not.
     pub fn take(&mut self, output: Output) -> Option<Output> {
@@ -162,8 +179,11 @@ impl<S: Service + Default> Replica<S> {
                 id,
                 call,
                 journaled,
-                ..
+                time,
+                stamped,
             } => Operation::Execute {
+                time,
+                stamped,
                 ticket,
                 id,
                 call,

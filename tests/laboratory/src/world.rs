@@ -1,8 +1,8 @@
 //! One simulated run: the events in the order of their times, and what they do.
 
-mod agenda;
 mod clients;
 mod effects;
+mod event;
 mod members;
 mod outside;
 mod scripted;
@@ -11,12 +11,13 @@ mod trouble;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use agenda::{Agenda, Event};
+use event::Event;
 
-use super::check::{self, Property, Violation};
+use super::agenda::Agenda;
+use super::check::{self, Property, Violation, observe};
 use super::client::{Action, Client};
 use super::faults::{self, Copies, Counts, Fault, Plan, Swarm};
-use super::history::{History, Observation, Operation};
+use super::history::{History, Observation};
 use super::host::Host;
 use super::network::{Network, Traffic};
 use super::payout::Post;
@@ -79,7 +80,7 @@ struct World {
     swarm: Swarm,
     random: Random,
     now: Time,
-    events: Agenda,
+    events: Agenda<Event>,
     hosts: Vec<Host>,
     network: Network,
     /// When the links that are cut are whole again.
@@ -443,23 +444,4 @@ fn digest(bytes: &[u8]) -> u64 {
     // Eight bytes cannot overflow what one division makes small.
     let eight = |sum, eight: &[u8]| eight.iter().fold(sum, add) % PRIME;
     rest.chunks(8).fold(0, eight) * 31 % PRIME + u64::from(*last)
-}
-
-fn observe(
-    properties: &mut [Box<dyn Property>],
-    history: &History,
-    observation: &Observation<'_>,
-    violation: &mut Option<Violation>,
-) {
-    for property in properties {
-        if violation.is_some() {
-            return;
-        }
-        if let Err(what) = property.observe(observation, history) {
-            *violation = Some(Violation {
-                property: property.name(),
-                what,
-            });
-        }
-    }
 }

@@ -8,6 +8,7 @@ mod figure_8;
 mod forgotten;
 mod founding;
 mod lab;
+mod logical;
 mod recovery;
 mod second_opinion;
 mod seeds;

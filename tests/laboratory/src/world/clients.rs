@@ -59,7 +59,7 @@ impl World {
         }
         if why == Refusal::NeedsCommand {
             let session = asker.session();
-            self.withdraw(RequestId { session, sequence });
+            self.history.withdraw(RequestId { session, sequence });
         }
         self.client_event(client);
     }
@@ -85,16 +85,7 @@ impl World {
         asker.turn(now, &mut self.random, &mut actions);
         for action in actions {
             match action {
-                Action::Invoke(id, call) => {
-                    let operation = Operation {
-                        call,
-                        invoked: now,
-                        answered: None,
-                        issued: Number(0),
-                        given_up: false,
-                    };
-                    self.history.operations.insert(id, operation);
-                }
+                Action::Invoke(id, call) => self.history.invoke(id, call, now),
                 Action::Send(to, request) => {
                     let home = self.clients.get(client).map_or(0, Client::home);
                     for at in self.route(home, usize::from(to.0)) {
@@ -107,16 +98,9 @@ impl World {
                         self.at(at, event);
                     }
                 }
-                Action::GiveUp(id) => self.withdraw(id),
+                Action::GiveUp(id) => self.history.withdraw(id),
             }
         }
         self.client_event(client);
-    }
-
-    /// A client stopped waiting.
-    fn withdraw(&mut self, id: RequestId) {
-        if let Some(operation) = self.history.operations.get_mut(&id) {
-            operation.given_up = true;
-        }
     }
 }

@@ -1,0 +1,57 @@
+//! What is to happen, in the order of the times, and of being planned at equal times.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use cmsl_runtime::clock::Time;
+
+/// The events to come. They lie still while their places in the order move, as they are much
+/// larger.
+#[derive(Debug)]
+pub struct Agenda<Event> {
+    order: BinaryHeap<Reverse<(Time, u64, usize)>>,
+    events: Vec<Option<Event>>,
+    free: Vec<usize>,
+    count: u64,
+}
+
+impl<Event> Default for Agenda<Event> {
+    fn default() -> Self {
+        Agenda {
+            order: BinaryHeap::new(),
+            events: Vec::new(),
+            free: Vec::new(),
+            count: 0,
+        }
+    }
+}
+
+impl<Event> Agenda<Event> {
+    /// When the next event is.
+    pub fn next_time(&self) -> Time {
+        self.order
+            .peek()
+            .map_or(Time::NEVER, |Reverse((time, ..))| *time)
+    }
+
+    /// Plans an event.
+    pub fn push(&mut self, time: Time, event: Event) {
+        self.count += 1;
+        let at = self.free.pop().unwrap_or_else(|| {
+            self.events.push(None);
+            self.events.len() - 1
+        });
+        if let Some(place) = self.events.get_mut(at) {
+            *place = Some(event);
+        }
+        self.order.push(Reverse((time, self.count, at)));
+    }
+
+    /// The next event.
+    pub fn pop(&mut self) -> Option<(Time, Event)> {
+        let Reverse((time, _, at)) = self.order.pop()?;
+        self.free.push(at);
+        let event = self.events.get_mut(at)?.take()?;
+        Some((time, event))
+    }
+}

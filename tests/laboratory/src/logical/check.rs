@@ -1,0 +1,128 @@
+//! The checkers of this protocol, beside those that hold for any. They see what devices send, write
+//! and deliver, and what the directory decides.
+
+mod deliveries;
+mod epochs;
+mod holds;
+
+use cmsl_runtime::protocol::multicast::{Group, Logical, Message, PACKET_BYTES_MAX, Storage};
+use cmsl_runtime::protocol::{Device, Output, Protocol};
+
+use crate::check::{self, Property};
+use crate::payout::Post;
+use crate::{History, Observation, Violation};
+use deliveries::Deliveries;
+use epochs::Epochs;
+use holds::Holds;
+
+/// All checkers of a run.
+pub(super) struct Checkers {
+    /// The first property that did not hold.
+    pub violation: Option<Violation>,
+    pub history: History,
+    pub deliveries: Deliveries,
+    pub holds: Holds,
+    epochs: Epochs,
+    properties: Vec<Box<dyn Property>>,
+}
+
+impl Checkers {
+    pub(super) fn new(group: &Group, storage: Storage) -> Checkers {
+        Checkers {
+            violation: None,
+            history: History::default(),
+            deliveries: Deliveries::default(),
+            holds: Holds::new(storage),
+            epochs: Epochs::new(group),
+            properties: check::of_any_protocol(),
+        }
+    }
+
+    /// Keeps the first violation.
+    pub(super) fn judge(&mut self, property: &'static str, verdict: Result<(), String>) {
+        if let Err(what) = verdict {
+            self.violation.get_or_insert(Violation { property, what });
+        }
+    }
+
+    pub(super) fn observe(&mut self, observation: &Observation<'_>) {
+        check::observe(
+            &mut self.properties,
+            &self.history,
+            observation,
+            &mut self.violation,
+        );
+    }
+
+    /// The directory has changed the group.
+    pub(super) fn decided(&mut self, group: &Group) {
+        let verdict = self.epochs.decided(group);
+        self.judge("epochs", verdict);
+    }
+
+    /// A replica has ended.
+    pub(super) fn closed(&mut self, device: Device) {
+        self.deliveries.closed(device);
+        self.holds.closed(device);
+        self.epochs.closed(device);
+    }
+
+    /// A method calls the other server, which takes calls of one identity for the same.
+    pub(super) fn posted(&mut self, post: Post) {
+        let (known, _) = *self.history.posts.entry(post.id).or_insert((post, 0));
+        if known != post {
+            self.judge(
+                "nested calls",
+                Err(format!("{known:?} came again as {post:?}")),
+            );
+        }
+    }
+
+    /// A device has handled an event, with these outputs.
+    pub(super) fn stepped(&mut self, device: Device, logical: &Logical, out: &[Output]) {
+        for output in out {
+            match output {
+                Output::Send { message, .. } => self.sent(device, message),
+                Output::Multicast { packets, .. } => {
+                    for packet in packets {
+                        if packet.len() > PACKET_BYTES_MAX {
+                            self.judge(
+                                "encoding",
+                                Err(format!("a packet of {} bytes", packet.len())),
+                            );
+                        }
+                        self.sent(device, packet);
+                    }
+                }
+                Output::Persist { token, records } => self.holds.written(device, *token, records),
+                _ => {}
+            }
+        }
+        for (number, batch) in self.deliveries.news(device, logical) {
+            let is_first = number > self.deliveries.last();
+            let verdict = self.deliveries.delivered(device, number, &batch);
+            self.judge("one history", verdict);
+            if is_first {
+                match self.epochs.active(logical.status().round) {
+                    Ok(epoch) => self.judge("holds", self.holds.delivered(device, epoch, &batch)),
+                    Err(what) => self.judge("epochs", Err(what)),
+                }
+            }
+        }
+    }
+
+    fn sent(&mut self, from: Device, bytes: &[u8]) {
+        let messages = match Message::all(bytes) {
+            Ok(messages) => messages,
+            Err(error) => return self.judge("encoding", Err(error.to_string())),
+        };
+        for message in messages {
+            let verdict = self.epochs.sent(from, &message);
+            self.judge("epochs", verdict);
+            if let Message::InEpoch(epoch, traffic) = message {
+                let verdict = self.holds.sent(from, epoch, traffic);
+                self.judge("holds", verdict);
+            }
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Holds: nobody delivers what a member does not hold. A member says that it holds only what is on
+//! its disk, if it has one, and within an epoch none of its numbers falls.
+//!
+//! A batch is known here by its seed, since a stamp that no cut has may be used again.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use cmsl_runtime::protocol::multicast::{Ack, Batch, Epoch, Record, Storage, Traffic};
+use cmsl_runtime::protocol::{Bytes, Device, Token};
+use cmsl_runtime::wire::{Reader, Wire};
+
+/// The property.
+#[derive(Default)]
+pub struct Holds {
+    has_disks: bool,
+    /// By epoch and place.
+    sources: BTreeMap<(u64, usize), Source>,
+    /// The last one of each member in each epoch.
+    acks: BTreeMap<(u64, Device), Ack>,
+    /// The batches on their way to each disk, and those that have got there.
+    writing: BTreeMap<Device, VecDeque<(Token, u64)>>,
+    stored: BTreeSet<(Device, u64)>,
+}
+
+/// What a member has sent in an epoch.
+#[derive(Default)]
+struct Source {
+    fragments: u64,
+    /// The beginning of the next batch.
+    bytes: Vec<u8>,
+    batches: Vec<u64>,
+}
+
+impl Holds {
+    pub(super) fn new(storage: Storage) -> Holds {
+        Holds {
+            has_disks: storage != Storage::Volatile,
+            ..Holds::default()
+        }
+    }
+
+    pub(super) fn written(&mut self, device: Device, token: Token, records: &[Bytes]) {
+        for record in records {
+            if let Ok(Record::Held(batch) | Record::Cut(batch)) = Reader::new(record).value() {
+                self.writing
+                    .entry(device)
+                    .or_default()
+                    .push_back((token, batch.seed));
+            }
+        }
+    }
+
+    /// The writes of a device up to this one are on its disk.
+    pub fn durable(&mut self, device: Device, token: Token) {
+        let writing = self.writing.entry(device).or_default();
+        while let Some((_, batch)) = writing.pop_front_if(|(written, _)| *written <= token) {
+            self.stored.insert((device, batch));
+        }
+    }
+
+    pub(super) fn closed(&mut self, device: Device) {
+        self.writing.remove(&device);
+    }
+
+    fn is_unwritten(&self, device: Device, batch: u64) -> bool {
+        self.has_disks && !self.stored.contains(&(device, batch))
+    }
+
+    pub(super) fn sent(
+        &mut self,
+        from: Device,
+        epoch: u64,
+        traffic: Traffic,
+    ) -> Result<(), String> {
+        match traffic {
+            Traffic::Data(fragment) => {
+                let source = self.sources.entry((epoch, fragment.source)).or_default();
+                if fragment.number > source.fragments {
+                    source.fragments = fragment.number;
+                    source.bytes.extend_from_slice(&fragment.bytes);
+                    if fragment.is_last {
+                        let batch = Batch::from_bytes(&std::mem::take(&mut source.bytes));
+                        source
+                            .batches
+                            .push(batch.map_err(|error| error.to_string())?.seed);
+                    }
+                }
+                Ok(())
+            }
+            Traffic::Ack { ack, .. } => self.acknowledged(from, epoch, ack),
+            Traffic::Nak(_) => Ok(()),
+        }
+    }
+
+    fn acknowledged(&mut self, from: Device, epoch: u64, ack: Ack) -> Result<(), String> {
+        fn numbers(ack: &Ack) -> impl Iterator<Item = &u64> {
+            ack.holds.iter().chain(&ack.asked).chain([&ack.sent])
+        }
+        match self.acks.get(&(epoch, from)) {
+            Some(before) if *before == ack => return Ok(()),
+            Some(before)
+                if numbers(before)
+                    .zip(numbers(&ack))
+                    .any(|(old, new)| old > new) =>
+            {
+                return Err(format!("device {from} says {ack:?} after {before:?}"));
+            }
+            _ => {}
+        }
+        for (place, count) in ack.holds.iter().enumerate() {
+            let source = self.sources.get(&(epoch, place));
+            let last =
+                source.and_then(|source| source.batches.get((*count as usize).checked_sub(1)?));
+            if last.is_some_and(|batch| self.is_unwritten(from, *batch)) {
+                return Err(format!(
+                    "device {from} says {ack:?} before that is on its disk"
+                ));
+            }
+        }
+        self.acks.insert((epoch, from), ack);
+        Ok(())
+    }
+
+    /// A device is the first to deliver a batch: one of this epoch, or of its cut.
+    pub(super) fn delivered(
+        &self,
+        device: Device,
+        epoch: &Epoch,
+        batch: &Batch,
+    ) -> Result<(), String> {
+        let sent = epoch.place(batch.stamp.device).and_then(|place| {
+            let batches = &self.sources.get(&(epoch.number, place))?.batches;
+            Some((
+                place,
+                batches.iter().rposition(|seed| *seed == batch.seed)? as u64,
+            ))
+        });
+        let lacks = |member: &Device| {
+            let ack = self.acks.get(&(epoch.number, *member));
+            let has_said =
+                |(place, before): (usize, u64)| ack.is_some_and(|ack| ack.holds[place] > before);
+            !sent.is_none_or(has_said) || self.is_unwritten(*member, batch.seed)
+        };
+        match epoch.devices().find(lacks) {
+            Some(member) => Err(format!(
+                "device {device} delivered {}, which {member} does not hold",
+                batch.stamp
+            )),
+            None => Ok(()),
+        }
+    }
+}

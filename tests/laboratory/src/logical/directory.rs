@@ -1,0 +1,160 @@
+//! The directory, and how hosts follow it and watch each other.
+//!
+//! The directory decides at once, but what goes to it and comes from it passes the network. So a
+//! host knows some earlier entry, and opens and closes its replica by that.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cmsl_runtime::protocol::multicast::{Epoch, Group, Member, Proposal, Storage};
+use cmsl_runtime::protocol::{Device, Input};
+
+use super::{Cluster, Event, Local, device};
+use crate::Unsynced;
+
+/// Hosts probe each other so often, and suspect one that was silent for so long.
+const PROBE: Duration = Duration::from_millis(50);
+const SILENCE: Duration = Duration::from_millis(250);
+
+/// What the directory says of the server.
+#[derive(Debug, Clone)]
+pub(super) struct Entry {
+    pub group: Group,
+    pub wanted: BTreeSet<Device>,
+}
+
+impl Entry {
+    /// The first so many hosts are members, as they are after their first start.
+    pub(super) fn first(members: usize) -> Entry {
+        let devices = (0..members).map(device);
+        let member = |device| Member {
+            device,
+            incarnation: 1,
+        };
+        Entry {
+            group: Group::new(devices.clone().map(member).collect()),
+            wanted: devices.collect(),
+        }
+    }
+}
+
+impl Cluster {
+    /// What the directory has decided about the members.
+    #[must_use]
+    pub fn group(&self) -> &Group {
+        &self.entry().group
+    }
+
+    pub(super) fn entry(&self) -> &Entry {
+        self.directory.last().expect("it begins with one")
+    }
+
+    /// The members are to be on these hosts.
+    pub fn want(&mut self, hosts: &[usize]) {
+        self.note(format_args!("wanted are {hosts:?}"));
+        self.publish(Entry {
+            group: self.group().clone(),
+            wanted: hosts.iter().copied().map(device).collect(),
+        });
+    }
+
+    pub(super) fn decide(&mut self, proposal: &Proposal) {
+        let Some(group) = self.group().after(proposal) else {
+            return;
+        };
+        let epoch = group.latest();
+        let hosts: Vec<u16> = epoch.devices().map(|device| device.0).collect();
+        let stage = if group.next.is_some() {
+            "epochs begun"
+        } else {
+            "epochs made active"
+        };
+        self.note(format_args!("{stage}: {} of {hosts:?}", epoch.number));
+        self.figures.count(stage, 1);
+        self.checkers.decided(&group);
+        let wanted = self.entry().wanted.clone();
+        self.publish(Entry { group, wanted });
+    }
+
+    fn publish(&mut self, entry: Entry) {
+        self.directory.push(entry);
+        (0..self.hosts.len()).for_each(|index| self.inform(index));
+    }
+
+    /// Sends a host one of the entries that it does not know.
+    fn inform(&mut self, index: usize) {
+        let latest = self.directory.len() - 1;
+        let behind = latest - self.hosts[index].known;
+        if behind > 0 {
+            let entry = Local::Entry(latest - self.random.below(behind as u64) as usize);
+            self.send(self.hosts.len(), index, &Event::At(index, entry));
+        }
+    }
+
+    /// Brings the replica of a host in line with the entry that the host knows.
+    pub(super) fn reconcile(&mut self, index: usize) {
+        let host = &self.hosts[index];
+        let Entry { group, wanted } = self.directory[host.known].clone();
+        let me = device(index);
+        let is_open = host.replica.device.is_some();
+        if wanted.contains(&me) || group.devices().any(|member| member == me) {
+            if !is_open {
+                self.open(index, &group);
+            }
+            self.drive(index, Input::Members { devices: wanted });
+            self.drive(index, Input::Group(&group));
+        } else if is_open && self.may_end(index) {
+            self.count("replicas closed", index);
+            self.close(index, Unsynced::Kept);
+        }
+    }
+
+    /// Whether the state survives if this host forgets all: each epoch that may count has another
+    /// member that has forgotten nothing of it.
+    pub(super) fn may_forget(&self, index: usize) -> bool {
+        let survives = |epoch: &Epoch| {
+            let mut members = epoch.devices().map(|device| usize::from(device.0));
+            members.any(|other| other != index && self.hosts[other].forgot < epoch.number)
+        };
+        survives(&self.group().active) && survives(self.group().latest())
+    }
+
+    /// Whether the state survives the end of this replica.
+    pub(super) fn may_end(&self, index: usize) -> bool {
+        self.setup.storage != Storage::Volatile || self.may_forget(index)
+    }
+
+    pub(super) fn probe(&mut self, index: usize) {
+        let (now, next) = (self.now, Local::Probe(self.hosts[index].incarnation));
+        self.events.push(now + PROBE, Event::At(index, next));
+        for other in 0..self.hosts.len() {
+            if self.network.is_whole(index, other) {
+                self.hosts[other].heard[index] = now;
+            }
+        }
+        self.inform(index);
+        self.tell_reachable(index);
+        self.end_if_at_rest(index);
+    }
+
+    /// A host takes another one for failed for so long, whatever it hears.
+    pub fn suspect(&mut self, index: usize, other: usize, time: Duration) {
+        self.hosts[index].suspects_until[other] = self.now + time;
+        if self.hosts[index].paused_until <= self.now {
+            self.tell_reachable(index);
+        }
+    }
+
+    pub(super) fn tell_reachable(&mut self, index: usize) {
+        let (host, now) = (&mut self.hosts[index], self.now);
+        let is_alive = |other: &usize| {
+            now.since(host.heard[*other]) <= SILENCE && host.suspects_until[*other] <= now
+        };
+        let devices: BTreeSet<Device> =
+            (0..self.setup.hosts).filter(is_alive).map(device).collect();
+        if host.reachable.as_ref() != Some(&devices) {
+            host.reachable = Some(devices.clone());
+            self.drive(index, Input::Reachable { devices });
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! What devices ask of their hosts: messages, writes, proposals, replies.
+
+use std::time::Duration;
+
+use cmsl_runtime::clock::Time;
+use cmsl_runtime::protocol::multicast::Storage;
+use cmsl_runtime::protocol::{Bytes, Device, Input, Output, Protocol};
+
+use super::{Cluster, Event, Local, device};
+
+/// A message that comes again does so within this time.
+const REPLAY_MAX: Duration = Duration::from_secs(3);
+
+impl Cluster {
+    /// Hands an event to a device, and does all that can be done at once.
+    pub(super) fn drive(&mut self, index: usize, input: Input<'_>) {
+        self.step(index, input);
+        self.work(index);
+    }
+
+    pub(super) fn step(&mut self, index: usize, input: Input<'_>) {
+        let host = &mut self.hosts[index];
+        if let Some(logical) = &mut host.replica.device {
+            let mut out = Vec::new();
+            logical.step(input, self.now + host.offset, &mut out);
+            self.perform(index, out);
+        }
+    }
+
+    /// Performs outputs in order; a crash may come between any two.
+    pub(super) fn perform(&mut self, index: usize, out: Vec<Output>) {
+        let logical = self.hosts[index].replica.device.as_ref();
+        self.checkers
+            .stepped(device(index), logical.expect("it gave them"), &out);
+        for output in out {
+            let crash_in = self.hosts[index].crash_in.take();
+            if crash_in == Some(0) && self.may_end(index) {
+                return self.crash(index);
+            }
+            let host = &mut self.hosts[index];
+            host.crash_in = crash_in.and_then(|left| left.checked_sub(1));
+            if let Output::Issued { number } | Output::Install { number, .. } = output {
+                host.methods.number = number;
+            }
+            if let Some(output) = host.replica.take(output) {
+                self.effect(index, output);
+            }
+        }
+    }
+
+    fn effect(&mut self, index: usize, output: Output) {
+        let host = &mut self.hosts[index];
+        match output {
+            Output::Send { to, message } => self.transmit(index, to, message),
+            Output::Multicast { to, packets } => {
+                for packet in packets.into_iter().map(Bytes::from) {
+                    for to in &to {
+                        self.transmit(index, *to, Bytes::clone(&packet));
+                    }
+                }
+            }
+            Output::Directory(proposal) => {
+                self.send(index, self.hosts.len(), &Event::Proposal(proposal));
+            }
+            Output::Persist { token, records } => {
+                let done = self.plan_sync(index);
+                self.hosts[index].replica.disk.append(token, records, done);
+            }
+            Output::SaveSnapshot {
+                token, snapshot, ..
+            } => {
+                let done = self.plan_sync(index);
+                self.hosts[index].replica.disk.save(token, &snapshot, done);
+            }
+            Output::Reply { id, reply } => self.answer(index, id, Ok(reply)),
+            Output::Refused { id, why } => self.answer(index, id, Err(why)),
+            Output::Wake { at } => {
+                host.wake = at - host.offset;
+                self.events.push(host.wake, Event::At(index, Local::Wake));
+            }
+            Output::Votes { again: true } => host.storage = Storage::Whole,
+            Output::Drawn { ticket, draw } => host.methods.ordered.push_back((ticket, draw)),
+            Output::Cancel { ticket } => host.methods.cancelled = Some(ticket),
+            Output::Differs {
+                device,
+                number,
+                calls,
+            } => {
+                self.differences.push((index, device, number, calls));
+            }
+            other => unreachable!("{other:?} is for the service, or of the other protocol"),
+        }
+    }
+
+    fn transmit(&mut self, from: usize, to: Device, message: Bytes) {
+        let to = usize::from(to.0);
+        let event = Event::At(to, Local::Message(device(from), message));
+        self.send(from, to, &event);
+        if self.random.one_in(self.setup.swarm.replay_one_in) {
+            self.network.traffic.replayed += 1;
+            let at = self.now + self.random.between(Duration::ZERO, REPLAY_MAX);
+            self.events.push(at, event);
+        }
+    }
+
+    /// When a write that begins now is done.
+    fn plan_sync(&mut self, index: usize) -> Time {
+        let done = self.now + self.random.between(Duration::ZERO, self.setup.swarm.sync);
+        let done = done.max(self.hosts[index].stalled_until);
+        self.events.push(done, Event::At(index, Local::Disk));
+        done
+    }
+
+    pub(super) fn sync(&mut self, index: usize) {
+        if let Some(token) = self.hosts[index].replica.disk.sync(self.now) {
+            self.checkers.holds.durable(device(index), token);
+            self.drive(index, Input::Durable { token });
+        }
+    }
+}

@@ -1,0 +1,245 @@
+//! The service at work: every replica executes, each at its own pace.
+//!
+//! A payout calls another server several times. Each replica learns something else from each call,
+//! and the next amount depends on it: only the ordered draws keep them equal. What a replica has
+//! executed goes to the checkers as the command that a leader would have proposed.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cmsl_runtime::clock::Time;
+use cmsl_runtime::object::{Environment, Execution, Service};
+use cmsl_runtime::protocol::executive::{Ballot, Command, CommandId, Entry, What};
+use cmsl_runtime::protocol::{Bytes, Input, Number, RequestId, Step, Ticket};
+use cmsl_runtime::wire::{Reader, Wire, Writer};
+
+use super::{Cluster, Event, Local, device};
+use crate::payout::{OUTSIDE, Post};
+use crate::replica::{Done, Operation, executed};
+use crate::{Call, Observation};
+
+/// A payout makes so many calls, in this session.
+const CALLS: u8 = 3;
+const SESSION: u128 = 7;
+
+/// A call of the other server takes no longer, nor does a slow operation.
+const CALL_MAX: Duration = Duration::from_millis(4);
+const SLOW_MAX: Duration = Duration::from_millis(120);
+
+/// What the methods of one replica are doing.
+#[derive(Debug, Default)]
+pub(super) struct Methods {
+    /// The draws that count and were not taken yet.
+    pub ordered: VecDeque<(Ticket, Bytes)>,
+    /// The executions up to this one are of no use.
+    pub cancelled: Option<Ticket>,
+    /// The last command that is executed.
+    pub number: Number,
+    busy_until: Time,
+    payout: Option<Payout>,
+    /// The executions of the command at hand, with their times.
+    entries: Vec<(Entry, Time)>,
+}
+
+#[derive(Debug)]
+struct Payout {
+    ticket: Ticket,
+    time: Time,
+    account: u8,
+    /// The last call, and how many draws came before it.
+    post: Post,
+    draws: u8,
+    has_drawn: bool,
+    total: i64,
+}
+
+impl Cluster {
+    /// Lets a service work until it must wait.
+    pub(super) fn work(&mut self, index: usize) {
+        while self.hosts[index].methods.busy_until <= self.now {
+            let host = &mut self.hosts[index];
+            if let Some(payout) = host.methods.payout.take() {
+                if !self.go_on(index, payout) {
+                    return;
+                }
+            } else if let Some(operation) = host.replica.next_operation() {
+                self.operate(index, operation);
+                if self
+                    .random
+                    .one_in(self.setup.swarm.slow_one_in.saturating_mul(3))
+                {
+                    self.take_time(index, SLOW_MAX);
+                }
+            } else {
+                return;
+            }
+        }
+    }
+
+    fn take_time(&mut self, index: usize, most: Duration) {
+        let until = self.now + self.random.between(Duration::ZERO, most);
+        self.hosts[index].methods.busy_until = until;
+        self.events.push(until, Event::At(index, Local::Work));
+    }
+
+    fn operate(&mut self, index: usize, operation: Operation) {
+        let host = &mut self.hosts[index];
+        match &operation {
+            Operation::Execute {
+                ticket,
+                id,
+                call,
+                journaled,
+                time,
+                stamped,
+            } => {
+                let seed = stamped.map_or(0, |stamped| stamped.seed);
+                let last = journaled.as_ref().and_then(|told| told.last.get(&OUTSIDE));
+                let call: Call = Reader::new(call).value().expect("a client wrote it");
+                if let Call::Payout(account) = call {
+                    let post = Post {
+                        id: RequestId {
+                            session: SESSION,
+                            sequence: last.copied().unwrap_or(0),
+                        },
+                        request: *id,
+                        amount: (seed % 40) as i64,
+                    };
+                    let (ticket, time) = (*ticket, *time);
+                    let payout = Payout {
+                        ticket,
+                        time,
+                        account,
+                        post,
+                        draws: 0,
+                        has_drawn: false,
+                        total: 0,
+                    };
+                    return self.call_outside(index, payout);
+                }
+                let environment =
+                    Environment::isolated(time.nanos(), seed ^ u64::from(host.miscounts));
+                let execution = host.replica.service.execute(&call.to_bytes(), &environment);
+                return self.end(index, (*ticket, *id, *time), execution);
+            }
+            Operation::Undo => drop(host.methods.entries.pop()),
+            Operation::Install(_) => {
+                host.methods.entries.clear();
+                host.miscounts = false;
+                self.figures.count("snapshots installed", 1);
+            }
+            _ => {}
+        }
+        match host
+            .replica
+            .perform(operation, &Environment::isolated(0, 0))
+        {
+            Some(Done::Input(input)) => self.step(index, input),
+            Some(Done::Settled(number, hash)) => self.settled(index, number, hash),
+            Some(Done::Damaged(what)) => self.checkers.judge("service", Err(what)),
+            Some(Done::Call(_)) | None => {}
+        }
+    }
+
+    fn call_outside(&mut self, index: usize, mut payout: Payout) {
+        payout.post.id.sequence += 1;
+        payout.total += payout.post.amount;
+        self.checkers.posted(payout.post);
+        // A draw that is ordered already may or may not reach the method before its own.
+        let methods = &mut self.hosts[index].methods;
+        payout.has_drawn = !methods.ordered.is_empty() && !self.random.one_in(4);
+        if !methods.payout.insert(payout).has_drawn {
+            self.take_time(index, CALL_MAX);
+        }
+    }
+
+    /// The next step of a payout; whether there was one.
+    fn go_on(&mut self, index: usize, mut payout: Payout) -> bool {
+        let (host, ticket) = (&mut self.hosts[index], payout.ticket);
+        host.methods.ordered.retain(|(of, _)| *of >= ticket);
+        if payout.draws == CALLS || host.methods.cancelled >= Some(ticket) {
+            let execution = host.replica.service.pay(payout.account, payout.total);
+            self.end(index, (ticket, payout.post.request, payout.time), execution);
+        } else if !std::mem::replace(&mut payout.has_drawn, true) {
+            let mut draw = Writer::new();
+            draw.varint(payout.draws.into());
+            draw.varint(self.random.below(40));
+            let step = Step {
+                session: SESSION,
+                calls: vec![(OUTSIDE, payout.post.id.sequence)],
+                draws: draw.into_bytes().into(),
+            };
+            host.methods.payout = Some(payout);
+            self.figures.count("draws", 1);
+            self.step(index, Input::Journal { ticket, step });
+        } else if let Some((_, draw)) = host.methods.ordered.pop_front() {
+            payout.draws += 1;
+            payout.post.amount = draw[1].into();
+            if payout.draws < CALLS {
+                self.call_outside(index, payout);
+            } else {
+                host.methods.payout = Some(payout);
+            }
+        } else {
+            host.methods.payout = Some(payout);
+            return false;
+        }
+        true
+    }
+
+    fn end(
+        &mut self,
+        index: usize,
+        (ticket, id, time): (Ticket, RequestId, Time),
+        execution: Execution,
+    ) {
+        let what = What::Done {
+            reply: execution.reply.as_slice().into(),
+            delta: execution.delta.as_slice().into(),
+        };
+        let entry = Entry {
+            id,
+            acknowledged: 0,
+            what,
+        };
+        self.hosts[index].methods.entries.push((entry, time));
+        self.step(index, executed(ticket, execution));
+    }
+
+    fn settled(&mut self, index: usize, number: Number, hash: [u8; 32]) {
+        let (host, checkers) = (&mut self.hosts[index], &mut self.checkers);
+        let (entries, times): (Vec<Entry>, Vec<Time>) = host.methods.entries.drain(..).unzip();
+        checkers.judge(
+            "one history",
+            checkers.deliveries.executed(number, host.build),
+        );
+        if host.miscounts {
+            return;
+        }
+        let id = |number| CommandId {
+            ballot: Ballot::ZERO,
+            number,
+        };
+        let precedent = id(Number(number.0 - 1));
+        let before = checkers.history.issued.get(&precedent.number);
+        let time = times.last().copied().or(before.map(|command| command.time));
+        let command = Arc::new(Command {
+            id: id(number),
+            precedent,
+            time: time.unwrap_or(Time::ZERO),
+            entries,
+        });
+        let device = device(index);
+        checkers.observe(&Observation::Settled {
+            device,
+            number,
+            hash,
+        });
+        checkers.observe(&Observation::Issued {
+            device,
+            command: &command,
+        });
+        checkers.history.issued.entry(number).or_insert(command);
+    }
+}

@@ -1,0 +1,229 @@
+//! One run from one seed: its setup, faults until there were enough, and what it showed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+
+use cmsl_runtime::clock::Time;
+use cmsl_runtime::protocol::executive::Random;
+use cmsl_runtime::protocol::multicast::Storage;
+use cmsl_runtime::protocol::{Device, Role};
+
+use super::Cluster;
+use super::trouble::MEMBERS_MAX;
+use crate::client::Client;
+use crate::faults::Swarm;
+use crate::{Observation, Violation};
+
+/// The faults of a run go on until it has had these, but no longer than the time.
+const ENOUGH: [(&str, u64); 3] = [
+    ("requests answered", 150),
+    ("cuts", 4),
+    ("wrong suspicions", 2),
+];
+const FAULTY_MAX: Duration = Duration::from_secs(150);
+
+/// Within this time after the last fault all is answered, and the wanted hosts are the members.
+const HEALING_MAX: Duration = Duration::from_secs(15);
+
+/// Requests of each client after the faults.
+const REQUESTS_AFTER: u32 = 2;
+
+/// What a cluster is made of.
+#[derive(Debug, Clone)]
+pub struct Setup {
+    pub(super) hosts: usize,
+    pub(super) members: usize,
+    pub(super) storage: Storage,
+    pub(super) swarm: Swarm,
+    pub(super) receive_packets: usize,
+    pub(super) piece_bytes: usize,
+    /// Some calls are up to so many bytes longer.
+    pub(super) padding_max: u64,
+    /// One crash in so many takes the disk with it.
+    pub(super) disks_one_in: u64,
+}
+
+/// How often what has happened.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Figures(BTreeMap<&'static str, u64>);
+
+/// What a run showed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Report {
+    /// How much happened.
+    pub figures: Figures,
+    /// The setup, the faults, the epochs, and how the replicas stood in the end.
+    pub log: Vec<String>,
+    /// The first property that did not hold.
+    pub violation: Option<Violation>,
+}
+
+impl Setup {
+    /// So many hosts, of which the first so many are members. Messages take 50 µs, and writes and
+    /// methods no time.
+    #[must_use]
+    pub fn calm(hosts: usize, members: usize, storage: Storage) -> Setup {
+        Setup {
+            hosts,
+            members,
+            storage,
+            swarm: Swarm::calm(),
+            receive_packets: 1_024,
+            piece_bytes: 1 << 20,
+            padding_max: 0,
+            disks_one_in: u64::MAX,
+        }
+    }
+
+    fn draw(random: &mut Random) -> Setup {
+        let swarm = Swarm::draw(random);
+        let mut pick = |values: &[usize]| values[random.below(values.len() as u64) as usize];
+        let members = pick(&[1, 2, 2, 2, 3, 3, MEMBERS_MAX]);
+        // A spare must be able to copy commands faster than the clients make them.
+        let piece_bytes = (swarm.snapshot_bytes / pick(&[2, 16])).min(pick(&[8_000, 1 << 20]));
+        Setup {
+            hosts: (members + pick(&[0, 1, 1, 2])).max(2),
+            members,
+            storage: [Storage::Volatile, Storage::Whole][pick(&[0, 1, 1])],
+            receive_packets: pick(&[0, 128, 4_096]),
+            piece_bytes,
+            padding_max: pick(&[0, 0, 4_000, 60_000]) as u64,
+            disks_one_in: pick(&[usize::MAX, 6, 2]) as u64,
+            swarm,
+        }
+    }
+}
+
+impl Figures {
+    /// How often this has happened.
+    #[must_use]
+    pub fn of(&self, kind: &str) -> u64 {
+        self.0.get(kind).copied().unwrap_or(0)
+    }
+
+    /// Adds those of another run.
+    pub fn add(&mut self, other: &Figures) {
+        other
+            .0
+            .iter()
+            .for_each(|(kind, count)| self.count(kind, *count));
+    }
+
+    pub(super) fn count(&mut self, kind: &'static str, count: u64) {
+        *self.0.entry(kind).or_default() += count;
+    }
+}
+
+impl fmt::Display for Figures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0
+            .iter()
+            .try_for_each(|(kind, count)| writeln!(f, "{kind}: {count}"))
+    }
+}
+
+/// Runs one seed.
+#[must_use]
+pub fn run(seed: u64) -> Report {
+    let mut random = Random::new(seed);
+    let mut cluster = Cluster::new(Setup::draw(&mut random), random.bits());
+    let played = catch_unwind(AssertUnwindSafe(|| {
+        cluster.suffer();
+        cluster.recover();
+    }));
+    cluster.checkers.judge(
+        "assertion",
+        played.map_err(|_| "see the panic above".to_owned()),
+    );
+    for index in 0..cluster.hosts.len() {
+        cluster.note(format!("{:?}", cluster.hosts[index].status()));
+    }
+    let (mut figures, traffic) = (cluster.figures, cluster.network.traffic);
+    figures.count("seeds", 1);
+    figures.count("simulated seconds", cluster.now.since(Time::ZERO).as_secs());
+    figures.count("messages lost", traffic.lost);
+    figures.count("messages doubled", traffic.doubled + traffic.replayed);
+    figures.count("messages late", traffic.late);
+    Report {
+        figures,
+        log: cluster.log,
+        violation: cluster.checkers.violation,
+    }
+}
+
+impl Cluster {
+    fn suffer(&mut self) {
+        for index in 0..self.setup.swarm.clients {
+            let client = Client::new(index, self.hosts.len(), &self.setup.swarm, &mut self.random);
+            self.clients.push(client);
+            self.plan_turn(index as usize);
+        }
+        while self.checkers.violation.is_none()
+            && self.now < Time::ZERO + FAULTY_MAX
+            && ENOUGH
+                .iter()
+                .any(|(kind, least)| self.figures.of(kind) < *least)
+        {
+            // A schedule that leaves no room for requests relents in time.
+            let mercy = 2 + self.now.since(Time::ZERO).as_secs() as u32 / 4;
+            // Some faults strike while the group is still dealing with the one before.
+            let most = match self.random.one_in(4) {
+                true => 4 * (self.setup.swarm.weather.delay + self.setup.swarm.sync),
+                false => self.setup.swarm.pause * mercy,
+            };
+            let pause = self.random.between(Duration::ZERO, most);
+            self.copy_disk();
+            self.advance(pause);
+            self.strike();
+        }
+    }
+
+    fn recover(&mut self) {
+        self.heal();
+        for client in 0..self.clients.len() {
+            self.clients[client].limit(REQUESTS_AFTER);
+            self.plan_turn(client);
+        }
+        let end = self.now + HEALING_MAX;
+        while self.checkers.violation.is_none() && self.now < end && self.is_whole().is_err() {
+            self.advance(Duration::from_millis(50));
+        }
+        self.checkers.judge("liveness", self.is_whole());
+        self.checkers.observe(&Observation::Ended { issued: &[] });
+        if let Some((index, device, number, _)) = self.differences.first() {
+            let what = format!("device {index} says that {device} differs after {number}");
+            self.checkers.judge("equal hashes", Err(what));
+        }
+    }
+
+    /// Whether the wanted hosts are the members, and have executed and answered everything.
+    fn is_whole(&self) -> Result<(), String> {
+        let (group, wanted) = (self.group(), &self.entry().wanted);
+        let members: BTreeSet<Device> = group.active.devices().collect();
+        if members != *wanted || group.next.is_some() {
+            return Err(format!(
+                "{wanted:?} are wanted, and the directory has {group:?}"
+            ));
+        }
+        let last = self.checkers.deliveries.last();
+        for member in members {
+            let host = &self.hosts[usize::from(member.0)];
+            let answers = host.status().is_some_and(|status| {
+                (status.role, status.round, status.garbage)
+                    == (Role::Leading, group.active.number, 0)
+            });
+            if !answers || host.methods.number != last || host.replica.has_operations() {
+                let (number, status) = (host.methods.number, host.status());
+                return Err(format!(
+                    "device {member} stays at {number} of {last}: {status:?}"
+                ));
+            }
+        }
+        match self.clients.iter().position(|client| !client.is_done()) {
+            Some(client) => Err(format!("client {client} still waits")),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! What can happen in a run.
+
+use crate::payout::Post;
+use cmsl_runtime::protocol::{Bytes, RequestId};
+
+/// Something that happens at a time.
+#[derive(Debug)]
+pub(super) enum Event {
+    Message {
+        to: usize,
+        from: u16,
+        message: Bytes,
+    },
+    Request {
+        to: usize,
+        id: (u128, u64),
+        acknowledged: u64,
+        call: Bytes,
+    },
+    Reply {
+        client: usize,
+        sequence: u64,
+        reply: Bytes,
+    },
+    Refused {
+        client: usize,
+        sequence: u64,
+        hint: Option<Option<u16>>,
+        bad: Option<u8>,
+    },
+    Wake {
+        host: usize,
+        life: u64,
+    },
+    Disk {
+        host: usize,
+        life: u64,
+    },
+    Service {
+        host: usize,
+        life: u64,
+    },
+    Call {
+        host: usize,
+        life: u64,
+        post: Post,
+    },
+    CallAgain {
+        host: usize,
+        life: u64,
+        post: Post,
+    },
+    Called {
+        host: usize,
+        life: u64,
+        id: RequestId,
+        receipt: i64,
+    },
+    Restart {
+        host: usize,
+    },
+    Client {
+        client: usize,
+    },
+    Fault,
+    Mend,
+}
