@@ -184,7 +184,7 @@ impl Bundle {
             command.envs(variables.iter().copied());
             case.differences(place, command)
         });
-        reports.concat()
+        reports.concat() + &hosts.disagreements()
     }
 
     /// The same for all programs, each without a cluster.

@@ -4,12 +4,17 @@ use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, Mutex};
 use tempfile::TempDir;
+
+/// What a kernel says when the replicas of a server on `protocol logical` differ.
+const DISAGREEMENT: &str = "had another result";
 
 /// The kernels of a cluster; they end when this is dropped, because the pipes to them close.
 pub struct Hosts {
     kernels: Vec<Child>,
     addresses: String,
+    disagreements: Arc<Mutex<String>>,
     _data: TempDir,
 }
 
@@ -47,6 +52,7 @@ impl Hosts {
                     .envs(variables.iter().copied())
                     .stdin(Stdio::piped())
                     .stdout(Stdio::piped())
+                    .stderr(Stdio::piped())
                     .spawn()
                     .unwrap()
             })
@@ -54,9 +60,20 @@ impl Hosts {
         let mut hosts = Hosts {
             kernels,
             addresses: addresses.join(","),
+            disagreements: Arc::default(),
             _data: data,
         };
         for kernel in &mut hosts.kernels {
+            let log = BufReader::new(kernel.stderr.take().unwrap());
+            let disagreements = Arc::clone(&hosts.disagreements);
+            std::thread::spawn(move || {
+                for line in log.lines().map_while(Result::ok) {
+                    eprintln!("{line}");
+                    if line.contains(DISAGREEMENT) {
+                        disagreements.lock().unwrap().extend([line.as_str(), "\n"]);
+                    }
+                }
+            });
             let mut line = String::new();
             // What servers print is nobody's: it must not fill a pipe.
             let output = kernel.stdout.take().unwrap();
@@ -64,6 +81,12 @@ impl Hosts {
             assert!(line.starts_with("listening "), "a kernel said {line:?}");
         }
         hosts
+    }
+
+    /// The lines of the logs that say that replicas differ. A program need not notice that: the
+    /// majority answers it.
+    pub fn disagreements(&self) -> String {
+        self.disagreements.lock().unwrap().clone()
     }
 
     /// Where the kernels listen, as programs take it.
