@@ -1,6 +1,6 @@
 //! What a test can do to simulated hosts.
 
-use crate::bank::{AccountClient, AccountError, testing};
+use crate::bank::{AccountClient, AccountError, Replication, testing};
 use crate::{SECOND, account};
 
 async fn trace(seed: u64) -> (u64, Vec<i64>) {
@@ -41,6 +41,22 @@ async fn a_leader_that_is_cut_off_is_replaced_and_catches_up() {
     cluster.heal();
     assert_eq!(account.add(1).await, Ok(3));
     assert_eq!(cluster.finish().struck.len(), 2);
+}
+
+#[tokio::test]
+async fn a_logical_server_goes_on_with_one_of_two_replicas() {
+    for lost in ["host1", "host2"] {
+        let cluster = testing::cluster(3).await;
+        // Under `executive`, one of two is no majority.
+        let creation = AccountClient::find_or_create(&cluster, "account")
+            .replicas(2)
+            .hosts(["host1", "host2"]);
+        let account = creation.protocol(Replication::Logical).await.unwrap();
+        assert_eq!(account.add(1).await, Ok(1));
+        cluster.kill(lost);
+        assert_eq!(account.add(1).await, Ok(2));
+        cluster.finish();
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
