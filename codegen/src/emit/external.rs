@@ -139,6 +139,25 @@ fn finish(before: Tokens, value: Tokens) -> Code {
     Code::new(code, Level::Block, Cx::Writes)
 }
 
+/// The standard collection that stands for a type, given the types of its elements.
+pub(super) fn collection(ty: Type, inner: impl Fn(TypeId) -> Tokens) -> Option<Tokens> {
+    Some(match ty {
+        Type::List(id) | Type::Bag(id) | Type::Array(id) => {
+            let item = inner(id);
+            rust!(Vec<#item>)
+        }
+        Type::Set(id) => {
+            let item = inner(id);
+            rust!(std::collections::BTreeSet<#item>)
+        }
+        Type::Map(key, value) => {
+            let (key, value) = (inner(key), inner(value));
+            rust!(std::collections::BTreeMap<#key, #value>)
+        }
+        _ => return None,
+    })
+}
+
 fn overload(name: &str, number: u32) -> Name {
     Name::new(&super::external_names::overload(name, number))
 }
@@ -154,24 +173,12 @@ impl Emitter<'_> {
             // Code around the program can name its types; code behind it cannot.
             Type::Enum(id) if self.module.is_some() => self.enum_path(id, elsewhere()),
             Type::Enum(_) => rust!(i32),
-            Type::List(id) | Type::Bag(id) | Type::Array(id) => {
-                let item = inner(id);
-                rust!(Vec<#item>)
-            }
-            Type::Set(id) => {
-                let item = inner(id);
-                rust!(std::collections::BTreeSet<#item>)
-            }
-            Type::Map(key, value) => {
-                let (key, value) = (inner(key), inner(value));
-                rust!(std::collections::BTreeMap<#key, #value>)
-            }
             Type::Class(id) if self.is_external(id) => self.class_path(id, elsewhere()),
             Type::Class(id) => {
                 let (root, name) = (self.root(), self.names.plain(id));
                 rust!(#root data::#name)
             }
-            _ => self.ty(ty, elsewhere()),
+            _ => collection(ty, inner).unwrap_or_else(|| self.ty(ty, elsewhere())),
         }
     }
 

@@ -23,19 +23,9 @@ impl Service<'_> {
                 let name = &self.classes[id.index()];
                 rust!(#name)
             }
-            Type::List(id) | Type::Bag(id) => {
-                let item = inner(id);
-                rust!(Vec<#item>)
-            }
-            Type::Set(id) => {
-                let item = inner(id);
-                rust!(std::collections::BTreeSet<#item>)
-            }
-            Type::Map(key, value) => {
-                let (key, value) = (inner(key), inner(value));
-                rust!(std::collections::BTreeMap<#key, #value>)
-            }
-            _ => self.emitter.data_type(ty),
+            Type::Array(_) => self.emitter.data_type(ty),
+            _ => crate::emit::external::collection(ty, inner)
+                .unwrap_or_else(|| self.emitter.data_type(ty)),
         }
     }
 
