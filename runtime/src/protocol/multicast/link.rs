@@ -21,8 +21,12 @@ const WINDOW_MAX: u64 = 1024;
 /// A gap is asked for after the first, then at doubled intervals up to the second.
 const NAK_FIRST: Duration = Duration::from_millis(2);
 const NAK_LAST: Duration = Duration::from_millis(100);
-/// No more fragments are asked for at once.
-const NAK_FRAGMENTS_MAX: usize = 256;
+/// No more fragments are asked for at once: the question fits a packet.
+const NAK_FRAGMENTS_MAX: usize = 128;
+/// A fragment is asked for at once when one has come that was sent so many later.
+const OVERTAKEN_BY: u64 = 3;
+/// So many lost in a row show a full buffer; fewer do not shrink the window.
+const OVERFLOW: usize = 4;
 
 /// A part of a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,6 +81,8 @@ struct Source {
     early: BTreeMap<u64, Fragment>,
     /// The beginning of the next message.
     message: Vec<u8>,
+    /// Gaps up to this fragment were asked for because they were overtaken.
+    overtaken: u64,
     /// When the gap is asked for, and how often it was.
     asking: Option<(Time, u32)>,
 }
@@ -219,6 +225,30 @@ impl Link {
         }
     }
 
+    /// The gaps that later fragments have shown since the last time, to be asked of their sources.
+    pub(super) fn overtaken(&mut self) -> Vec<Nak> {
+        let nak = |(place, source): (usize, &mut Source)| {
+            let last = source
+                .early
+                .last_key_value()?
+                .0
+                .saturating_sub(OVERTAKEN_BY);
+            let missing = (source.count.max(source.overtaken) + 1..=last)
+                .filter(|number| !source.early.contains_key(number));
+            let numbers: Vec<u64> = missing.take(NAK_FRAGMENTS_MAX).collect();
+            source.overtaken = *numbers.last()?;
+            Some(Nak {
+                source: place,
+                numbers,
+            })
+        };
+        self.sources
+            .iter_mut()
+            .enumerate()
+            .filter_map(nak)
+            .collect()
+    }
+
     /// The gaps that are to be asked for now, and of whom.
     pub(super) fn naks(&mut self, now: Time) -> Vec<(usize, Nak)> {
         let mut naks = Vec::new();
@@ -255,12 +285,8 @@ impl Link {
         let Some(source) = self.sources.get(nak.source) else {
             return Vec::new();
         };
-        if nak.source == self.me
-            && nak
-                .numbers
-                .first()
-                .is_some_and(|lost| *lost > self.halved_at)
-        {
+        let is_overflow = |lost: &[u64]| matches!(lost, [first, .., last] if *first > self.halved_at && last.wrapping_sub(*first) < OVERFLOW as u64);
+        if nak.source == self.me && nak.numbers.windows(OVERFLOW).any(is_overflow) {
             self.window = (self.window / 2).max(WINDOW_MIN);
             self.halved_at = source.count;
         }

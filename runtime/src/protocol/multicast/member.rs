@@ -1,8 +1,9 @@
 //! Taking part in an epoch: what passes between the link, the order and stable storage.
 //!
-//! What is said for the first time goes as multicast. Repetitions and repairs go to each member by
-//! itself, so that a carrier that loses everything only makes the group slow.
+//! What is said goes as datagrams if it can. What has to be said again goes over the connections as
+//! well, so that a carrier that loses everything only makes the group slow.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use super::batch::{Batch, Stamp};
 use super::config::Config;
 use super::group::{Epoch, Member};
 use super::hashes::Mark;
-use super::link::Link;
+use super::link::{Link, Nak};
 use super::message::{Message, Traffic};
 use super::order::Order;
 use super::store::Record;
@@ -21,6 +22,9 @@ use crate::wire::{Wire, Writer};
 
 /// An acknowledgement is repeated after so long while something waits; otherwise with heartbeats.
 const ACK_AGAIN: Duration = Duration::from_millis(10);
+/// The first repetition comes sooner, for so long after a fragment was lost.
+const ACK_SOON: Duration = Duration::from_millis(1);
+const LOSSY_FOR: Duration = Duration::from_secs(1);
 
 /// What a member has for as long as it takes part in an epoch.
 #[derive(Debug, Clone)]
@@ -32,6 +36,9 @@ pub(super) struct Membership {
     pub order: Order,
     /// When the last acknowledgement is repeated once: others may still wait for it.
     again: Time,
+    lossy_until: Time,
+    /// The last fragment of each source that was repaired for each device.
+    repaired: BTreeMap<(Device, usize), u64>,
 }
 
 impl Membership {
@@ -49,6 +56,8 @@ impl Membership {
             link: Link::new(place, devices.len(), config.receive_packets),
             order: Order::new(place, &devices, last),
             again: Time::NEVER,
+            lossy_until: Time::ZERO,
+            repaired: BTreeMap::new(),
         })
     }
 
@@ -75,6 +84,9 @@ impl Membership {
 
     /// Sends the fragments that may leave, and one acknowledgement for all that has happened.
     pub(super) fn flush(&mut self, mark: Mark, now: Time, out: &mut Vec<Output>) {
+        for nak in self.link.overtaken() {
+            self.ask(nak.source, nak, now, out);
+        }
         let mut packets: Vec<Vec<u8>> = Vec::new();
         while let Some(fragment) = self.link.poll() {
             let mut packet = Writer::with_capacity(PACKET_BYTES_MAX);
@@ -93,9 +105,50 @@ impl Membership {
             Some(last) => last.extend(ack),
             None => packets.push(ack),
         }
-        self.again = now + ACK_AGAIN;
+        self.again = now
+            + if now < self.lossy_until {
+                ACK_SOON
+            } else {
+                ACK_AGAIN
+            };
         out.push(Output::Multicast {
             to: self.others.clone(),
+            packets,
+        });
+    }
+
+    /// Asks the member at this place for fragments; gives the question.
+    fn ask(&mut self, place: usize, nak: Nak, now: Time, out: &mut Vec<Output>) -> Message {
+        self.lossy_until = now + LOSSY_FOR;
+        let nak = Message::InEpoch(self.epoch.number, Traffic::Nak(nak));
+        let to = Vec::from_iter(self.epoch.devices().nth(place));
+        out.push(Output::Multicast {
+            to,
+            packets: vec![nak.to_bytes()],
+        });
+        nak
+    }
+
+    fn repair(&mut self, to: Device, nak: &Nak, now: Time, out: &mut Vec<Output>) {
+        let fragments = self.link.repair(nak);
+        let Some((first, last)) = fragments.first().zip(fragments.last()) else {
+            return;
+        };
+        self.lossy_until = now + LOSSY_FOR;
+        let repaired = self.repaired.entry((to, nak.source)).or_default();
+        let is_again = first.number <= *repaired;
+        *repaired = last.number.max(*repaired);
+        let packet =
+            |fragment| Message::InEpoch(self.epoch.number, Traffic::Data(fragment)).to_bytes();
+        let packets: Vec<Vec<u8>> = fragments.into_iter().map(packet).collect();
+        if is_again {
+            out.push(Output::Send {
+                to,
+                message: packets.concat().into(),
+            });
+        }
+        out.push(Output::Multicast {
+            to: vec![to],
             packets,
         });
     }
@@ -146,18 +199,7 @@ impl Logical {
                 member.order.acknowledged(place, &ack);
                 self.vote.hashes.heard(from, mark);
             }
-            Traffic::Nak(nak) => {
-                let mut joined = Writer::new();
-                for fragment in member.link.repair(&nak) {
-                    Message::InEpoch(epoch, Traffic::Data(fragment)).write(&mut joined);
-                }
-                if !joined.is_empty() {
-                    out.push(Output::Send {
-                        to: from,
-                        message: joined.into_bytes().into(),
-                    });
-                }
-            }
+            Traffic::Nak(nak) => member.repair(from, &nak, self.now, out),
         }
     }
 
@@ -206,12 +248,18 @@ impl Logical {
             return;
         };
         for (place, nak) in member.link.naks(self.now) {
-            let nak = Message::InEpoch(member.epoch.number, Traffic::Nak(nak));
+            let nak = member.ask(place, nak, self.now, out);
             self.send(member.epoch.devices().nth(place), &nak, out);
         }
         if self.now >= member.again.min(self.beat) {
             let ack = member.ack(self.vote.executed.mark);
             self.send(member.epoch.devices(), &ack, out);
+            if self.now < member.lossy_until {
+                out.push(Output::Multicast {
+                    to: member.others.clone(),
+                    packets: vec![ack.to_bytes()],
+                });
+            }
             let waits = member.order.awaited().next().is_some();
             member.again = if waits {
                 self.now + ACK_AGAIN

@@ -91,6 +91,17 @@ fn a_lost_tail_is_asked_for_at_doubled_intervals_of_the_source_and_of_a_holder()
 }
 
 #[test]
+fn a_fragment_that_three_have_overtaken_is_asked_for_at_once_and_once() {
+    let (mut source, mut link) = (Link::new(0, 2, 1000), Link::new(1, 2, 1000));
+    (0..5).for_each(|_| source.send(b"a"));
+    let asked = leaving(&mut source).into_iter().skip(1).map(|fragment| {
+        link.receive(fragment, at(0));
+        link.overtaken()
+    });
+    assert!(asked.eq([vec![], vec![], vec![nak(&[1])], vec![]]));
+}
+
+#[test]
 fn any_holder_repairs_until_all_have_the_fragment() {
     let (mut source, mut holder) = (Link::new(0, 3, 1000), Link::new(1, 3, 1000));
     source.send(b"a");
@@ -103,7 +114,7 @@ fn any_holder_repairs_until_all_have_the_fragment() {
 }
 
 #[test]
-fn the_window_waits_for_the_slowest_grows_to_its_share_of_the_buffer_and_halves_once_a_loss() {
+fn the_window_waits_for_the_slowest_grows_to_its_share_of_the_buffer_and_halves_at_a_burst() {
     let mut link = Link::new(0, 3, 3 * 66);
     link.send(&vec![0; 1 << 20]);
     let mut sent = 0;
@@ -117,9 +128,11 @@ fn the_window_waits_for_the_slowest_grows_to_its_share_of_the_buffer_and_halves_
         assert_eq!(leaving(&mut link).len() as u64, window);
         sent += window;
         if loses {
-            link.repair(&nak(&[sent - 1]));
-            link.repair(&nak(&[sent]));
+            let four = nak(&[3, 2, 1, 0].map(|back| sent - back));
+            link.repair(&four);
+            link.repair(&four);
         }
+        link.repair(&nak(&[7, 2, 1, 0].map(|back| sent - back)));
         link.reported(1, &[sent, 0, 0], at(0));
         assert_eq!(link.poll(), None);
         link.reported(2, &[sent, 0, 0], at(0));
