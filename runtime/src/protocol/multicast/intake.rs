@@ -1,8 +1,9 @@
 //! Requests that came to this member, until they are delivered or, as reads, confirmed.
 //!
-//! What waits is stamped as one batch. What was stamped in an epoch and is not in its cut is stamped
-//! anew, in the same order. A read notes what is held here, which covers all that was answered in
-//! the epoch; it runs when that is executed and all members have confirmed the epoch since.
+//! What waits is stamped as one batch. What was stamped in an epoch and is not in its cut is
+//! stamped anew, in the same order. A read notes what is held here, which covers all that was
+//! answered in the epoch; it runs when that is executed and all members have confirmed the epoch
+//! since.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

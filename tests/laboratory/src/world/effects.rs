@@ -62,18 +62,7 @@ impl World {
                 let done = host.and_then(|host| host.cancel(ticket));
                 self.soon.extend(done.map(|done| (index, done)));
             }
-            // The rest is for the service, which has taken it.
-            Output::Multicast { .. }
-            | Output::Directory(_)
-            | Output::Differs { .. }
-            | Output::Drawn { .. } => unreachable!("of the other protocol"),
-            Output::Execute { .. }
-            | Output::Apply { .. }
-            | Output::Undo
-            | Output::Settle
-            | Output::Issued { .. }
-            | Output::Install { .. }
-            | Output::TakeSnapshot { .. } => {}
+            other => unreachable!("{other:?} is for the service, or of the other protocol"),
         }
     }
 
