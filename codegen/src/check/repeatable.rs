@@ -42,7 +42,7 @@ pub(super) fn check(checker: &mut Checker<'_>) {
         }
         let reach = graph.reach(class, entries(program, class));
         let rust = reach.nodes().find(|node| node.is_external(program));
-        marks.push((class, rust.is_some(), protocol.is_some()));
+        marks.push((class, rust.is_some()));
         let Some(protocol) = protocol else { continue };
         let server = Server {
             program,
@@ -55,9 +55,9 @@ pub(super) fn check(checker: &mut Checker<'_>) {
             None => found.extend(server.warnings(&graph)),
         }
     }
-    for (class, calls_rust, is_logical) in marks {
+    for (class, calls_rust) in marks {
         if let Some(class) = checker.class_mut(class) {
-            (class.calls_rust, class.is_created_as_logical) = (calls_rust, is_logical);
+            class.calls_rust = calls_rust;
         }
     }
     // Code that several classes share is warned of once.

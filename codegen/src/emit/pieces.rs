@@ -12,17 +12,13 @@ use crate::format::{Name, Printer, Tokens};
 use crate::ir::{ClassId, ClassKind};
 use components::components;
 
-/// The number of its name, the hash of its text, and the words in it.
-type Item = (usize, u64, Vec<usize>);
-
 /// The printed items.
 #[derive(Default)]
 pub(super) struct Pieces {
     /// The number of each word that was met: of items, and of all else.
     words: BTreeMap<String, usize>,
-    items: Vec<Item>,
-    /// The functions that compute constants, each of which uses its constant.
-    computed: Vec<Item>,
+    /// By the number of its name: the hash of an item, and the words in it.
+    items: Vec<(usize, u64, Vec<usize>)>,
     is_wanted: bool,
 }
 
@@ -61,7 +57,7 @@ impl Pieces {
     /// Notes that code mentions a function where it uses a constant.
     pub(super) fn computed_by(&mut self, constant: &Name, function: &Name) {
         let (constant, function) = (self.word(constant.as_str()), self.word(function.as_str()));
-        self.computed.push((function, BASIS, vec![constant]));
+        self.items.push((function, BASIS, vec![constant]));
     }
 
     fn word(&mut self, word: &str) -> usize {
@@ -75,20 +71,11 @@ impl Pieces {
 
     /// Stands, for each name of an item, for its code and that of all that it uses.
     pub(super) fn codes(self) -> Codes {
-        Codes {
-            whole: self.codes_with(&self.computed),
-            journaled: self.codes_with(&[]),
-            words: self.words,
-        }
-    }
-
-    /// The codes by the numbers of the words, if there are these items too.
-    fn codes_with(&self, more: &[Item]) -> Vec<u64> {
         let mut hashes: Vec<Vec<u64>> = vec![Vec::new(); self.words.len()];
         let mut uses: Vec<Vec<usize>> = vec![Vec::new(); self.words.len()];
-        for (name, hash, words) in self.items.iter().chain(more) {
-            if let (Some(hashes), Some(uses)) = (hashes.get_mut(*name), uses.get_mut(*name)) {
-                hashes.push(*hash);
+        for (name, hash, words) in self.items {
+            if let (Some(hashes), Some(uses)) = (hashes.get_mut(name), uses.get_mut(name)) {
+                hashes.push(hash);
                 uses.extend(words);
             }
         }
@@ -113,31 +100,23 @@ impl Pieces {
                 }
             }
         }
-        codes
+        let words = self.words.into_iter();
+        Codes(
+            words
+                .filter_map(|(word, number)| Some((word, *codes.get(number)?)))
+                .collect(),
+        )
     }
 }
 
 /// The codes of items, by their names.
-pub(super) struct Codes {
-    words: BTreeMap<String, usize>,
-    whole: Vec<u64>,
-    /// Without the constants that are computed when the program runs. Stored journals of
-    /// `protocol executive` have these codes, so they must not change.
-    journaled: Vec<u64>,
-}
+pub(super) struct Codes(BTreeMap<String, u64>);
 
 impl Emitter<'_> {
     /// Stands for what the methods of a class do.
     pub(super) fn code(&self, class: ClassId, codes: &Codes) -> u64 {
-        let word = codes.words.get(self.names.class(class).as_str());
-        let class = self.program.class(class);
-        let codes = match class.calls_servers && !class.is_created_as_logical {
-            true => &codes.journaled,
-            false => &codes.whole,
-        };
-        word.and_then(|word| codes.get(*word))
-            .copied()
-            .unwrap_or_default()
+        let code = codes.0.get(self.names.class(class).as_str());
+        code.copied().unwrap_or_default()
     }
 }
 

@@ -173,8 +173,6 @@ pub struct Class {
     pub calls_servers: bool,
     /// A server of it may run embedding Rust code itself; that of other servers does not count.
     pub calls_rust: bool,
-    /// Some `server` expression of the program creates servers of it with `protocol logical`.
-    pub is_created_as_logical: bool,
     /// It is `exception` or derives from it.
     pub is_exception: bool,
     /// Doc comment.

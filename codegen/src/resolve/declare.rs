@@ -145,7 +145,6 @@ impl<'a> Checker<'a> {
             is_created_as_server: false,
             calls_servers: false,
             calls_rust: false,
-            is_created_as_logical: false,
             is_exception: matches!(kind, ClassKind::Predefined(_)),
             documentation: Vec::new(),
         });
