@@ -178,7 +178,7 @@ fn a_minority_with_other_results_is_expelled_and_begins_anew() {
 }
 
 #[test]
-fn two_with_other_results_name_the_call_and_wait_until_one_is_stopped() {
+fn two_with_other_results_name_the_call_and_wait_until_one_is_restarted() {
     for storage in [Storage::Volatile, Storage::Whole] {
         let mut cluster = differing(2, 1, storage);
         cluster.pass(10_000);
@@ -189,14 +189,14 @@ fn two_with_other_results_name_the_call_and_wait_until_one_is_stopped() {
         }
         (0..2).for_each(|host| assert_eq!(deposit(&mut cluster, host, 3), None));
         cluster.stop(1);
-        cluster.pass(500);
-        assert_eq!(deposit(&mut cluster, 0, 3), Some(2));
+        cluster.pass(5_000);
+        assert_eq!(deposit(&mut cluster, 0, 3), None);
         cluster.start(1);
         // Its own snapshot has the other amount.
         cluster.hosts[1].miscounts = storage == Storage::Whole;
         cluster.pass(1_000);
         assert_equal_members(&cluster);
-        assert_eq!(deposit(&mut cluster, 1, 4), Some(3));
+        assert_eq!(deposit(&mut cluster, 1, 4), Some(2));
     }
 }
 

@@ -75,6 +75,11 @@ impl Logical {
             return;
         }
         let (delivered, anew) = (self.store.delivered(), self.needs_snapshot());
+        // What it cannot execute soon is left to a snapshot; a draw may be anywhere behind.
+        let is_awaited = self.epochs.group.latest().place(self.me.device).is_some();
+        if self.lags(self.vote.number()) && self.vote.drawn.is_none() && !anew && !is_awaited {
+            return;
+        }
         let members = &self.epochs.group.active.members;
         let helps = |other: &&Heartbeat| {
             let has_more = if anew {
@@ -127,7 +132,12 @@ impl Logical {
 
     /// Another device asks for the commands after this one.
     pub(super) fn handle_catch_up(&mut self, from: Device, after: Number, out: &mut Vec<Output>) {
-        if self.store.reaches_back_to(after) {
+        let is_blank = after == Number(0)
+            && self
+                .offered
+                .latest()
+                .is_some_and(|(number, _)| number > after);
+        if self.store.reaches_back_to(after) && !is_blank {
             let batches = up_to(self.store.after(after), self.config.limits.piece_bytes);
             self.send([from], &Message::Commands(after, batches), out);
         } else {

@@ -193,17 +193,8 @@ impl Logical {
         self.differing = differing;
     }
 
-    /// In doubt a member goes on only when those that differ are gone, and were no majority.
-    fn must_wait(&self) -> bool {
-        let members = &self.epochs.group.active.members;
-        let mut differing = members.iter().filter(|member| self.differs(member.device));
-        let is_outvoted =
-            members.contains(&self.me) && 2 * differing.clone().count() > members.len();
-        self.is_in_doubt()
-            && (is_outvoted || differing.any(|member| !self.epochs.is_gone(*member, self.now)))
-    }
-
-    /// Asks the directory for what is due, at most once between two heartbeats.
+    /// Asks the directory for what is due, at most once between two heartbeats. In doubt it
+    /// asks for no other members: a suspicion must not decide whose results count.
     pub(super) fn propose(&mut self, out: &mut Vec<Output>) {
         self.report_differences(out);
         if self.now < self.proposed {
@@ -212,7 +203,7 @@ impl Logical {
         let renew = || {
             self.epochs
                 .proposal(&self.heartbeat(), |device| self.differs(device), self.now)
-                .filter(|_| !self.must_wait())
+                .filter(|_| !self.is_in_doubt())
         };
         if let Some(proposal) = self
             .donation
