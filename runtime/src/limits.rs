@@ -23,6 +23,18 @@ pub struct CallLimits {
     pub memory_bytes: u64,
     /// So long may it run; none if that has no limit.
     pub time: Option<Duration>,
+    /// The bytes are those of all values that it makes, whether or not it keeps them.
+    pub is_counted: bool,
+}
+
+impl CallLimits {
+    /// For a call that all replicas execute, and execute again after a restart: it must end in the
+    /// same way each time, so no clock, process or setting of a host has a say.
+    pub const EVERYWHERE: Self = Self {
+        memory_bytes: 1 << 30,
+        time: None,
+        is_counted: true,
+    };
 }
 
 impl Default for CallLimits {
@@ -30,6 +42,7 @@ impl Default for CallLimits {
         Self {
             memory_bytes: 256 << 20,
             time: None,
+            is_counted: false,
         }
     }
 }
@@ -92,6 +105,8 @@ struct Meter {
     /// When `taken` reaches this, the call looks at its process.
     look_at: Cell<u64>,
     memory_bytes: Cell<u64>,
+    /// Or it ends there, without a look.
+    is_counted: Cell<bool>,
     /// What the first look saw.
     first: Cell<Option<Seen>>,
     /// When the time of the call is over, and how long that was.
@@ -114,6 +129,7 @@ thread_local! {
             taken: Cell::new(0),
             look_at: Cell::new(u64::MAX),
             memory_bytes: Cell::new(u64::MAX),
+is_counted: Cell::new(false),
             first: Cell::new(None),
             ends: Cell::new(None),
             rounds: Cell::new(0),
@@ -172,8 +188,16 @@ pub(crate) fn end(why: Exceeded) -> ! {
 impl Meter {
     fn begin(&self, limits: CallLimits) {
         self.memory_bytes.set(limits.memory_bytes);
+        self.is_counted.set(limits.is_counted);
+        let looks = if limits.is_counted {
+            // Portions begin with the call.
+            self.tell();
+            1
+        } else {
+            LOOKS
+        };
         self.look_at
-            .set(self.taken.get() + limits.memory_bytes / LOOKS);
+            .set(self.taken.get() + limits.memory_bytes / looks);
         self.first.set(None);
         if let Some(time) = limits.time {
             IS_TIMED.store(true, Ordering::Relaxed);
@@ -199,6 +223,9 @@ impl Meter {
 
     fn look_at_process(&self) {
         let (limit, taken) = (self.memory_bytes.get(), self.taken.get());
+        if self.is_counted.get() {
+            end(Exceeded::Memory(limit));
+        }
         let step = limit / LOOKS;
         self.look_at.set(taken + step);
         let Some(resident_bytes) = resident_bytes() else {
@@ -254,7 +281,22 @@ mod tests {
     fn limits(memory_bytes: u64) -> CallLimits {
         CallLimits {
             memory_bytes,
-            time: None,
+            ..CallLimits::default()
+        }
+    }
+
+    #[test]
+    fn a_counted_call_ends_at_the_same_value_whatever_its_thread_did_before() {
+        for before in [0, 5000, PORTION_BYTES - 1] {
+            take(before);
+            let mut made = 0;
+            let outcome = within(CallLimits::EVERYWHERE, || {
+                for _ in 0..1 << 21 {
+                    made += 1;
+                    take(1024);
+                }
+            });
+            assert_eq!((outcome, made), (Err(Exceeded::Memory(1 << 30)), 1 << 20));
         }
     }
 

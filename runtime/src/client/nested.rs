@@ -210,6 +210,10 @@ impl Nested {
         construction: bool,
         bytes: Vec<u8>,
     ) -> Result<Ticket, CallError> {
+        if self.ordered.is_some() {
+            // No step stands between this call and its leaving.
+            self.check_size()?;
+        }
         let number = if construction {
             None
         } else {

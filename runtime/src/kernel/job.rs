@@ -99,10 +99,12 @@ impl Job {
         self.priority
     }
 
-    /// The same, if one call may take so much of its host.
+    /// The same, if one call may take so much of its host; unless all replicas execute it.
     #[must_use]
     pub fn within(mut self, limits: CallLimits) -> Self {
-        self.environment.limits = limits;
+        if self.environment.limits != CallLimits::EVERYWHERE {
+            self.environment.limits = limits;
+        }
         self
     }
 

@@ -116,6 +116,8 @@ pub struct Replica {
     connector: Connector,
     constructing: bool,
     quickness: Quickness,
+    /// How long methods have run since their time last made a snapshot due.
+    replay: std::time::Duration,
     /// The state that somebody is being shown.
     shown: Option<Shown>,
     /// A snapshot was taken since this process began.
@@ -171,6 +173,7 @@ impl Replica {
             connector,
             constructing: false,
             quickness: Quickness::default(),
+            replay: std::time::Duration::ZERO,
             shown: None,
             has_snapshot: false,
             copied: None,
@@ -304,6 +307,7 @@ impl Replica {
         if finished.is_left_open {
             self.cannot_end_a_method(around)?;
         }
+        self.bound_replay(took, around)?;
         self.step(Input::Executed { ticket, execution }, around)
     }
 

@@ -38,7 +38,6 @@ impl Nested {
         };
         ordered.waits = false;
         let index = ordered.taken;
-        self.check_size()?;
         let Some(bytes) = self.gate.drawn(index) else {
             return Ok(None);
         };

@@ -167,3 +167,15 @@ fn a_session_is_renewed_between_methods_after_a_while() {
     assert_eq!(started(&[], RENEWED_AFTER + 1), (2 + RENEWED_AFTER) << 64);
     assert_eq!(started(&[&step], RENEWED_AFTER + 1), 1 << 64);
 }
+
+#[test]
+fn at_all_replicas_a_call_that_is_refused_for_too_many_draws_never_leaves() {
+    let mut nested = begin(None).at_all_replicas();
+    nested.draws_bytes = DRAWS_BYTES_MAX + 1;
+    assert!(matches!(
+        nested.call(2, false, Vec::new()),
+        Err(CallError::ResourceExhausted(_))
+    ));
+    assert!(!nested.has_left_calls());
+    assert_eq!(nested.repeated::<i64>(), Ok(None));
+}

@@ -45,8 +45,14 @@ fn rest(driver: &Arc<Driver>) {
         let mut rests = true;
         let ready = driver.handle(|host, now, effects| rests = host.rest(now, effects));
         ready.into_iter().for_each(|job| driver.run_elsewhere(job));
-        if rests || Instant::now() > deadline {
+        if rests {
             return;
+        }
+        if Instant::now() > deadline {
+            return driver.note(
+                "ends before its servers of protocol logical have saved their snapshots: only this \
+                 build can go on with their logs",
+            );
         }
         std::thread::sleep(LOOK_AGAIN);
     }

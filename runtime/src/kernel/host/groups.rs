@@ -28,7 +28,11 @@ impl Host {
         Some(LogicalOptions {
             group: entry.group.clone()?,
             incarnation: self.options.incarnation,
-            build: class.code ^ u64::from(checksum(&[self.options.fingerprint.as_bytes()])),
+            build: class.code
+                ^ u64::from(checksum(&[
+                    self.options.fingerprint.as_bytes(),
+                    env!("CARGO_PKG_VERSION").as_bytes(),
+                ])),
             volatile: self.is_volatile(entry),
             receive_packets: self.options.receive_packets,
         })
@@ -75,8 +79,8 @@ impl Host {
                     };
                     effects.push(Effect::Note(format!(
                         "{server}: by command {number}, {methods} had another result on {host} than here. \
-                         If most replicas agree, they go on. Otherwise the server answers no more \
-                         until you stop the host whose state is not to count"
+                         If a majority agrees, it goes on. Otherwise the server answers no more \
+                         until you restart the host whose state is not to count"
                     )));
                 }
             }

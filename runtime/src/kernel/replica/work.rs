@@ -8,10 +8,18 @@ use crate::kernel::host::Effect;
 use crate::kernel::job::{Job, Journal};
 use crate::limits::CallLimits;
 use crate::object::{Environment, Service};
-use crate::protocol::{Bytes, Execution, Journaled, Number, Output, Stamped, Ticket, Verdict};
+use crate::protocol::{
+    Bytes, Execution, Input, Journaled, Number, Output, Stamped, Ticket, Verdict,
+};
 use crate::wire::Part;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// Methods that have run for so long are worth a snapshot: of a large state, one second for so many
+/// of its bytes.
+const REPLAY_MAX: Duration = Duration::from_secs(5);
+const SNAPSHOT_BYTES_A_SECOND: u64 = 8 << 20;
 
 /// What is still to be done on the service.
 pub(super) enum Work {
@@ -204,6 +212,7 @@ impl Replica {
     ) {
         if let Some(Stamped { seed, device }) = stamped {
             (job.environment.seed, job.environment.host) = (seed, HostId(device.0));
+            job.environment.limits = CallLimits::EVERYWHERE;
         }
         let forgets = self.volatile && self.entry.hosts.len() == 1 && self.entry.group.is_none();
         if !self.may_block || forgets {
@@ -216,6 +225,29 @@ impl Replica {
             gate,
             is_stamped: stamped.is_some(),
         });
+    }
+
+    /// Where a restart executes methods again, their time makes a snapshot due.
+    pub(super) fn bound_replay(
+        &mut self,
+        took: Duration,
+        around: &mut Surroundings<'_>,
+    ) -> Result<(), String> {
+        self.replay += took;
+        if self.entry.group.is_none() || self.replay < REPLAY_MAX {
+            return Ok(());
+        }
+        let parts = self
+            .machine
+            .snapshot()
+            .into_iter()
+            .flat_map(|(_, parts)| parts);
+        let bytes: u64 = parts.map(|part| part.len() as u64).sum();
+        if self.replay.as_secs() < bytes / SNAPSHOT_BYTES_A_SECOND {
+            return Ok(());
+        }
+        self.replay = Duration::ZERO;
+        self.step(Input::WantSnapshot, around)
     }
 
     /// A draw counts, for a method that runs or is about to.
