@@ -148,7 +148,8 @@ impl Cluster {
         self.checkers.posted(payout.post);
         // A draw that is ordered already may or may not reach the method before its own.
         let methods = &mut self.hosts[index].methods;
-        payout.has_drawn = !methods.ordered.is_empty() && !self.random.one_in(4);
+        let is_ordered = methods.ordered.iter().any(|(of, _)| *of == payout.ticket);
+        payout.has_drawn = is_ordered && !self.random.one_in(4);
         if !methods.payout.insert(payout).has_drawn {
             self.take_time(index, CALL_MAX);
         }
