@@ -2,7 +2,7 @@
 //! upgrade, to the tracks of a run that nobody disturbed.
 
 use crate::machines::{ALL, Machines};
-use cmsl_tests::{Outcome, build};
+use cmsl_tests::{Cmsl, Outcome, build_by};
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -103,7 +103,9 @@ fn accounts(machines: &Machines) -> Vec<String> {
 #[test]
 #[ignore = "needs root, iproute2 and openssh-server"]
 fn the_flagship_survives_a_machine_and_an_upgrade() {
-    let program = build("examples/air-traffic-control");
+    // As the other tests of it have it: unoptimised, its hosts are late on a busy machine.
+    let command = Cmsl::new(["build"]).env("CARGO_PROFILE_DEV_OPT_LEVEL", "1");
+    let program = build_by(command, "examples/air-traffic-control");
     let expected = undisturbed(&program);
     let mut machines = Machines::new(3);
     let receiver = Receiver::start(&program, &machines);

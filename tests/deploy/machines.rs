@@ -138,6 +138,10 @@ impl Machines {
 impl Drop for Machines {
     fn drop(&mut self) {
         for host in 0..self.servers.len() {
+            if std::thread::panicking() && self.disk(host).exists() {
+                let log = self.ask(host, "cat /run/services/*.log").stdout;
+                eprintln!("--- m{}:\n{log}", host + 1);
+            }
             self.kill(host);
         }
         for server in &mut self.servers {
