@@ -95,6 +95,10 @@ fn all_hosts_are_killed_and_one_member_loses_its_data() {
     under_load(&spec(), |cluster, server| {
         for round in 0..3 {
             let members = members(cluster, server, 2);
+            // At once: a member that outlived the other would be the only one.
+            (0..3)
+                .rev()
+                .for_each(|host| cluster.signal(host, Signal::STOP));
             (0..3).for_each(|host| cluster.kill(host));
             if let Some(host) = members.get(round) {
                 fs::remove_dir_all(cluster.data(*host).join("server-1")).unwrap();
