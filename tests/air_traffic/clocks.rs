@@ -2,9 +2,10 @@
 
 use crate::harness::{alone, program, turn};
 use crate::scene::{Seen, TICKS, frames, hear, lines, play, recording, sbs};
-use cmsl_tests::Cmsl;
+use cmsl_tests::{Cmsl, build_by};
 use std::io::Write as _;
 use std::net::TcpListener;
+use std::process::Command;
 use std::time::{Instant, UNIX_EPOCH};
 
 fn stamped(clock: impl Fn(i64) -> i64) -> Seen {
@@ -234,5 +235,20 @@ fn a_receiver_gets_its_second_sensor_back() {
     assert!(
         outcome.stderr.contains("sensor 1 is started again"),
         "{outcome:?}"
+    );
+}
+
+#[test]
+fn only_copies_of_one_message_count_as_one_when_times_are_equal() {
+    let _turn = turn();
+    let program = build_by(Cmsl::new(["build"]), "tests/air_traffic/moments.cmsl");
+    assert_eq!(
+        cmsl_tests::run(Command::new(program))
+            .expect_status(0)
+            .stdout,
+        "clocks -2 apart: 5 messages, squawk 1200\n\
+         clocks 0 apart: 5 messages, squawk 1200\n\
+         clocks 2 apart: 5 messages, squawk 1200\n\
+         one time: 2 messages, squawk 7700\n"
     );
 }
