@@ -125,8 +125,10 @@ impl Browser {
         });
     }
 
-    /// Types with the focus on an element.
+    /// Types with the focus on an element, once that is there.
     pub fn press(&self, selector: &str, keys: &str) {
+        let is_there = format!("document.querySelector({}) !== null", json!(selector));
+        until(selector, || (self.value(&is_there) == true).then_some(()));
         let found = self.post(
             "/element",
             &json!({"using": "css selector", "value": selector}),

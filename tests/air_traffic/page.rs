@@ -1,7 +1,7 @@
 //! The page: in a real browser, and who may press its buttons.
 
 use crate::browser::{Browser, announced, http};
-use crate::harness::{Ended, once, program, turn};
+use crate::harness::{Ended, once, program, turn, until};
 use crate::scene::play;
 use cmsl_tests::Cmsl;
 use serde_json::json;
@@ -39,13 +39,18 @@ fn the_leader_is_killed_by_keyboard_and_only_the_twin_loses_anything() {
     browser.post("/url", &json!({"url": url}));
     browser.sees("#alerts", "N661DS / N126DR");
     browser.sees("#twin-state", ", 0 reports lost");
+    until("aircraft of the twin", || {
+        (!browser.text("#twin-state").contains(": 0 aircraft")).then_some(())
+    });
     browser.press("#scope", "n+");
     browser.sees("#selected", " kt");
 
     // The twin is where the first leader was; on a busy machine another may lead by now.
     let twin = browser.text("#twin-state")[3..8].to_owned();
-    browser.sees("#hosts", "leader");
-    let mut hosts = vec![browser.text("#hosts .good td"), twin.clone()];
+    let leader = until("leader", || {
+        Some(browser.text("#hosts .good td")).filter(|host| !host.is_empty())
+    });
+    let mut hosts = vec![leader, twin.clone()];
     hosts.dedup();
     for host in hosts {
         browser.press(&format!("[aria-label='Kill {host}']"), ENTER);
