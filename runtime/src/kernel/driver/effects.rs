@@ -179,7 +179,6 @@ impl Driver {
     }
 
     fn votes(self: &Arc<Self>, server: ServerId, again: bool) {
-        self.note(format_args!("{server}: {}", vote_again(again)));
         self.store(move |folder| folder.votes(&log_name(server), again));
     }
 
@@ -363,16 +362,6 @@ impl Driver {
                 host.handle(Event::Durable { server, token }, now, effects);
             }
         });
-    }
-}
-
-/// What is said of a replica whose data was older than what it answered.
-fn vote_again(again: bool) -> &'static str {
-    if again {
-        "this replica holds what all others hold, and votes again"
-    } else {
-        "the data of this replica is older than what it answered before: was the folder restored from \
-         a copy? It has no vote before it holds what all others hold"
     }
 }
 

@@ -75,12 +75,23 @@ impl Replica {
                     self.answer(id, message, around);
                 }
                 Output::Wake { at } => self.wake = at,
-                Output::Votes { again } => around.effects.push(Effect::Votes { server, again }),
+                Output::Votes { again } => self.votes(again, around),
                 other => self.store_or_queue(other, around, inner),
             }
         }
         // Its memory serves the next step.
         self.outputs = outputs;
+    }
+
+    fn votes(&self, again: bool, around: &mut Surroundings<'_>) {
+        let server = self.entry.id;
+        // Under `protocol logical` it may be empty still; the line of each epoch names the members.
+        if self.entry.group.is_none() {
+            around
+                .effects
+                .push(Effect::Note(format!("{server}: {}", vote_again(again))));
+        }
+        around.effects.push(Effect::Votes { server, again });
     }
 
     /// What is no write is work of the service.
@@ -174,5 +185,15 @@ impl Replica {
                 message,
             });
         }
+    }
+}
+
+/// What is said of a replica whose data was older than what it answered.
+fn vote_again(again: bool) -> &'static str {
+    if again {
+        "this replica holds what all others hold, and votes again"
+    } else {
+        "the data of this replica is older than what it answered before: was the folder restored from \
+         a copy? It has no vote before it holds what all others hold"
     }
 }
