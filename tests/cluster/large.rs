@@ -1,9 +1,9 @@
 //! A state that is larger than any message: it reaches a host that was away, and whoever looks at
 //! it.
 
-use crate::harness::{Cluster, append, call, ledger};
+use crate::harness::{Cluster, append, call, ledger, until};
 use cmsl_runtime::call::method;
-use cmsl_runtime::wire::checksum;
+use cmsl_runtime::wire::{Wire as _, checksum};
 
 const FILL: u64 = method("fill");
 /// Numbers in one command: nearly as many bytes as a command may have.
@@ -41,4 +41,19 @@ fn a_state_larger_than_any_message_is_transferred_and_shown() {
         let numbers = 2 + COMMANDS as u64 * NUMBERS;
         assert!(state.snapshot.len() as u64 >= 8 * numbers);
     }
+}
+
+#[test]
+fn calls_are_answered_while_a_state_is_written_down_to_be_shown() {
+    let folder = tempfile::tempdir().unwrap();
+    let writing = folder.path().join("writing");
+    let cluster = Cluster::start_with(1, &[("LEDGER_WRITING", writing.to_str().unwrap())]);
+    let (mut client, mut looking) = (cluster.client(), cluster.client());
+    let server = client.create(&ledger(1)).unwrap()[0];
+    append(&mut client, server, 1);
+    let states = std::thread::spawn(move || looking.replica_states(server).unwrap());
+    until("the writing", || writing.exists().then_some(()));
+    append(&mut client, server, 2);
+    std::fs::remove_file(&writing).unwrap();
+    assert_eq!(states.join().unwrap()[0].snapshot, vec![1_u64].to_bytes());
 }

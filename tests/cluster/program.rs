@@ -10,7 +10,7 @@ use cmsl_runtime::call::{method, read_only};
 use cmsl_runtime::client::{CallError, Client, Model, ServerSpec};
 use cmsl_runtime::identity::{HostId, Replication, ServerId};
 use cmsl_runtime::message::Digest;
-use cmsl_runtime::object::{Damaged, Environment, Execution, Service, Summary, Verdict};
+use cmsl_runtime::object::{Damaged, Environment, Execution, Frozen, Service, Summary, Verdict};
 use cmsl_runtime::program::{Program, ServerClass, Start, run};
 use cmsl_runtime::wire::{Wire, checksum};
 use std::collections::VecDeque;
@@ -33,6 +33,9 @@ const APPEND_UNNOTICED: u64 = read_only(method("append_unnoticed"));
 /// Where this variable is set, replicas take this number for the next one.
 const MISTAKES: &str = "LEDGER_MISTAKES";
 const MISTAKEN: u64 = 1_234_567;
+
+/// Names a file that is made when a state is written down; that lasts until the file is removed.
+const WRITING: &str = "LEDGER_WRITING";
 
 /// So many numbers are in a reply, which has a limit.
 const PIECE: usize = 1 << 16;
@@ -182,7 +185,20 @@ impl Service for Ledger {
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        self.settled().to_vec().to_bytes()
+        self.freeze()()
+    }
+
+    fn freeze(&self) -> Frozen {
+        let settled = self.settled().to_vec();
+        Box::new(move || {
+            if let Some(file) = std::env::var_os(WRITING) {
+                std::fs::write(&file, "").unwrap();
+                while std::fs::exists(&file).unwrap() {
+                    std::thread::sleep(Duration::from_millis(5));
+                }
+            }
+            settled.to_bytes()
+        })
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), Damaged> {
@@ -193,7 +209,8 @@ impl Service for Ledger {
 
     fn hash(&self) -> [u8; 32] {
         let mut hash = [0; 32];
-        hash[..4].copy_from_slice(&checksum(&[&self.snapshot()]).to_le_bytes());
+        let state = self.settled().to_vec().to_bytes();
+        hash[..4].copy_from_slice(&checksum(&[&state]).to_le_bytes());
         hash
     }
 

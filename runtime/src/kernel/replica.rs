@@ -118,8 +118,8 @@ pub struct Replica {
     quickness: Quickness,
     /// How long methods have run since their time last made a snapshot due.
     replay: std::time::Duration,
-    /// The state that somebody is being shown.
-    shown: Option<Shown>,
+    /// The state that each client is being shown; none while it is written down.
+    shown: BTreeMap<ClientId, Option<Shown>>,
     /// A snapshot was taken since this process began.
     has_snapshot: bool,
     /// The snapshot that a client copies.
@@ -174,7 +174,7 @@ impl Replica {
             constructing: false,
             quickness: Quickness::default(),
             replay: std::time::Duration::ZERO,
-            shown: None,
+            shown: BTreeMap::new(),
             has_snapshot: false,
             copied: None,
             gate: None,
@@ -388,6 +388,7 @@ impl Replica {
             others.remove(&client);
             !others.is_empty()
         });
+        self.shown.remove(&client);
         self.copied.take_if(|copied| copied.client == client);
     }
 

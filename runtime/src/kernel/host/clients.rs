@@ -93,19 +93,32 @@ impl Host {
                 server,
                 issued,
                 offset,
-            } => {
-                let replica = self.replicas.get_mut(&server);
-                let state = replica.and_then(|replica| replica.state_piece(issued, offset));
-                let message = ToClient::ReplicaState { server, state };
-                effects.push(to(client, message));
-                Ok(())
-            }
+            } => self.show(client, server, (issued, offset), now, effects),
             ToKernel::Backup {
                 server,
                 number,
                 offset,
             } => self.back_up(client, server, (number, offset), now, effects),
         }
+    }
+
+    /// A client asks for a piece of the state of the replica here.
+    fn show(
+        &mut self,
+        client: ClientId,
+        server: ServerId,
+        piece: (u64, u64),
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), String> {
+        if !self.replicas.contains_key(&server) {
+            let state = None;
+            effects.push(to(client, ToClient::ReplicaState { server, state }));
+        }
+        self.with_replica(server, now, effects, |replica, around| {
+            replica.show(client, piece, around);
+            Ok(())
+        })
     }
 
     /// What a client is told that asks for more than it may.

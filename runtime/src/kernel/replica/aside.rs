@@ -4,8 +4,9 @@
 //! To write a state down nobody has to wait: it is [frozen](Service::freeze) first. While a state
 //! is read, the service is away, as it is while a method runs.
 
+use super::show::{Shown, ToShow};
 use super::work::Work;
-use super::{Inner, Replica, Surroundings};
+use super::{ClientId, Inner, Replica, Surroundings};
 use crate::identity::ServerId;
 use crate::kernel::host::Effect;
 use crate::kernel::job::Life;
@@ -26,6 +27,7 @@ pub struct Aside {
 
 enum What {
     Write(Number, Frozen),
+    Show(ClientId, ToShow),
     Read(Reading),
     /// To give back much memory takes long too.
     Drop(Box<dyn Any + Send>),
@@ -49,6 +51,7 @@ pub struct Done {
 
 enum Came {
     Written(Number, Vec<u8>),
+    Shown(ClientId, Shown),
     Read(Reading),
     Dropped,
 }
@@ -63,7 +66,7 @@ impl Aside {
     /// Whether nobody waits for it.
     #[must_use]
     pub fn can_wait(&self) -> bool {
-        !matches!(self.what, What::Read(_))
+        !matches!(self.what, What::Read(_) | What::Show(..))
     }
 
     /// Does it, on any thread.
@@ -71,6 +74,7 @@ impl Aside {
     pub fn run(self) -> Done {
         let what = match self.what {
             What::Write(number, frozen) => Came::Written(number, frozen()),
+            What::Show(client, state) => Came::Shown(client, state()),
             What::Read(mut reading) => {
                 reading.run();
                 Came::Read(reading)
@@ -144,6 +148,16 @@ impl Replica {
         self.do_aside(What::Write(number, service.freeze()), around);
     }
 
+    /// The same for a client.
+    pub(super) fn show_aside(
+        &self,
+        client: ClientId,
+        state: ToShow,
+        around: &mut Surroundings<'_>,
+    ) {
+        self.do_aside(What::Show(client, state), around);
+    }
+
     fn do_aside(&self, what: What, around: &mut Surroundings<'_>) {
         let (server, life) = (self.entry.id, self.life.clone());
         let aside = Box::new(Aside { server, life, what });
@@ -195,6 +209,7 @@ impl Replica {
                 self.has_snapshot = true;
                 around.effects.push(Aside::drop(self.entry.id, former));
             }
+            Came::Shown(client, shown) => self.begin_to_show(client, shown, around),
             Came::Dropped => {}
             Came::Read(mut reading) => {
                 self.service = Some(reading.service);

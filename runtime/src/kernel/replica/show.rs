@@ -1,43 +1,91 @@
-//! Showing the issued state to whoever looks from outside, in pieces: a state may be larger than
-//! any message.
+//! Showing the issued state to whoever looks from outside. It is written down away from the core,
+//! and sent in pieces: a state may be larger than any message.
 
-use super::Replica;
-use crate::message::StateHere;
+use super::{Aside, ClientId, Replica, Surroundings};
+use crate::kernel::host::Effect;
+use crate::message::{StateHere, ToClient};
 
 /// Pieces have this size.
 const PIECE_BYTES: usize = 1 << 20;
+/// No more clients are shown a state at the same time: each has a copy.
+const CLIENTS_MAX: usize = 4;
 
-/// A state that is being shown; kept until its last piece is, or another one is asked for.
+/// A state that a client is being shown; kept until the client has its last piece, or is gone.
 pub(super) struct Shown {
     issued: u64,
     hash: [u8; 32],
     snapshot: Vec<u8>,
 }
 
+/// Writes such a state down, on any thread.
+pub(super) type ToShow = Box<dyn FnOnce() -> Shown + Send>;
+
 impl Replica {
-    /// A piece of the state after command `issued`, or the first one of the state as it is now if
-    /// that one is not kept; none while a method runs.
-    pub(in crate::kernel) fn state_piece(&mut self, issued: u64, offset: u64) -> Option<StateHere> {
-        let kept = self
-            .shown
-            .take()
-            .filter(|shown| offset > 0 && shown.issued == issued);
-        let (shown, offset) = match kept {
-            Some(shown) => (shown, usize::try_from(offset).ok()?),
-            None => (self.issued_state()?, 0),
-        };
-        let begin = offset.min(shown.snapshot.len());
-        let end = begin.saturating_add(PIECE_BYTES).min(shown.snapshot.len());
-        let here = StateHere {
+    /// Sends a piece of the state after command `issued`, or the first one of the state as it is
+    /// now if that one is not kept; none while a method runs.
+    pub(in crate::kernel) fn show(
+        &mut self,
+        client: ClientId,
+        (issued, offset): (u64, u64),
+        around: &mut Surroundings<'_>,
+    ) {
+        if let Some(None) = self.shown.get(&client) {
+            return;
+        }
+        let kept = self.shown.remove(&client).flatten();
+        if let Some(shown) = kept.filter(|shown| offset > 0 && shown.issued == issued) {
+            self.send_piece(client, shown, offset, around);
+        } else if let Some(state) = self.issued_state() {
+            self.shown.insert(client, None);
+            self.show_aside(client, state, around);
+        } else {
+            self.send_state(client, None, around);
+        }
+    }
+
+    /// The state that a client asked for is written down.
+    pub(super) fn begin_to_show(
+        &mut self,
+        client: ClientId,
+        shown: Shown,
+        around: &mut Surroundings<'_>,
+    ) {
+        match self.shown.remove(&client) {
+            Some(_) => self.send_piece(client, shown, 0, around),
+            None => around.effects.push(Aside::drop(self.entry.id, shown)),
+        }
+    }
+
+    fn send_piece(
+        &mut self,
+        client: ClientId,
+        shown: Shown,
+        offset: u64,
+        around: &mut Surroundings<'_>,
+    ) {
+        let total = shown.snapshot.len();
+        let begin = usize::try_from(offset).unwrap_or(total).min(total);
+        let end = begin.saturating_add(PIECE_BYTES).min(total);
+        let state = shown.snapshot.get(begin..end).map(|piece| StateHere {
             class: self.entry.class.clone(),
             issued: shown.issued,
             hash: shown.hash,
-            total: shown.snapshot.len() as u64,
+            total: total as u64,
             offset: begin as u64,
-            piece: shown.snapshot.get(begin..end)?.to_vec(),
-        };
-        self.shown = (end < shown.snapshot.len()).then_some(shown);
-        Some(here)
+            piece: piece.to_vec(),
+        });
+        self.send_state(client, state, around);
+        if end < total {
+            self.shown.insert(client, Some(shown));
+        } else {
+            around.effects.push(Aside::drop(self.entry.id, shown));
+        }
+    }
+
+    fn send_state(&self, to: ClientId, state: Option<StateHere>, around: &mut Surroundings<'_>) {
+        let server = self.entry.id;
+        let message = ToClient::ReplicaState { server, state };
+        around.effects.push(Effect::ToClient { to, message });
     }
 
     /// The issued state for a person; none while a method runs.
@@ -45,13 +93,17 @@ impl Replica {
         Some(self.service.as_ref()?.describe())
     }
 
-    fn issued_state(&mut self) -> Option<Shown> {
-        let hash = self.state_hash()?;
+    fn issued_state(&self) -> Option<ToShow> {
+        if self.versions.is_outdated() || self.shown.len() >= CLIENTS_MAX {
+            return None;
+        }
         let service = self.service.as_ref()?;
-        Some(Shown {
-            issued: self.issued,
-            hash,
-            snapshot: service.snapshot(),
-        })
+        let (issued, frozen) = (self.issued, service.freeze());
+        let summary = service.summary().ok_or_else(|| service.hash());
+        Some(Box::new(move || Shown {
+            issued,
+            hash: summary.map_or_else(|hash| hash, |summary| summary().hash),
+            snapshot: frozen(),
+        }))
     }
 }
