@@ -69,6 +69,7 @@ mod tests {
                 protocol: Replication::Executive,
                 durable: true,
                 hosts: (0..hosts).map(HostId).collect(),
+                coming: Vec::new(),
             },
             leader: Some(HostId(1)),
             issued: 0,

@@ -96,6 +96,8 @@ pub struct ServerStatus {
     pub durable: bool,
     /// Where its replicas are.
     pub hosts: Vec<HostId>,
+    /// The hosts that are about to get one.
+    pub coming: Vec<HostId>,
 }
 
 /// What one host says.

@@ -106,8 +106,11 @@ fn only_who_has_a_listed_key_reaches_a_cluster() {
     let access = contact.access();
     until("three hosts", || {
         let status = status::ask_with(&hosts.addresses, &access).ok()?;
-        let alive = status.hosts.iter().filter(|host| host.alive).count();
-        (alive == HOSTS).then_some(())
+        let ready = status
+            .hosts
+            .iter()
+            .filter(|host| status.lacks(host.id).is_none());
+        (ready.count() == HOSTS).then_some(())
     });
     let server = client.create(&ledger(3)).unwrap()[0];
     append(&mut client, server, 1);

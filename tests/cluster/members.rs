@@ -1,8 +1,9 @@
 //! Hosts that join, are replaced, and go: a cluster outlives each of its machines.
 
-use crate::harness::{all, append, free_addresses, ledger, until, with_ledger, within};
+use crate::harness::{all, append, call, free_addresses, ledger, until, with_ledger, within};
+use cmsl_runtime::call::method;
 use cmsl_runtime::client::Client;
-use cmsl_runtime::identity::ServerId;
+use cmsl_runtime::identity::{HostId, ServerId};
 use cmsl_runtime::status::{self, ServerView};
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -102,6 +103,31 @@ pub fn voters(addresses: &[SocketAddr], server: ServerId, hosts: &[u16]) {
         voting.sort_unstable();
         (voting == hosts).then_some(())
     });
+}
+
+#[test]
+fn a_host_that_joins_for_a_lost_one_is_ready_only_with_its_replicas() {
+    let (mut cluster, mut client, server) = with_ledger();
+    call(
+        &mut client,
+        server,
+        method("fill"),
+        &500_000_u64.to_le_bytes(),
+    )
+    .unwrap();
+    cluster.replace(2);
+    let new = HostId(3);
+    let status = until("a host that is ready", || {
+        let status = status::ask(&cluster.addresses).ok()?;
+        status.lacks(new).is_none().then_some(status)
+    });
+    assert_eq!(status.servers.len(), 2);
+    for server in &status.servers {
+        assert!(
+            server.replica(new).is_some_and(|replica| replica.votes),
+            "{server:?}"
+        );
+    }
 }
 
 #[test]

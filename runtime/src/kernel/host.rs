@@ -10,6 +10,7 @@ mod clients;
 mod events;
 mod groups;
 mod members;
+mod moves;
 mod noticed;
 mod orphans;
 mod refused;

@@ -14,6 +14,19 @@ impl ClusterStatus {
         if self.answer(host).is_none() {
             return Some(format!("{name} does not answer"));
         }
+        // It does not wait for a move that cannot go on.
+        let comes = |server: &&ServerView| {
+            let coming = &server.about.coming;
+            coming.contains(&host)
+                && coming.iter().all(|one| self.answer(*one).is_some())
+                && server.availability == Availability::Available
+        };
+        if let Some(server) = self.servers.iter().find(comes) {
+            return Some(format!(
+                "its replica of {} is still to come",
+                server.title()
+            ));
+        }
         // What is on other hosts alone is their business, and what a restart has ended does not
         // come back.
         let is_here = |server: &&ServerView| {

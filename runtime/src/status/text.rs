@@ -204,6 +204,7 @@ mod tests {
             protocol: Replication::Executive,
             durable: true,
             hosts: hosts.to_vec(),
+            coming: Vec::new(),
         }
     }
 

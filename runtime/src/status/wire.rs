@@ -100,6 +100,7 @@ impl Wire for ServerStatus {
         });
         to.bool(self.durable);
         self.hosts.write(to);
+        self.coming.write(to);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
@@ -114,6 +115,7 @@ impl Wire for ServerStatus {
             },
             durable: from.bool()?,
             hosts: from.value()?,
+            coming: from.value()?,
         })
     }
 }

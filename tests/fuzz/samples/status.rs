@@ -29,6 +29,7 @@ pub(super) fn status() -> HostStatus {
             protocol: Replication::Logical,
             durable: true,
             hosts: vec![HostId(0), HostId(1)],
+            coming: vec![HostId(2)],
         }],
         replicas: vec![ReplicaStatus {
             server: ServerId(3),

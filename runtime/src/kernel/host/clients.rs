@@ -238,6 +238,7 @@ impl Host {
                 protocol: entry.protocol(),
                 durable: entry.durable && !self.options.volatile,
                 hosts: entry.all_hosts(),
+                coming: self.coming(&shared, entry, self.seen.now),
             })
             .collect();
         HostStatus {

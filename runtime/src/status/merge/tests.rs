@@ -31,6 +31,7 @@ fn report(me: u16, hears: &[u16], leads: bool) -> HostStatus {
             protocol: Replication::Executive,
             durable: true,
             hosts: (0..3).map(HostId).collect(),
+            coming: Vec::new(),
         }],
         replicas: vec![ReplicaStatus {
             server: SERVER,
@@ -129,6 +130,24 @@ fn a_host_serves_when_its_replicas_are_of_use() {
     late[1].replicas[0].votes = false;
     let why = "its replica of store is not level yet";
     assert_eq!(lacks(&late, 1).unwrap(), why);
+}
+
+#[test]
+fn a_host_waits_for_a_replica_that_can_come() {
+    let mut all = [
+        report(0, &[1, 2], true),
+        report(1, &[0, 2], false),
+        report(2, &[0, 1], false),
+    ];
+    for report in &mut all {
+        report.servers[0].coming = report.servers[0].hosts.split_off(1);
+    }
+    let lacks = |reports: &[HostStatus]| ClusterStatus::merge(reports).lacks(HostId(1));
+    assert_eq!(
+        lacks(&all).unwrap(),
+        "its replica of store is still to come"
+    );
+    assert_eq!((lacks(&all[..2]), lacks(&all[1..])), (None, None));
 }
 
 /// What a host says that takes these for the members of that epoch.
