@@ -2,16 +2,15 @@
 //! upgrade, to the tracks of a run that nobody disturbed.
 
 use crate::machines::{ALL, Machines};
+use crate::receiver::Receiver;
 use cmsl_tests::{Cmsl, Outcome, build_by};
 use std::fs;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// The receiver plays its recording of two minutes to each sensor, so many times as fast.
-const SPEED: &str = "3";
 const PATIENCE: Duration = Duration::from_secs(120);
 
 /// What the program says at its end without servers.
@@ -26,41 +25,6 @@ fn undisturbed(program: &Path) -> String {
 fn hash_in(text: &str) -> Option<String> {
     let (_, rest) = text.split_once("\"track_hash\":\"")?;
     Some(rest.split_once('"')?.0.to_owned())
-}
-
-/// A receiver on this machine, which ends with this.
-struct Receiver(Child, String);
-
-impl Receiver {
-    fn start(program: &Path, machines: &Machines) -> Self {
-        let mut address = machines.network.addresses(1)[0];
-        // This machine is the last one on their network.
-        let SocketAddr::V4(at) = &mut address else {
-            panic!("the network has short addresses");
-        };
-        let [a, b, c, _] = at.ip().octets();
-        at.set_ip([a, b, c, 254].into());
-        at.set_port(0);
-        let listen = format!("listen://{address}");
-        let mut child = Command::new(program)
-            .args(["--", "--replay", &listen, "--speed", SPEED])
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut line = String::new();
-        BufReader::new(child.stdout.take().unwrap())
-            .read_line(&mut line)
-            .unwrap();
-        let at = line.trim_end().strip_prefix("replay: serving on ").unwrap();
-        Self(child, format!("tcp://{at}"))
-    }
-}
-
-impl Drop for Receiver {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }
 
 /// The machine whose page shows aircraft, if one does.
@@ -111,7 +75,7 @@ fn the_flagship_survives_a_machine_and_an_upgrade() {
     let receiver = Receiver::start(&program, &machines);
     let main = [
         "--feed",
-        &receiver.1,
+        &receiver.feed,
         "--format",
         "beast",
         "--once",
@@ -147,6 +111,7 @@ fn the_flagship_survives_a_machine_and_an_upgrade() {
     upgrade(&program, &later);
     deploy(&machines, &later);
     assert_eq!(accounts(&machines), [""; 0], "the feed ended too early");
+    receiver.finish();
     let account = until("account", || accounts(&machines).pop());
     assert_eq!(hash_in(&account), Some(expected), "{account}");
     assert!(account.contains("\"lost\":0,\"duplicates\":0"), "{account}");

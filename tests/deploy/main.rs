@@ -2,9 +2,10 @@
 
 mod flagship;
 mod machines;
+mod receiver;
 
-use cmsl_runtime::client::Client;
-use cmsl_runtime::identity::ServerId;
+use cmsl_runtime::client::{Client, ServerSpec};
+use cmsl_runtime::identity::{Replication, ServerId};
 use cmsl_tests::Outcome;
 use cmsl_tests::cluster::harness::{all, append, ledger};
 use machines::{ALL, Machines};
@@ -53,6 +54,24 @@ fn one_command_founds_upgrades_and_mends_a_cluster() {
     assert!(outcome.stderr.contains(why), "{outcome:?}");
     append(&mut client, server, 2);
 
+    upgrade(&machines, &later, &mut client, server);
+    replace(&mut machines, &later, &mut client, server);
+}
+
+#[test]
+#[ignore = "needs root, iproute2 and openssh-server"]
+fn a_server_on_protocol_logical_outlives_an_upgrade_and_its_machines() {
+    let mut machines = Machines::new(3);
+    let [former, later, _] = versions(machines.folder.path());
+    found(&machines, &former);
+    let mut client = machines.client();
+    let spec = ServerSpec {
+        protocol: Replication::Logical,
+        tolerance: 1,
+        ..ledger(0)
+    };
+    let server = client.create(&spec).unwrap()[0];
+    (1..=2).for_each(|number| append(&mut client, server, number));
     upgrade(&machines, &later, &mut client, server);
     replace(&mut machines, &later, &mut client, server);
 }

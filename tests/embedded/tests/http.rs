@@ -5,7 +5,6 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The web server, ended with SIGKILL when it is dropped; its hosts notice and end too.
@@ -113,28 +112,29 @@ fn an_exception_is_an_answer_with_its_class_and_place_and_changes_nothing() {
 #[test]
 fn nothing_is_lost_and_nothing_counted_twice_when_a_host_dies() {
     const CLIENTS: usize = 8;
-    const REQUESTS: usize = 40;
+    const BEFORE: usize = 80;
+    const AFTER: usize = 240;
     for host in ["host1", "host2", "host3"] {
-        let web = Arc::new(Web::start());
-        let answered = Arc::new(AtomicUsize::new(0));
+        let web = Web::start();
+        let (answered, enough) = (AtomicUsize::new(0), AtomicUsize::new(usize::MAX));
         let victim = web.host(host);
         std::thread::scope(|scope| {
             for _ in 0..CLIENTS {
-                let (web, answered) = (Arc::clone(&web), Arc::clone(&answered));
-                scope.spawn(move || {
-                    for _ in 0..REQUESTS {
+                scope.spawn(|| {
+                    while answered.load(Ordering::SeqCst) < enough.load(Ordering::SeqCst) {
                         assert_eq!(web.ask("POST", "/n", "1").0, 200);
                         answered.fetch_add(1, Ordering::SeqCst);
                     }
                 });
             }
-            while answered.load(Ordering::SeqCst) < CLIENTS * REQUESTS / 4 {
+            while answered.load(Ordering::SeqCst) < BEFORE {
                 std::thread::yield_now();
             }
-            assert!(kill("-KILL", &victim));
-            assert!(answered.load(Ordering::SeqCst) < CLIENTS * REQUESTS);
+            let is_killed = kill("-KILL", &victim);
+            enough.store(answered.load(Ordering::SeqCst) + AFTER, Ordering::SeqCst);
+            assert!(is_killed);
         });
-        let sum = CLIENTS * REQUESTS;
+        let sum = answered.into_inner();
         let known = format!("{sum} after {sum} changes");
         assert_eq!(web.ask("GET", "/n", ""), (200, known), "{host}");
     }
@@ -154,6 +154,8 @@ fn ctrl_c_ends_the_web_server_and_its_hosts_in_order() {
         })
     };
     assert!(is_there());
+    // It answers only when it also waits for the signal.
+    assert_eq!(web.ask("GET", "/", "").0, 200);
     let pid = web.child.id().to_string();
     assert!(kill("-INT", &pid));
     let status: ExitStatus = web.child.wait().unwrap();

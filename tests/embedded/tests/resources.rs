@@ -18,7 +18,7 @@ async fn work(cluster: &Cluster) {
     let teller = TellerClient::find_or_create(cluster, "teller")
         .await
         .unwrap();
-    let call = teller.pay(&[account], Duration::from_secs(1));
+    let call = teller.pay(&[account], Duration::from_secs(3));
     call.timeout(Duration::from_millis(300)).await.unwrap_err();
 }
 
