@@ -249,6 +249,7 @@ fn only_copies_of_one_message_count_as_one_when_times_are_equal() {
         "clocks -2 apart: 5 messages, squawk 1200\n\
          clocks 0 apart: 5 messages, squawk 1200\n\
          clocks 2 apart: 5 messages, squawk 1200\n\
-         one time: 2 messages, squawk 7700\n"
+         one time: 2 messages, squawk 7700\n\
+         the first comes last: 2 messages, squawk 7700\n"
     );
 }
