@@ -16,6 +16,7 @@ use std::fmt::{self, Display};
 use std::ops::Deref;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::oneshot;
 
 /// The flags of `BIN kernel` that are methods here.
@@ -48,6 +49,7 @@ pub struct Node {
     cluster: Cluster,
     name: String,
     me: HostId,
+    was_ready: AtomicBool,
 }
 
 impl HostBuilder {
@@ -162,6 +164,7 @@ impl HostBuilder {
                     cluster,
                     name: self.name,
                     me,
+                    was_ready: AtomicBool::new(false),
                 }
             }));
         });
@@ -216,15 +219,18 @@ impl HostBuilder {
 
 impl Node {
     /// Whether this host does its part: its servers are available, and its replicas have caught up.
-    /// In an upgrade, stop the next host only then.
+    /// In an upgrade, stop the next host only then. Replicas that it takes over count until it was
+    /// ready once: the loss of one host must not make all others unready.
     ///
     /// # Errors
     /// What is missing.
     pub async fn ready(&self) -> Result<(), HostError> {
         let (route, me) = (Arc::clone(&self.sessions().route), self.me);
+        let was_ready = self.was_ready.load(Ordering::Relaxed);
         let lacks = self.backend().spawn(move || {
             let (addresses, access) = route();
             match status::ask_with(&addresses, &access) {
+                Ok(status) if was_ready => status.lacks_at_present(me),
                 Ok(status) => status.lacks(me),
                 Err(why) => Some(format!("no host answers: {why}")),
             }
@@ -232,6 +238,7 @@ impl Node {
         let lacks = lacks
             .await
             .unwrap_or_else(|_| Some("there is no thread to ask on".to_owned()));
+        self.was_ready.fetch_or(lacks.is_none(), Ordering::Relaxed);
         lacks.map_or(Ok(()), |why| Err(HostError::of(&self.name, why)))
     }
 

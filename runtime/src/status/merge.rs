@@ -16,7 +16,7 @@ impl ClusterStatus {
     pub fn merge(reports: &[HostStatus]) -> Self {
         let Some(newest) = reports
             .iter()
-            .max_by_key(|report| (report.absence.is_none(), directory_issued(report)))
+            .max_by_key(|report| (report.absence.is_none(), directory_progress(report)))
         else {
             return Self::default();
         };
@@ -113,12 +113,13 @@ fn unheard_by(id: HostId, reports: &Placed<'_>) -> Vec<HostId> {
     deaf.map(|(other, _)| *other).collect()
 }
 
-fn directory_issued(report: &HostStatus) -> u64 {
+/// Among equals the leader counts: it alone decides which replicas move.
+fn directory_progress(report: &HostStatus) -> (u64, bool) {
     report
         .replicas
         .iter()
         .find(|r| r.server == ServerId::DIRECTORY)
-        .map_or(0, |r| r.issued)
+        .map_or((0, false), |r| (r.issued, r.leads && r.has_quorum))
 }
 
 fn view(about: &ServerStatus, reports: &Placed<'_>) -> ServerView {

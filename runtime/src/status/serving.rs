@@ -1,31 +1,41 @@
 //! Whether a host does its part: what a service manager waits for before it goes on to the next.
 
 use super::{Availability, ClusterStatus, ServerStatus, ServerView};
-use crate::identity::{HostId, Replication};
+use crate::identity::{HostId, Replication, ServerId};
 
 impl ClusterStatus {
     /// What is missing until this host serves.
     #[must_use]
     pub fn lacks(&self, host: HostId) -> Option<String> {
+        self.lacks_at_present(host).or_else(|| self.awaits(host))
+    }
+
+    /// A replica that is to come to this host, unless that move cannot go on.
+    fn awaits(&self, host: HostId) -> Option<String> {
+        let is_down = |server: &ServerView| server.availability == Availability::Unavailable;
+        let takes_part = |one: &HostId| self.answer(*one).is_some() && self.absence(*one).is_none();
+        let servers = || self.servers.iter();
+        if servers().any(|server| server.about.server == ServerId::DIRECTORY && is_down(server)) {
+            return None;
+        }
+        let server = servers().find(|server| {
+            let coming = &server.about.coming;
+            coming.contains(&host) && coming.iter().all(takes_part) && !is_down(server)
+        })?;
+        Some(format!(
+            "its replica of {} is still to come",
+            server.title()
+        ))
+    }
+
+    /// What is missing until this host serves with the replicas that it has.
+    pub(crate) fn lacks_at_present(&self, host: HostId) -> Option<String> {
         let name = self.host_name(host);
         if let Some(why) = self.absence(host) {
             return Some(why.to_owned());
         }
         if self.answer(host).is_none() {
             return Some(format!("{name} does not answer"));
-        }
-        // It does not wait for a move that cannot go on.
-        let comes = |server: &&ServerView| {
-            let coming = &server.about.coming;
-            coming.contains(&host)
-                && coming.iter().all(|one| self.answer(*one).is_some())
-                && server.availability == Availability::Available
-        };
-        if let Some(server) = self.servers.iter().find(comes) {
-            return Some(format!(
-                "its replica of {} is still to come",
-                server.title()
-            ));
         }
         // What is on other hosts alone is their business, and what a restart has ended does not
         // come back.

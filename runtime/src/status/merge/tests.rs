@@ -148,6 +148,27 @@ fn a_host_waits_for_a_replica_that_can_come() {
         "its replica of store is still to come"
     );
     assert_eq!((lacks(&all[..2]), lacks(&all[1..])), (None, None));
+    assert_eq!(ClusterStatus::merge(&all).lacks_at_present(HostId(1)), None);
+    let mut undirected = all.clone();
+    for report in &mut undirected {
+        report.servers.push(ServerStatus {
+            server: ServerId::DIRECTORY,
+            ..report.servers[0].clone()
+        });
+    }
+    assert_eq!(lacks(&undirected), None);
+    all[2].absence = Some("it lost its data".to_owned());
+    assert_eq!(lacks(&all), None);
+}
+
+#[test]
+fn the_leader_of_the_directory_says_what_moves() {
+    let mut two = [report(0, &[1, 2], true), report(1, &[0], false)];
+    for report in &mut two {
+        report.replicas[0].server = ServerId::DIRECTORY;
+    }
+    two[1].servers[0].coming = vec![HostId(3)];
+    assert_eq!(ClusterStatus::merge(&two).servers[0].about.coming, []);
 }
 
 /// What a host says that takes these for the members of that epoch.
