@@ -34,7 +34,7 @@ impl Client {
     /// The issued state of every reachable replica of a server, in order of hosts.
     ///
     /// # Errors
-    /// `ServerFailed` when no replica is reachable.
+    /// `ServerFailed` when no replica shows it.
     pub fn replica_states(&mut self, server: ServerId) -> Result<Vec<ReplicaState>, CallError> {
         let piece = |issued, offset| ToKernel::ReplicaState {
             server,
@@ -83,7 +83,7 @@ impl Client {
             .collect();
         if states.is_empty() {
             return Err(CallError::ServerFailed(format!(
-                "no replica of {server} is reachable"
+                "no replica of {server} shows its state: each is busy or cannot be reached"
             )));
         }
         Ok(states)

@@ -209,7 +209,7 @@ impl Host {
                 self.client_says(client, message, now, effects)
             }
             Event::ClientLeft(client) => {
-                self.client_left(client);
+                self.client_left(client, effects);
                 Ok(())
             }
             Event::HandOver => self.hand_over(now, effects),

@@ -120,6 +120,8 @@ pub struct Replica {
     replay: std::time::Duration,
     /// The state that each client is being shown; none while it is written down.
     shown: BTreeMap<ClientId, Option<Shown>>,
+    /// How many more are written down, for clients that have gone.
+    unwanted: usize,
     /// A snapshot was taken since this process began.
     has_snapshot: bool,
     /// The snapshot that a client copies.
@@ -175,6 +177,7 @@ impl Replica {
             quickness: Quickness::default(),
             replay: std::time::Duration::ZERO,
             shown: BTreeMap::new(),
+            unwanted: 0,
             has_snapshot: false,
             copied: None,
             gate: None,
@@ -382,13 +385,13 @@ impl Replica {
     }
 
     /// A client is gone: nobody waits for its replies.
-    pub(super) fn forget(&mut self, client: ClientId) {
+    pub(super) fn forget(&mut self, client: ClientId, effects: &mut Vec<Effect>) {
         self.waiting.retain(|_, (waiting, _)| *waiting != client);
         self.also_waiting.retain(|_, others| {
             others.remove(&client);
             !others.is_empty()
         });
-        self.shown.remove(&client);
+        self.stop_showing(client, effects);
         self.copied.take_if(|copied| copied.client == client);
     }
 
@@ -415,7 +418,13 @@ impl Replica {
             gate.close();
         }
         let server = self.entry.id;
-        effects.push(Aside::drop(server, (self.service, self.machine.snapshot())));
+        for (client, _) in self.shown.iter().filter(|(_, shown)| shown.is_none()) {
+            self.send_state(*client, None, effects);
+        }
+        effects.push(Aside::drop(
+            server,
+            (self.service, self.machine.snapshot(), self.shown),
+        ));
         for (id, (client, _)) in self.waiting {
             let request = ServerRequest { server, id };
             let message = ToClient::Refused {

@@ -34,11 +34,11 @@ impl Host {
         effects.push(to(client, self.hosts_message()));
     }
 
-    pub(super) fn client_left(&mut self, client: ClientId) {
+    pub(super) fn client_left(&mut self, client: ClientId, effects: &mut Vec<Effect>) {
         self.clients.remove(&client);
         self.limited.remove(&client);
         let replicas = self.replicas.values_mut();
-        replicas.for_each(|replica| replica.forget(client));
+        replicas.for_each(|replica| replica.forget(client, effects));
     }
 
     pub(super) fn client_says(

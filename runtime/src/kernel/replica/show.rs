@@ -39,7 +39,7 @@ impl Replica {
             self.shown.insert(client, None);
             self.show_aside(client, state, around);
         } else {
-            self.send_state(client, None, around);
+            self.send_state(client, None, around.effects);
         }
     }
 
@@ -52,7 +52,10 @@ impl Replica {
     ) {
         match self.shown.remove(&client) {
             Some(_) => self.send_piece(client, shown, 0, around),
-            None => around.effects.push(Aside::drop(self.entry.id, shown)),
+            None => {
+                self.unwanted -= 1;
+                around.effects.push(Aside::drop(self.entry.id, shown));
+            }
         }
     }
 
@@ -74,7 +77,7 @@ impl Replica {
             offset: begin as u64,
             piece: piece.to_vec(),
         });
-        self.send_state(client, state, around);
+        self.send_state(client, state, around.effects);
         if end < total {
             self.shown.insert(client, Some(shown));
         } else {
@@ -82,10 +85,25 @@ impl Replica {
         }
     }
 
-    fn send_state(&self, to: ClientId, state: Option<StateHere>, around: &mut Surroundings<'_>) {
+    /// A client is gone.
+    pub(super) fn stop_showing(&mut self, client: ClientId, effects: &mut Vec<Effect>) {
+        match self.shown.remove(&client) {
+            Some(Some(shown)) => effects.push(Aside::drop(self.entry.id, shown)),
+            Some(None) => self.unwanted += 1,
+            None => {}
+        }
+    }
+
+    /// Answers a client that asked for the state.
+    pub(super) fn send_state(
+        &self,
+        to: ClientId,
+        state: Option<StateHere>,
+        effects: &mut Vec<Effect>,
+    ) {
         let server = self.entry.id;
         let message = ToClient::ReplicaState { server, state };
-        around.effects.push(Effect::ToClient { to, message });
+        effects.push(Effect::ToClient { to, message });
     }
 
     /// The issued state for a person; none while a method runs.
@@ -94,7 +112,7 @@ impl Replica {
     }
 
     fn issued_state(&self) -> Option<ToShow> {
-        if self.versions.is_outdated() || self.shown.len() >= CLIENTS_MAX {
+        if self.versions.is_outdated() || self.shown.len() + self.unwanted >= CLIENTS_MAX {
             return None;
         }
         let service = self.service.as_ref()?;
