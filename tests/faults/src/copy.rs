@@ -72,6 +72,8 @@ impl Copy {
         }
         cargo.current_dir(&self.copy);
         cargo.env("CARGO_TARGET_DIR", &self.products);
+        // Nobody reads a backtrace of a planted fault.
+        cargo.env("CARGO_PROFILE_DEV_DEBUG", "false");
         cargo
     }
 
