@@ -13,9 +13,11 @@ fn do_what_the_interpreter_says(seeds: Range<u64>) {
     let count = seeds.end - seeds.start;
     let mut compared = 0;
     let mut passed_over = Vec::new();
+    // Tests run at the same time, so each has executables of its own.
+    let name = format!("differential-programs-from-{}", seeds.start);
     for first in seeds.clone().step_by(AT_A_TIME as usize) {
         let end = seeds.end.min(first + AT_A_TIME);
-        let judged = judge("differential-programs", first..end, false);
+        let judged = judge(&name, first..end, false);
         assert!(judged.report.is_empty(), "{}", judged.report);
         compared += judged.compared;
         passed_over.extend(judged.passed_over);
