@@ -47,7 +47,7 @@ pub struct HostLife {
     pub address: String,
     /// Whether it is heard.
     pub alive: bool,
-    /// Drawn anew at each start of its kernel; 0 until it was heard.
+    /// Drawn anew at each start of its kernel; 0 until a heartbeat has told it.
     pub incarnation: u64,
     /// Its key, if it has one.
     pub key: Option<PublicKey>,
@@ -162,11 +162,14 @@ impl Directory {
         let replicas = self.check(spec)?;
         let is_logical = spec.protocol == Replication::Logical;
         let hosts = self.shared().hosts.clone();
+        // Such a server names the incarnation of each host. A host may be heard before that is
+        // known, and would take the server for one of an earlier life.
+        let alive_only = !spec.durable || is_logical;
         let loads: Vec<HostLoad> = hosts
             .iter()
             .map(|host| HostLoad {
                 id: host.id,
-                alive: host.alive,
+                alive: host.alive && (host.incarnation != 0 || !alive_only),
                 replicas: self.live.load(host.id),
             })
             .collect();
@@ -175,7 +178,7 @@ impl Directory {
             replicas: replicas as usize,
             preferred: &spec.hosts,
             disjoint: spec.disjoint,
-            alive_only: !spec.durable || is_logical,
+            alive_only,
         };
         let placed = place(wanted, &loads);
         let starting = |id: &HostId| {
@@ -338,5 +341,74 @@ impl Service for Directory {
 
     fn hash(&self) -> [u8; 32] {
         *blake3::hash(&self.snapshot()).as_bytes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CLASSES: &[ServerClass] = &[ServerClass {
+        name: "c",
+        calls_servers: false,
+        calls_rust: false,
+        code: 0,
+        unreplicable: false,
+        blank: || unreachable!("the directory starts no replica"),
+        queries: &[],
+        calls: &[],
+        first_calls: &[],
+    }];
+
+    /// Where servers are placed among hosts that are heard or not, in these incarnations.
+    fn placed(spec: ServerSpec, hosts: &[(bool, u64)]) -> Result<Vec<Vec<u16>>, DirectoryReply> {
+        let host = |(&(alive, incarnation), id)| HostLife {
+            id: HostId(id),
+            name: String::new(),
+            address: String::new(),
+            alive,
+            incarnation,
+            key: None,
+        };
+        let directory = Directory::new(CLASSES, Arc::default());
+        directory.shared().hosts = hosts.iter().zip(0..).map(host).collect();
+        let class = "c".to_owned();
+        let change = directory.create(&ServerSpec { class, ..spec }, true, None)?;
+        let numbers = |entry: &Arc<Entry>| entry.hosts.iter().map(|host| host.0).collect();
+        Ok(change.begin.iter().map(numbers).collect())
+    }
+
+    fn logical(replicas: u32) -> ServerSpec {
+        ServerSpec {
+            replicas,
+            protocol: Replication::Logical,
+            durable: true,
+            ..ServerSpec::default()
+        }
+    }
+
+    #[test]
+    fn no_server_is_bound_to_an_incarnation_that_is_not_known() {
+        let hosts = [(true, 0), (true, 5), (true, 7)];
+        assert_eq!(placed(ServerSpec::default(), &hosts), Ok(vec![vec![1]]));
+        assert_eq!(placed(logical(2), &hosts), Ok(vec![vec![1, 2]]));
+        assert_eq!(placed(logical(3), &hosts), Err(DirectoryReply::Wait));
+        let durable = ServerSpec {
+            durable: true,
+            ..ServerSpec::default()
+        };
+        assert_eq!(placed(durable, &hosts), Ok(vec![vec![0]]));
+    }
+
+    #[test]
+    fn disjoint_servers_share_hosts_rather_than_begin_with_a_member_that_is_down() {
+        let mut hosts = [(true, 1); 6];
+        hosts[5].0 = false;
+        let spec = ServerSpec {
+            count: 2,
+            disjoint: true,
+            ..logical(3)
+        };
+        assert_eq!(placed(spec, &hosts), Ok(vec![vec![0, 1, 2]; 2]));
     }
 }

@@ -126,6 +126,10 @@ impl Membership {
             return false;
         };
         peer.speaks(now);
+        if !peer.alive {
+            // It may have restarted: only a heartbeat tells.
+            peer.incarnation = 0;
+        }
         !std::mem::replace(&mut peer.alive, true)
     }
 
@@ -198,7 +202,7 @@ impl Membership {
         self.peers.get(&host).is_some_and(|peer| peer.alive)
     }
 
-    /// The life that host was last heard in; 0 if it never was.
+    /// The life that host was last heard in; 0 before its first heartbeat since it came (back).
     #[must_use]
     pub fn incarnation(&self, host: HostId) -> u64 {
         self.peers.get(&host).map_or(0, |peer| peer.incarnation)
@@ -262,6 +266,20 @@ mod tests {
         assert!(membership.lost(HostId(1)));
         assert!(!membership.lost(HostId(1)));
         assert!(!membership.lost(HostId(0)));
+    }
+
+    #[test]
+    fn a_host_that_comes_back_has_no_incarnation_before_it_says_one() {
+        let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, "a"), at(0));
+        let other = HostId(1);
+        membership.heard(other, at(0));
+        membership.lives(other, 7, "a".to_owned());
+        membership.heard(other, at(1));
+        membership.lost(other);
+        assert_eq!(membership.incarnation(other), 7);
+        membership.heard(other, at(2));
+        assert_eq!(membership.incarnation(other), 0);
+        assert!(membership.lives(other, 7, "a".to_owned()));
     }
 
     #[test]

@@ -64,6 +64,7 @@ pub fn place(wanted: Wanted<'_>, hosts: &[HostLoad]) -> Result<Vec<Vec<HostId>>,
         });
     }
     let mut order: Vec<&HostLoad> = hosts.iter().collect();
+    order.retain(|host| host.alive || !wanted.alive_only);
     order.sort_by_key(|host| {
         let preference = wanted.preferred.iter().position(|id| *id == host.id);
         (
