@@ -126,7 +126,7 @@ pub fn differences(krate: &str, mut subjects: Vec<Subject>) -> Vec<Difference> {
                 found.push(Difference {
                     name: subject.name.clone(),
                     text: subject.text.clone(),
-                    report,
+                    report: report + &hosts.log(),
                 });
             }
         }

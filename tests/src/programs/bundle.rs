@@ -184,7 +184,11 @@ impl Bundle {
             command.envs(variables.iter().copied());
             case.differences(place, command)
         });
-        reports.concat() + &hosts.disagreements()
+        let report = reports.concat() + &hosts.disagreements();
+        if report.is_empty() {
+            return report;
+        }
+        report + &hosts.log()
     }
 
     /// The same for all programs, each without a cluster.

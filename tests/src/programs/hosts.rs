@@ -1,7 +1,7 @@
 //! Four hosts on this machine, for programs that run one beside the other.
 
+use crate::cluster::harness::free_addresses;
 use std::io::{BufRead as _, BufReader};
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -14,7 +14,7 @@ const DISAGREEMENT: &str = "had another result";
 pub struct Hosts {
     kernels: Vec<Child>,
     addresses: String,
-    disagreements: Arc<Mutex<String>>,
+    log: Arc<Mutex<String>>,
     _data: TempDir,
 }
 
@@ -26,15 +26,7 @@ impl Hosts {
 
     /// The same, with these variables in their environment.
     pub fn start_with(executable: &Path, variables: &[(&str, &str)]) -> Hosts {
-        // All are held until the last is known, so that no two are the same.
-        let listeners: Vec<TcpListener> = (0..4)
-            .map(|_| TcpListener::bind("127.0.0.1:0").unwrap())
-            .collect();
-        let addresses: Vec<String> = listeners
-            .iter()
-            .map(|listener| listener.local_addr().unwrap().to_string())
-            .collect();
-        drop(listeners);
+        let addresses: Vec<String> = free_addresses(4).iter().map(ToString::to_string).collect();
         let peers: Vec<String> = (1..)
             .zip(&addresses)
             .map(|(number, address)| format!("host{number}={address}"))
@@ -60,18 +52,15 @@ impl Hosts {
         let mut hosts = Hosts {
             kernels,
             addresses: addresses.join(","),
-            disagreements: Arc::default(),
+            log: Arc::default(),
             _data: data,
         };
         for kernel in &mut hosts.kernels {
             let log = BufReader::new(kernel.stderr.take().unwrap());
-            let disagreements = Arc::clone(&hosts.disagreements);
+            let kept = Arc::clone(&hosts.log);
             std::thread::spawn(move || {
                 for line in log.lines().map_while(Result::ok) {
-                    eprintln!("{line}");
-                    if line.contains(DISAGREEMENT) {
-                        disagreements.lock().unwrap().extend([line.as_str(), "\n"]);
-                    }
+                    kept.lock().unwrap().extend([line.as_str(), "\n"]);
                 }
             });
             let mut line = String::new();
@@ -86,7 +75,14 @@ impl Hosts {
     /// The lines of the logs that say that replicas differ. A program need not notice that: the
     /// majority answers it.
     pub fn disagreements(&self) -> String {
-        self.disagreements.lock().unwrap().clone()
+        let log = self.log();
+        let lines = log.split_inclusive('\n');
+        lines.filter(|line| line.contains(DISAGREEMENT)).collect()
+    }
+
+    /// What the kernels have logged. It belongs after the report of a failure, which it would bury.
+    pub fn log(&self) -> String {
+        self.log.lock().unwrap().clone()
     }
 
     /// Where the kernels listen, as programs take it.
@@ -102,6 +98,9 @@ impl Drop for Hosts {
         }
         for kernel in &mut self.kernels {
             let _ = kernel.wait();
+        }
+        if std::thread::panicking() {
+            eprint!("{}", self.log());
         }
     }
 }
