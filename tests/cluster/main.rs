@@ -8,6 +8,7 @@ mod disks;
 mod faults;
 mod garbage;
 mod greedy;
+mod hanging;
 mod histories;
 mod keys;
 mod large;

@@ -4,7 +4,7 @@
 //! locks the core, lets it handle the event and performs the effects itself, under the lock, so
 //! that their order is the core's; or leaves the event to the thread that has the core. None of
 //! them waits. Methods run after the lock is released: on the same thread if they have proved
-//! quick, else on one of their own.
+//! quick and the host can do without that thread, else on another.
 //!
 //! A panic on any of its threads ends it: a replica that stops is a fault the others tolerate.
 
@@ -48,7 +48,7 @@ use intake::Intake;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{self, Write as _};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, Once, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
@@ -79,8 +79,8 @@ pub(super) struct Driver {
     shared_log: Once,
     /// Told when the core wants a tick earlier than the timer knows.
     timer: Condvar,
-    /// How many threads run a method that should be quick.
-    inline: AtomicUsize,
+    /// Whether a worker of `runtime` runs methods that should be quick.
+    worker_runs_methods: AtomicBool,
     runtime: Handle,
     /// What one call may take of this host.
     limits: CallLimits,
@@ -174,8 +174,8 @@ impl Driver {
             }
             drop(core);
             let ready = self.handle(|host, now, effects| host.handle(Event::Tick, now, effects));
-            self.run_all(ready.into_iter().collect());
-            if self.inline.load(Ordering::Relaxed) > 0 {
+            self.run_beside(ready);
+            if self.worker_runs_methods.load(Ordering::Relaxed) {
                 // A thread that runs a method may be the one which waits for the network on behalf
                 // of all: something to do wakes another, which then takes over.
                 self.runtime.spawn(std::future::ready(()));
@@ -224,7 +224,7 @@ impl Driver {
         });
         let (finished, took) = self.execute(job);
         thread::waits();
-        self.dispatch(move |host, now, effects| {
+        self.dispatch_and_run(move |host, now, effects| {
             host.handle(Event::Executed { finished, took }, now, effects);
         });
     }

@@ -2,7 +2,7 @@
 
 use super::Driver;
 use crate::identity::HostId;
-use crate::kernel::host::{Event, Host, Stranger};
+use crate::kernel::host::{Effect, Event, Host, Stranger};
 use crate::kernel::replica::ClientId;
 use crate::message::{ABOUT_CARRIERS, BETWEEN_KERNELS, FROM_CLIENT, ToKernel, ToPeer, session_of};
 use crate::transport::{Closed, Connection, Handler, Peer, Role};
@@ -23,7 +23,7 @@ enum Other {
 impl Connections {
     /// Brings messages to the core, in one go.
     fn handle(&self, from: Other, frames: Vec<Frame>) {
-        self.0.dispatch(move |core, now, effects| {
+        let events = move |core: &mut Host, now, effects: &mut Vec<Effect>| {
             for frame in &frames {
                 let message = &frame.payload;
                 let event = match from {
@@ -33,7 +33,11 @@ impl Connections {
                 };
                 core.handle(event, now, effects);
             }
-        });
+        };
+        match from {
+            Other::Client(_) => self.0.dispatch_for_client(events),
+            Other::Peer(_) | Other::Stranger => self.0.dispatch(events),
+        }
     }
 
     fn client_joined(&self, client: ClientId, connection: &Connection) {

@@ -47,27 +47,58 @@ impl Intake {
 }
 
 impl Driver {
-    /// Lets the core handle events, now or in a moment, and performs what follows, quick methods
-    /// included. What one thread brings stays in order.
+    /// Lets the core handle events, now or in a moment, and performs what follows. What one thread
+    /// brings stays in order. No method runs on this thread: even a quick one may hang some day.
     pub(super) fn dispatch(
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) {
-        let ready = self.bring(events);
-        self.run_all(ready);
+        self.run_beside(self.bring(events));
     }
 
-    /// Runs quick methods, and those that become ready by that.
-    pub(super) fn run_all(self: &Arc<Self>, mut ready: Vec<Job>) {
+    /// The same on a thread that the host can do without: it runs quick methods itself.
+    pub(super) fn dispatch_and_run(
+        self: &Arc<Self>,
+        events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
+    ) {
+        self.run_all(self.bring(events));
+    }
+
+    /// The same for the connection of a client, which has a thread of its own or is a task. Only
+    /// one of the workers that all tasks share runs methods at a time.
+    pub(super) fn dispatch_for_client(
+        self: &Arc<Self>,
+        events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
+    ) {
+        let ready = self.bring(events);
+        if ready.is_empty() || tokio::task::try_id().is_none() {
+            self.run_all(ready);
+        } else if self.worker_runs_methods.swap(true, Ordering::Relaxed) {
+            self.run_beside(ready);
+        } else {
+            self.run_all(ready);
+            self.worker_runs_methods.store(false, Ordering::Relaxed);
+        }
+    }
+
+    /// Runs quick methods, each on another thread, without waiting for a turn.
+    pub(super) fn run_beside(self: &Arc<Self>, ready: impl IntoIterator<Item = Job>) {
+        for job in ready {
+            let driver = Arc::clone(self);
+            self.beside(move || driver.run_all(vec![job]));
+        }
+    }
+
+    /// Runs a quick method, and those that become ready by that. None waits behind another.
+    fn run_all(self: &Arc<Self>, mut ready: Vec<Job>) {
         while let Some(job) = ready.pop() {
-            ready.extend(self.run_inline(job));
+            self.run_beside(ready);
+            ready = self.run_inline(job);
         }
     }
 
     fn run_inline(self: &Arc<Self>, job: Job) -> Vec<Job> {
-        self.inline.fetch_add(1, Ordering::Relaxed);
         let (finished, took) = self.execute(job);
-        self.inline.fetch_sub(1, Ordering::Relaxed);
         self.bring(move |host, now, effects| {
             host.handle(Event::Executed { finished, took }, now, effects);
         })

@@ -29,7 +29,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, Write};
 use std::num::NonZero;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Condvar, Mutex, Once, OnceLock, Weak};
 use std::thread::available_parallelism;
 use std::time::Duration;
@@ -285,7 +285,7 @@ fn driver(
         commit: OnceLock::new(),
         shared_log: Once::new(),
         timer: Condvar::new(),
-        inline: AtomicUsize::new(0),
+        worker_runs_methods: AtomicBool::new(false),
         runtime: runtime.handle().clone(),
         limits: limits::of_calls().map_err(StartError::Setting)?,
         turns: Turns::new(available_parallelism().map_or(1, NonZero::get)),

@@ -87,7 +87,8 @@ impl Driver {
             (host, to.into_bytes())
         });
         let messages: Vec<_> = messages.collect();
-        self.dispatch(move |host, now, effects| {
+        // While a method hangs here, no probe arrives, and the others send by TCP.
+        self.dispatch_and_run(move |host, now, effects| {
             for (from, ref message) in messages {
                 host.handle(Event::FromPeer { from, message }, now, effects);
             }
