@@ -59,7 +59,9 @@ impl Client {
 
     /// Has the directory place the servers; hosts that are just starting get some time.
     fn place(&mut self, spec: &ServerSpec) -> Result<Vec<ServerId>, CallError> {
-        let deadline = self.drawn_now()? + TIMEOUT;
+        let mut deadline = self.drawn_now()? + TIMEOUT;
+        // A program may have started before its cluster. A method has not, and must repeat itself.
+        let mut awaits_directory = self.chain.is_empty();
         let owner = (spec.name.is_none() && self.chain.is_empty()).then(|| self.session.id());
         loop {
             let patient = self.drawn_now()? < deadline;
@@ -71,6 +73,9 @@ impl Client {
             match self.ask_directory(&call)? {
                 DirectoryReply::Created(servers) => return Ok(servers),
                 DirectoryReply::Wait => {
+                    if std::mem::take(&mut awaits_directory) {
+                        deadline = self.clock.now() + TIMEOUT;
+                    }
                     let pause = self.clock.now() + ASK_AGAIN;
                     self.drive_until(Some(pause), |_| Ok(None::<()>))?;
                 }

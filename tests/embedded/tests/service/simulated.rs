@@ -59,6 +59,20 @@ async fn a_logical_server_goes_on_with_one_of_two_replicas() {
     }
 }
 
+#[tokio::test]
+async fn a_creation_that_waited_for_the_directory_still_waits_for_the_last_host() {
+    let cluster = testing::cluster(3).await;
+    cluster.kill("host2");
+    cluster.kill("host3");
+    let creation = AccountClient::create(&cluster).replicas(3);
+    let created = tokio::spawn(creation.protocol(Replication::Logical).into_future());
+    cluster.advance(2 * SECOND).await;
+    cluster.restart("host2");
+    cluster.advance(SECOND).await;
+    cluster.restart("host3");
+    assert_eq!(created.await.unwrap().unwrap().add(1).await, Ok(1));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn methods_see_the_time_that_the_test_lets_pass() {
     let cluster = testing::cluster(1).await;
