@@ -1,9 +1,10 @@
 //! Methods that have always been quick, and then never end: other servers go on.
 
-use crate::harness::{Cluster, all, append, call, ledger};
+use crate::harness::{APPEND, Cluster, all, append, call, ledger};
 use cmsl_runtime::call::method;
 use cmsl_runtime::client::{Client, ServerSpec};
 use cmsl_runtime::identity::{Replication, ServerId};
+use std::sync::mpsc::{TryRecvError, channel};
 use std::time::Duration;
 
 const APPEND_SLOWLY: u64 = method("append_slowly");
@@ -58,5 +59,33 @@ fn for_more_clients_than_have_threads() {
     others_go_on(&ServerSpec {
         count: 20,
         ..ledger(1)
+    });
+}
+
+/// The thread of a busy client handles the requests of others, too.
+#[test]
+fn beside_a_busy_client() {
+    let cluster = Cluster::start(1);
+    let mut busy = cluster.client();
+    let spec = ServerSpec {
+        durable: false,
+        count: 15,
+        ..ledger(1)
+    };
+    let mut servers = busy.create(&spec).unwrap();
+    let other = servers.pop().unwrap();
+    let (running, done) = channel::<()>();
+    std::thread::scope(|scope| {
+        scope.spawn(move || {
+            while done.try_recv() == Err(TryRecvError::Empty) {
+                let tickets = [(); 64].map(|()| busy.invoke(other, APPEND, &[0; 8]).unwrap());
+                for ticket in tickets {
+                    assert!(!busy.reply(ticket).unwrap().raised);
+                    busy.forget(ticket);
+                }
+            }
+        });
+        let _callers: Vec<Client> = servers.iter().map(|one| hang(&cluster, *one)).collect();
+        drop(running);
     });
 }

@@ -8,6 +8,7 @@ mod gate;
 
 pub use gate::StepGate;
 
+use super::replica::ClientId;
 use crate::call::{Call, SETTLE, with_names};
 use crate::client::{Connector, Nested};
 use crate::identity::{HostId, ServerId};
@@ -36,6 +37,8 @@ pub struct Job {
     pub(super) service: Box<dyn Service>,
     pub(super) environment: Environment,
     pub(super) inline: bool,
+    /// The client of this host that waits for it.
+    pub(super) caller: Option<ClientId>,
     pub(super) calls_rust: bool,
     /// What makes it repeatable; none if it calls no servers, or nothing survives it.
     pub(super) journal: Option<Journal>,

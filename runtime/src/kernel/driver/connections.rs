@@ -35,7 +35,7 @@ impl Connections {
             }
         };
         match from {
-            Other::Client(_) => self.0.dispatch_for_client(events),
+            Other::Client(client) => self.0.dispatch_for_client(client, events),
             Other::Peer(_) | Other::Stranger => self.0.dispatch(events),
         }
     }

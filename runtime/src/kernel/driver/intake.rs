@@ -8,6 +8,7 @@ use super::Driver;
 use crate::clock::Time;
 use crate::kernel::host::{Effect, Event, Host};
 use crate::kernel::job::Job;
+use crate::kernel::replica::ClientId;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -61,22 +62,23 @@ impl Driver {
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) {
-        self.run_all(self.bring(events));
+        self.run_all(self.bring(events), None);
     }
 
     /// The same for the connection of a client, which has a thread of its own or is a task. Only
     /// one of the workers that all tasks share runs methods at a time.
     pub(super) fn dispatch_for_client(
         self: &Arc<Self>,
+        client: ClientId,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) {
         let ready = self.bring(events);
         if ready.is_empty() || tokio::task::try_id().is_none() {
-            self.run_all(ready);
+            self.run_all(ready, Some(client));
         } else if self.worker_runs_methods.swap(true, Ordering::Relaxed) {
             self.run_beside(ready);
         } else {
-            self.run_all(ready);
+            self.run_all(ready, Some(client));
             self.worker_runs_methods.store(false, Ordering::Relaxed);
         }
     }
@@ -85,14 +87,18 @@ impl Driver {
     pub(super) fn run_beside(self: &Arc<Self>, ready: impl IntoIterator<Item = Job>) {
         for job in ready {
             let driver = Arc::clone(self);
-            self.beside(move || driver.run_all(vec![job]));
+            self.beside(move || driver.run_all(vec![job], None));
         }
     }
 
-    /// Runs a quick method, and those that become ready by that. None waits behind another.
-    fn run_all(self: &Arc<Self>, mut ready: Vec<Job>) {
+    /// Runs a quick method, and those that become ready by that. The connection of a client runs
+    /// only its own calls, so that those of others cannot hold it up.
+    fn run_all(self: &Arc<Self>, mut ready: Vec<Job>, client: Option<ClientId>) {
         while let Some(job) = ready.pop() {
             self.run_beside(ready);
+            if client.is_some() && job.caller != client {
+                return self.run_beside([job]);
+            }
             ready = self.run_inline(job);
         }
     }

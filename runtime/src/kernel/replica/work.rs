@@ -133,6 +133,7 @@ impl Replica {
                         .as_ref()
                         .is_some_and(|told| !told.draws.is_empty());
                     let mut job = self.job(ticket, (call, is_open), time, service, around);
+                    job.caller = self.waiting.get(&id).map(|(client, _)| *client);
                     self.make_repeatable(&mut job, journaled, stamped);
                     if self.entry.id == ServerId::DIRECTORY {
                         let finished = job.run();
@@ -196,6 +197,7 @@ impl Replica {
                 request_id: None,
             },
             inline: !self.may_block && self.quickness.proved(method),
+            caller: None,
             journal: None,
             calls_rust: self.calls_rust,
             code: self.code,
