@@ -41,7 +41,7 @@ void main ()
 {
     ledger l = server ledger tolerance (1) model crash;
     clerk c = server clerk (l) tolerance (1) model crash;
-    list<int> said = c->work (60);
+    list<int> said = c->work (100);
     println ("{} {} {}", length (said), said == l->all (), said == c->kept ());
 }
 "#;
@@ -67,6 +67,6 @@ fn each_host_may_end_while_a_method_calls_another_server() {
         .current_dir(&folder)
         .run()
         .expect_status(0);
-    assert_eq!(outcome.stdout, "60 true true\n", "{}", outcome.stderr);
+    assert_eq!(outcome.stdout, "100 true true\n", "{}", outcome.stderr);
     assert_eq!(outcome.stderr.matches("\nkilled: ").count(), 3);
 }

@@ -5,7 +5,7 @@ use std::fs;
 
 const PROGRAM: &str = r#"server class slow {
   public:
-    int answer (int n) { sleep (0.1); return n; }
+    int answer (int n) { sleep (1.0); return n; }
     void ready () { }
 };
 
@@ -21,7 +21,7 @@ void main () {
 "#;
 
 #[test]
-fn five_servers_that_take_a_tenth_of_a_second_each_answer_together() {
+fn five_servers_that_take_a_second_each_answer_together() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("a.cmsl"), PROGRAM).unwrap();
     let outcome = Cmsl::new(["run", "a.cmsl"])
@@ -31,6 +31,6 @@ fn five_servers_that_take_a_tenth_of_a_second_each_answer_together() {
     let (seconds, sum) = outcome.stdout.split_once('\n').unwrap();
     assert_eq!(sum.trim(), "10");
     let seconds: f64 = seconds.parse().unwrap();
-    // One after the other they take half a second; a busy machine may be late by some.
-    assert!((0.1..0.3).contains(&seconds), "{seconds} s");
+    // One after the other they take five seconds; a busy machine may be late by some.
+    assert!((1.0..3.0).contains(&seconds), "{seconds} s");
 }

@@ -174,13 +174,13 @@ fn a_leader_is_killed_and_comes_back_and_nothing_is_lost() {
         .run()
         .expect_status(0);
     assert_eq!(acknowledged(&outcome).len(), 1500);
-    assert!(
-        outcome
-            .stderr
-            .contains("the leader of ledger \"db\", at 0."),
-        "{}",
-        outcome.stderr
-    );
+    let said = &outcome.stderr;
+    let (_, when) = said
+        .split_once("the leader of ledger \"db\", at ")
+        .expect(said);
+    let seconds: f64 = when.split([' ', 's']).next().unwrap().parse().expect(said);
+    // The kill waits until there is a leader.
+    assert!((0.1..5.0).contains(&seconds), "{said}");
     assert!(
         outcome.stderr.contains("restarted: host"),
         "{}",
@@ -245,16 +245,18 @@ fn the_status_of_a_running_cluster_names_who_leads() {
     let status = || Cmsl::new(["status", "--cluster", &address]);
     let text = status().run().expect_status(0).stdout;
     assert!(text.contains("ledger \"db\""), "{text}");
-    let json = status().arg("--json").run().expect_status(0).stdout;
-    let json: Value = serde_json::from_str(&json).unwrap();
-    let servers = json["servers"].as_array().unwrap();
-    let ledger = servers
-        .iter()
-        .find(|server| server["class"] == "ledger")
-        .unwrap();
-    assert!(ledger["leader"].as_str().unwrap().starts_with("host"));
-    assert_eq!(ledger["effective_tolerance"], 1);
-    assert_eq!(json["hosts"].as_array().unwrap().len(), 3);
+    eventually("a leader, and all replicas", || {
+        let json = status().arg("--json").run().expect_status(0).stdout;
+        let json: Value = serde_json::from_str(&json).unwrap();
+        let servers = json["servers"].as_array().unwrap();
+        let ledger = servers
+            .iter()
+            .find(|server| server["class"] == "ledger")
+            .unwrap();
+        assert_eq!(json["hosts"].as_array().unwrap().len(), 3);
+        let leader = ledger["leader"].as_str().unwrap_or_default();
+        leader.starts_with("host") && ledger["effective_tolerance"] == 1
+    });
     signal(&child, Signal::TERM);
     child.wait().unwrap();
 }

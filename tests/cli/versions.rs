@@ -100,7 +100,7 @@ void main () {{
     for (int i = 0; i < 4; i++) {{
         b->{called} (1);
         println (\"{{}}\", b->get ());
-        sleep (0.2);
+        if (i == 0) {{ sleep (2.0); }}
     }}
 }}
 "
@@ -234,11 +234,13 @@ fn hosts_get_another_program_one_by_one_while_a_client_calls() {
         for _ in 0..10 {
             assert!(adds(20).is_ok(), "host{} is back", place + 1);
         }
-        let (leader, programs) = status(&all);
-        assert_eq!(programs, if place < 2 { 2 } else { 1 });
         // The first host with another program leaves it to the others, and the last with the
-        // former.
-        assert_ne!(leader, ["host1", "host3", ""][place]);
+        // former. The lines that were read may be older than the restart.
+        until("a host with the usual program leads", || {
+            let (leader, programs) = status(&all);
+            let may_lead = leader.is_string() && leader != ["host1", "host3", ""][place];
+            (may_lead && programs == if place < 2 { 2 } else { 1 }).then_some(())
+        });
     }
     let _ = adding.kill();
     let _ = adding.wait();

@@ -452,7 +452,7 @@ fn accept(client: &mut Client) -> Result<(), CallError> {
         hosts: vec![HostId(0), HostId(1)],
         ..spec("ledger", 1, "", false)
     })?;
-    let slow = client.invoke(servers[0], APPEND_SLOWLY, &300_u64.to_le_bytes())?;
+    let slow = client.invoke(servers[0], APPEND_SLOWLY, &2000_u64.to_le_bytes())?;
     let quick = client.invoke(servers[1], APPEND, &1_u64.to_le_bytes())?;
     println!(
         "{:?}",

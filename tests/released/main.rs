@@ -54,9 +54,13 @@ fn read_again(release: &Path, name: &str, last: &str) {
     read(&copy_of_data(release, name), &PROGRAM, release, name, last);
 }
 
-fn read(data: &TempDir, program: &Path, release: &Path, name: &str, last: &str) {
-    // What a user does whose ports are taken meanwhile: the hosts get new addresses.
+/// What a user does whose ports are taken meanwhile: the hosts get new addresses.
+fn forget_addresses(data: &TempDir) {
     fs::remove_file(data.path().join("addresses")).unwrap();
+}
+
+fn read(data: &TempDir, program: &Path, release: &Path, name: &str, last: &str) {
+    forget_addresses(data);
     let outcome = Cmsl::new(["run", "--hosts", "3", "--data"])
         .arg(data.path())
         .arg(program)
@@ -158,6 +162,7 @@ fn an_edited_program_finds_what_a_release_left() {
     let edited = edited_program();
     for release in releases() {
         let data = copy_of_data(&release, "stopped");
+        // The one test that uses the ports of the release.
         let outcome = Cmsl::new(["run", "--hosts", "3", "--data"])
             .arg(data.path())
             .arg(&*PROGRAM)
@@ -177,6 +182,7 @@ fn an_edited_program_finds_what_a_release_left_by_a_program_that_is_named() {
     for release in releases() {
         for starts in [vec![&named[..]], vec![&[], &named[..]]] {
             let data = copy_of_data(&release, "stopped");
+            forget_addresses(&data);
             for more in starts {
                 let run = Cmsl::new(["run", "--hosts", "3", "--data"]).arg(data.path());
                 let run = run.args(more).arg(edited.path()).args(["--", "nothing"]);
