@@ -160,11 +160,10 @@ impl Directory {
         owner: Option<u128>,
     ) -> Result<Change, DirectoryReply> {
         let replicas = self.check(spec)?;
-        let is_logical = spec.protocol == Replication::Logical;
         let hosts = self.shared().hosts.clone();
         // Such a server names the incarnation of each host. A host may be heard before that is
         // known, and would take the server for one of an earlier life.
-        let alive_only = !spec.durable || is_logical;
+        let alive_only = !spec.durable || spec.protocol == Replication::Logical;
         let loads: Vec<HostLoad> = hosts
             .iter()
             .map(|host| HostLoad {
@@ -194,31 +193,8 @@ impl Directory {
             return Err(DirectoryReply::Wait);
         }
         let sets = placed.map_err(|few| exhausted(spec, few))?;
-        let begin = sets.into_iter().zip(self.live.next()..).map(|(set, id)| {
-            let lives = set
-                .iter()
-                .map(|id| hosts.iter().find(|host| host.id == *id));
-            let incarnations: Vec<u64> = lives
-                .map(|life| life.map_or(0, |life| life.incarnation))
-                .collect();
-            Arc::new(Entry {
-                id: ServerId(id),
-                class: spec.class.clone(),
-                args: spec.args.clone(),
-                name: spec.name.clone(),
-                owner,
-                tolerance: spec.tolerance,
-                priority: spec.priority,
-                durable: spec.durable,
-                group: is_logical.then(|| groups::first_group(&set, &incarnations)),
-                hosts: set,
-                incarnations: if spec.durable || is_logical {
-                    Vec::new()
-                } else {
-                    incarnations
-                },
-            })
-        });
+        let numbered = sets.into_iter().zip(self.live.next()..);
+        let begin = numbered.map(|(set, id)| entry(ServerId(id), spec, owner, set, &hosts));
         Ok(Change {
             begin: begin.collect(),
             ..Change::default()
@@ -266,6 +242,39 @@ impl Directory {
         }
         Ok(replicas)
     }
+}
+
+/// The entry of a new server whose replicas are placed on `set`.
+fn entry(
+    id: ServerId,
+    spec: &ServerSpec,
+    owner: Option<u128>,
+    set: Vec<HostId>,
+    hosts: &[HostLife],
+) -> Arc<Entry> {
+    let is_logical = spec.protocol == Replication::Logical;
+    let incarnations: Vec<u64> = set
+        .iter()
+        .map(|id| hosts.iter().find(|host| host.id == *id))
+        .map(|life| life.map_or(0, |life| life.incarnation))
+        .collect();
+    Arc::new(Entry {
+        id,
+        class: spec.class.clone(),
+        args: spec.args.clone(),
+        name: spec.name.clone(),
+        owner,
+        tolerance: spec.tolerance,
+        priority: spec.priority,
+        durable: spec.durable,
+        group: is_logical.then(|| groups::first_group(&set, &incarnations)),
+        hosts: set,
+        incarnations: if spec.durable || is_logical {
+            Vec::new()
+        } else {
+            incarnations
+        },
+    })
 }
 
 fn exhausted(spec: &ServerSpec, few: TooFew) -> DirectoryReply {
