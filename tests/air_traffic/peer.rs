@@ -1,8 +1,9 @@
 //! Receivers as peers: our own replay as a stand-in, and Debian's `dump1090-mutability`.
 
 use crate::harness::{Account, Ended, program, sample};
+use cmsl_tests::cluster::harness::free_addresses;
 use std::io::{BufRead, BufReader};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -37,19 +38,12 @@ fn a_beast_stream_gives_what_the_file_gives() {
     assert_eq!(account.number("lost"), 0, "{}", account.all());
 }
 
-fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .port()
-}
-
 #[test]
 #[ignore = "needs dump1090-mutability"]
 fn dump1090_serves_our_sensor_and_takes_our_replay() {
     let _turn = crate::harness::turn();
-    let [input, beast, sbs, avr] = [free_port(), free_port(), free_port(), free_port()];
+    let free = free_addresses(4);
+    let [input, beast, sbs, avr] = std::array::from_fn(|place| free[place].port());
     let mut command = Command::new("dump1090-mutability");
     command.args(["--net-only", "--quiet", "--net-ri-port", "0"]);
     for (flag, port) in [
@@ -85,9 +79,9 @@ fn dump1090_serves_our_sensor_and_takes_our_replay() {
     let to = format!("tcp://127.0.0.1:{input}");
     let mut replay = Command::new(program());
     replay
-        .args(["--", "--replay", &to, "--speed", "20", "--feed"])
+        .args(["--", "--replay", &to, "--speed", "8", "--feed"])
         .arg(sample());
-    std::thread::sleep(Duration::from_secs(1));
+    std::thread::sleep(Duration::from_secs(3));
     let outcome = cmsl_tests::run(replay).expect_status(0);
     assert!(
         outcome.stdout.contains("32520 frames"),

@@ -432,8 +432,10 @@ mod on_this_host {
         taken.pop();
         wait(&events, closed);
         // The place is free a moment after the end was told.
-        let again = std::iter::repeat_with(|| short_way(&listening)).take(10_000);
-        assert!(again.into_iter().any(|attempt| attempt.is_ok()));
+        let since = std::time::Instant::now();
+        while short_way(&listening).is_err() {
+            assert!(since.elapsed() < TIMEOUT, "the place stays taken");
+        }
     }
 
     #[test]
