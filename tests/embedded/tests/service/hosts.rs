@@ -202,6 +202,15 @@ async fn a_host_that_stops_answers_the_call_that_it_has_begun() {
 #[tokio::test]
 #[ignore = "takes long"]
 async fn a_server_without_a_name_stays_with_its_idle_creator_when_hosts_restart() {
+    // The usual minute can be shortened only for a whole process.
+    const ORPHAN_SECONDS: &str = "CMSL_ORPHAN_SECONDS";
+    if std::env::var_os(ORPHAN_SECONDS).is_none() {
+        let mut again = std::process::Command::new(std::env::current_exe().unwrap());
+        again.args(["--ignored", "stays_with_its_idle_creator"]);
+        let output = again.env(ORPHAN_SECONDS, "5").output().unwrap();
+        let said = String::from_utf8_lossy(&output.stdout);
+        return assert!(said.contains("ok. 1 passed"), "{said}");
+    }
     let (at, data) = (addresses(7), tempfile::tempdir().unwrap());
     let host = || {
         bank::host("a")
@@ -213,6 +222,6 @@ async fn a_server_without_a_name_stays_with_its_idle_creator_when_hosts_restart(
     let account = AccountClient::create(&node).await.unwrap();
     node.stop().await.unwrap();
     let node = host().spawn().await.unwrap();
-    node.sleep(Duration::from_secs(63)).await;
+    node.sleep(Duration::from_secs(8)).await;
     assert_eq!(account.add(1).await, Ok(1));
 }
