@@ -3,6 +3,7 @@
 
 mod browser;
 mod clocks;
+mod crowds;
 mod feeds;
 mod files;
 mod harness;

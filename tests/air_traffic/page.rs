@@ -1,11 +1,10 @@
 //! The page: in a real browser, and who may press its buttons.
 
 use crate::browser::{Browser, announced, http};
-use crate::harness::{Ended, once, program, turn, until};
-use crate::scene::play;
+use crate::crowds::crowd;
+use crate::harness::{Ended, program, turn, until};
 use cmsl_tests::Cmsl;
 use serde_json::json;
-use std::fmt::Write as _;
 use std::path::Path;
 use std::process::Stdio;
 
@@ -78,29 +77,6 @@ fn the_leader_is_killed_by_keyboard_and_only_the_twin_loses_anything() {
     browser.sees("#trouble", "this picture is old");
 }
 
-/// 500 aircraft that say each second where they are; the first has an emergency.
-fn crowd(seconds: i32) -> String {
-    let mut text = String::new();
-    for (second, number) in
-        (0..seconds).flat_map(|second| (0..500).map(move |number| (second, number)))
-    {
-        let latitude = 33.3 + f64::from(number / 25) * 0.06 + f64::from(second) / 1200.0;
-        let (longitude, feet) = (
-            -119.3 + f64::from(number % 25) * 0.07,
-            3000 + number % 37 * 1000,
-        );
-        let (callsign, squawk) = match (second, number) {
-            (0, 0) => ("<img src=x>".to_owned(), "7700"),
-            (0, _) => (format!("CRD{number}"), ""),
-            _ => (String::new(), ""),
-        };
-        let time = format!("12:{:02}:{:02}.{number:03}", second / 60, second % 60);
-        let rest = format!("{callsign},{feet},180,0,{latitude},{longitude},0,{squawk}");
-        writeln!(text, "MSG,3,1,1,A{number:05X},1,2024/05/17,{time},,,{rest}").unwrap();
-    }
-    text
-}
-
 #[test]
 #[ignore = "needs chromium-driver"]
 fn five_hundred_aircraft_are_drawn_in_time_and_their_text_stays_text() {
@@ -133,23 +109,6 @@ fn five_hundred_aircraft_are_drawn_in_time_and_their_text_stays_text() {
     assert!(
         measured["tenth"].as_f64() < Some(200.0) && measured["pictures"].as_u64() >= Some(5),
         "{measured}"
-    );
-}
-
-#[test]
-#[ignore = "takes long"]
-fn five_hundred_aircraft_have_the_same_tracks_replicated_or_not() {
-    let feed = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&feed, crowd(90)).unwrap();
-    let account = once(
-        &[],
-        &["--speed", "max", "--feed", feed.path().to_str().unwrap()],
-    );
-    assert_eq!(
-        account.text("track_hash"),
-        play(crowd(90), &[]).says("").hash(),
-        "{}",
-        account.all()
     );
 }
 
