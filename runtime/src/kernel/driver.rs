@@ -20,6 +20,7 @@ mod late;
 mod limits;
 mod metrics;
 mod process;
+mod replies;
 mod service;
 mod start;
 mod states;
@@ -45,6 +46,7 @@ use carriers::Carriers;
 use dialer::Dialer;
 use ending::Ending;
 use intake::Intake;
+use replies::Replies;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{self, Write as _};
@@ -94,6 +96,7 @@ struct Core {
     peers: BTreeMap<HostId, Connection>,
     carriers: Carriers,
     clients: BTreeMap<ClientId, Connection>,
+    replies: Replies,
     stores: BTreeMap<ServerId, StoreId>,
     /// Servers whose stores are being closed, to be opened again perhaps.
     closing: BTreeSet<ServerId>,
@@ -113,6 +116,7 @@ impl Core {
             peers: BTreeMap::new(),
             carriers,
             clients: BTreeMap::new(),
+            replies: Replies::default(),
             stores: BTreeMap::new(),
             closing: BTreeSet::new(),
             turned_away: BTreeSet::new(),
@@ -152,8 +156,11 @@ impl Driver {
         }
         let best = (0..core.ready.len())
             .rev()
-            .max_by_key(|index| core.ready.get(*index).map(|job| job.priority()))?;
-        Some(core.ready.remove(best))
+            .max_by_key(|index| core.ready.get(*index).map(|job| job.priority()));
+        let next = best.map(|best| core.ready.remove(best));
+        let caller = next.as_ref().and_then(|job| job.caller);
+        core.replies.end_round(caller, now);
+        next
     }
 
     /// Ticks the core, on a thread of its own: a method that hangs delays no heartbeat.

@@ -5,7 +5,7 @@ use super::{Core, Driver};
 use crate::identity::{HostId, ServerId, Standing};
 use crate::kernel::host::{Effect, Event, Peer, Stored};
 use crate::kernel::replica::Aside;
-use crate::message::{BETWEEN_KERNELS, Sender, TO_CLIENT, ToClient, ToPeer};
+use crate::message::{BETWEEN_KERNELS, Sender, ToPeer};
 use crate::protocol::{Bytes, Token};
 use crate::storage::{
     self, Completed, Folder, GroupCommit, Kept, LOG_PREFIX, StorageError, StoreId,
@@ -31,18 +31,6 @@ pub(super) fn send_peer(connection: &Connection, message: &[u8]) {
 fn send_all(core: &Core, message: &[u8]) {
     for connection in core.peers.values() {
         send_peer(connection, message);
-    }
-}
-
-pub(super) fn send_client(connection: &Connection, message: &ToClient) {
-    match frame_with(TO_CLIENT, |to| message.write(to)) {
-        Ok(bytes) => {
-            if connection.send(&bytes).is_err() {
-                // It would wait for ever for what was lost: it asks again on a new connection.
-                connection.close();
-            }
-        }
-        Err(_) => connection.close(),
     }
 }
 
@@ -74,7 +62,7 @@ impl Driver {
                 Effect::Heartbeat(message) => send_all(core, &message),
                 Effect::ToClient { to, message } => {
                     if let Some(connection) = core.clients.get(&to) {
-                        send_client(connection, &message);
+                        core.replies.send(to, connection, &message);
                     }
                 }
                 Effect::DropClient(client) => self.drop_connection(core.clients.get(&client)),

@@ -1,7 +1,7 @@
 //! Hashing states, on threads of their own.
 
 use super::Driver;
-use super::effects::send_client;
+use super::replies::send_client;
 use crate::kernel::host::Event;
 use crate::kernel::replica::{ClientId, HashJob, Hashed};
 use crate::message::ToClient;
