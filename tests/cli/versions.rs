@@ -133,8 +133,9 @@ fn a_running_client_finds_its_methods_by_name() {
         let said = String::from_utf8(ended.stderr).unwrap();
         match expected {
             Some(expected) => assert!(rest.ends_with(expected), "{rest}\n{said}"),
+            // No line of the hosts' text is to blame.
             None => assert!(
-                rest.is_empty() && said.contains("has no such method"),
+                rest.is_empty() && said.contains("has no such method") && !said.contains(".cmsl:"),
                 "{rest}\n{said}"
             ),
         }

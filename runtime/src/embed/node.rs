@@ -223,7 +223,7 @@ impl Node {
     /// ready once: the loss of one host must not make all others unready.
     ///
     /// # Errors
-    /// What is missing.
+    /// What is missing, or why the host has [failed](Self::failed).
     pub async fn ready(&self) -> Result<(), HostError> {
         let (route, me) = (Arc::clone(&self.sessions().route), self.me);
         let was_ready = self.was_ready.load(Ordering::Relaxed);
@@ -238,6 +238,7 @@ impl Node {
         let lacks = lacks
             .await
             .unwrap_or_else(|_| Some("there is no thread to ask on".to_owned()));
+        let lacks = self.kernel.failure().or(lacks);
         self.was_ready.fetch_or(lacks.is_none(), Ordering::Relaxed);
         lacks.map_or(Ok(()), |why| Err(HostError::of(&self.name, why)))
     }

@@ -120,25 +120,22 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// `server_failed` if the bytes are not these.
-    #[track_caller]
     pub fn arguments<P: Parameters>(&self, cx: &mut Context) -> Outcome<P> {
         cx.heap_mut().collect_if_due();
         let mut decoder = Decoder::copy(self.arguments, self.has_names, cx.heap_mut());
         let arguments =
             P::read_all(&mut decoder).and_then(|arguments| decoder.finish().map(|()| arguments));
         self.is_unreadable.set(arguments.is_err());
-        match arguments {
-            Ok(arguments) => Ok(arguments),
-            Err(damaged) => Err(Raised::server_failed(format!("{UNREADABLE}: {damaged}"))),
-        }
+        arguments.map_err(|damaged| {
+            Raised::server_failed(format!("{UNREADABLE}: {damaged}")).of_the_runtime()
+        })
     }
 
     /// The exception for a number that the class does not have.
     #[must_use]
-    #[track_caller]
     pub fn unknown(&self) -> Raised {
         self.is_unknown.set(true);
-        Raised::server_failed(UNKNOWN)
+        Raised::server_failed(UNKNOWN).of_the_runtime()
     }
 }
 

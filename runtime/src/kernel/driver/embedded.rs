@@ -83,6 +83,11 @@ impl Embedded {
         self.supervisor.unpark();
     }
 
+    /// Why it has failed, if it has.
+    pub(crate) fn failure(&self) -> Option<String> {
+        self.outcome.borrow().clone()?.err()
+    }
+
     /// Waits for its end.
     pub(crate) async fn ended(&self) -> Result<(), String> {
         let mut outcome = self.outcome.clone();

@@ -152,6 +152,7 @@ async fn a_host_whose_disk_fails_ends_and_the_process_goes_on() {
     let why = tokio::time::timeout(Duration::from_secs(30), nodes[0].failed())
         .await
         .unwrap();
+    assert_eq!(nodes[0].ready().await, Err(why.clone()));
     assert_eq!(nodes[0].stop().await, Err(why));
 }
 
