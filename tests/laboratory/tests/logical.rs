@@ -304,3 +304,25 @@ fn nobody_who_was_expelled_stands_in_for_the_last_member() {
         assert_eq!(cluster.outcome(2), Some(outcome));
     }
 }
+
+#[test]
+fn a_host_with_old_news_of_the_directory_does_not_call_the_state_lost() {
+    const DIRECTORY: usize = 2;
+    let mut cluster = cluster(2, 2, Storage::Volatile);
+    cluster.suspect(0, 1, Duration::from_secs(1));
+    cluster.pass(500);
+    assert_eq!(members(&cluster), [0]);
+    // Its replica learns the rest from the other replica, and forgets it with the restart.
+    cluster.network.cut(DIRECTORY, 0);
+    cluster.pass(3_000);
+    assert_eq!(members(&cluster), [0, 1]);
+    assert_eq!(deposit(&mut cluster, 0, 1), Some(1));
+    cluster.kill(0, Unsynced::Lost);
+    cluster.network.cut_both(0, 1);
+    cluster.start(0);
+    cluster.pass(5_000);
+    assert_eq!(deposit(&mut cluster, 0, 2), None);
+    let elsewhere = Refusal::NotLeader { hint: None };
+    assert_eq!(cluster.outcome(2), Some(Err(elsewhere)));
+    assert_eq!(deposit(&mut cluster, 1, 2), Some(2));
+}

@@ -138,12 +138,25 @@ impl Epochs {
     }
 
     /// Whether every member has said that it holds nothing of the active epoch any more.
-    pub(super) fn is_lost(&self, own: &Heartbeat, now: Time) -> bool {
+    fn nobody_holds(&self, own: &Heartbeat) -> bool {
         let active = &self.group.active;
         let has_lost = |one: &&Heartbeat| one.group.active == *active && one.holds < active.number;
         let lost = self.others().chain([own]).filter(has_lost);
         let lost = lost.filter(|one| active.place(one.member.device).is_some());
-        lost.count() == active.members.len() && now.since(self.since) > PATIENCE
+        lost.count() == active.members.len()
+    }
+
+    /// Whether the state is lost. The directory must agree: a device that is cut off may take an
+    /// epoch for the active one that has long had a successor.
+    pub(super) fn is_lost(&self, own: &Heartbeat) -> bool {
+        self.group.is_lost() && self.nobody_holds(own)
+    }
+
+    /// Asks it to agree, once a donor's last proposal has had time to arrive.
+    pub(super) fn loss(&self, own: &Heartbeat, now: Time) -> Option<Proposal> {
+        let is_due = !self.group.is_lost() && now.since(self.since) > PATIENCE;
+        let version = self.group.version();
+        (is_due && self.nobody_holds(own)).then_some(Proposal::Lost { version })
     }
 
     /// A time that doubles with each epoch that did not become active.

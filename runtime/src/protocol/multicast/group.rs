@@ -1,6 +1,6 @@
 //! Who the members are, as the directory decides it.
 //!
-//! Both proposals are compare-and-set, so an active epoch gets one active successor, made from the
+//! All proposals are compare-and-set, so an active epoch gets one active successor, made from the
 //! cut of one of its members. Proposals may be lost, late or doubled.
 
 use crate::protocol::Device;
@@ -30,7 +30,7 @@ pub struct Epoch {
 pub struct Group {
     /// The epoch whose history counts.
     pub active: Epoch,
-    /// The one that its donor is installing.
+    /// The one that its donor is installing; without members if the state is lost.
     pub next: Option<Epoch>,
 }
 
@@ -50,6 +50,11 @@ pub enum Proposal {
     Ready {
         /// Its number.
         number: u64,
+    },
+    /// No member holds the active epoch any more.
+    Lost {
+        /// The [version](Group::version) of the group that this is said of.
+        version: (u64, u64),
     },
 }
 
@@ -92,6 +97,12 @@ impl Group {
         (self.active.number, self.latest().number)
     }
 
+    /// Whether the state was found lost. A member whose storage comes back may still go on.
+    #[must_use]
+    pub fn is_lost(&self) -> bool {
+        self.latest().members.is_empty()
+    }
+
     /// The devices of both epochs; some come twice.
     pub fn devices(&self) -> impl Iterator<Item = Device> + Clone + '_ {
         self.active
@@ -119,6 +130,15 @@ impl Group {
                     next: Some(next),
                 })
             }
+            Proposal::Lost { version } => {
+                let number = version.1.checked_add(1)?;
+                let members = Vec::new();
+                (*version == self.version() && !self.is_lost()).then(|| Self {
+                    active: self.active.clone(),
+                    next: Some(Epoch { number, members }),
+                })
+            }
+            Proposal::Ready { .. } if self.is_lost() => None,
             Proposal::Ready { number } => {
                 let active = self.next.clone().filter(|next| next.number == *number)?;
                 Some(Self { active, next: None })
@@ -138,7 +158,21 @@ impl Wire for Device {
 }
 
 fields!(Member, 10, { device, incarnation });
-fields!(Group, 20, { active, next });
+
+impl Wire for Group {
+    const BYTES_MIN: usize = 20;
+    fn write(&self, to: &mut Writer) {
+        self.active.write(to);
+        self.next.write(to);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        let (active, next): (Epoch, _) = (from.value()?, from.value()?);
+        if active.members.is_empty() {
+            return Err(WireError::BadValue("members"));
+        }
+        Ok(Self { active, next })
+    }
+}
 
 fn read_members(from: &mut Reader<'_>) -> Result<Vec<Member>, WireError> {
     let members: Vec<Member> = from.value()?;
@@ -149,7 +183,7 @@ fn read_members(from: &mut Reader<'_>) -> Result<Vec<Member>, WireError> {
             .count()
             == 1
     };
-    if (1..=DEVICES_MAX).contains(&members.len()) && members.iter().all(is_once) {
+    if members.len() <= DEVICES_MAX && members.iter().all(is_once) {
         Ok(members)
     } else {
         Err(WireError::BadValue("members"))
@@ -157,7 +191,7 @@ fn read_members(from: &mut Reader<'_>) -> Result<Vec<Member>, WireError> {
 }
 
 impl Wire for Epoch {
-    const BYTES_MIN: usize = 19;
+    const BYTES_MIN: usize = 9;
     fn write(&self, to: &mut Writer) {
         to.u64(self.number);
         self.members.write(to);
@@ -188,6 +222,11 @@ impl Wire for Proposal {
                 to.u8(1);
                 to.u64(*number);
             }
+            Self::Lost { version } => {
+                to.u8(2);
+                to.u64(version.0);
+                to.u64(version.1);
+            }
         }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -199,6 +238,9 @@ impl Wire for Proposal {
             },
             1 => Self::Ready {
                 number: from.u64()?,
+            },
+            2 => Self::Lost {
+                version: (from.u64()?, from.u64()?),
             },
             _ => return Err(WireError::BadTag("proposal")),
         })

@@ -94,7 +94,7 @@ impl Logical {
         let at_once = if bytes > limits.command_bytes_max {
             Some(Err(Refusal::TooLarge))
         } else if !self.takes_requests() {
-            let is_lost = self.store.epoch == 0 && self.epochs.is_lost(&self.heartbeat(), self.now);
+            let is_lost = self.store.epoch == 0 && self.epochs.is_lost(&self.heartbeat());
             Some(Err(if is_lost {
                 Refusal::StateLost
             } else {

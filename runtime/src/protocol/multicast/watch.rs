@@ -201,9 +201,11 @@ impl Logical {
             return;
         }
         let renew = || {
+            let own = self.heartbeat();
             self.epochs
-                .proposal(&self.heartbeat(), |device| self.differs(device), self.now)
+                .proposal(&own, |device| self.differs(device), self.now)
                 .filter(|_| !self.is_in_doubt())
+                .or_else(|| self.epochs.loss(&own, self.now))
         };
         if let Some(proposal) = self
             .donation

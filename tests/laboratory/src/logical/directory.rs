@@ -72,6 +72,17 @@ impl Cluster {
         self.note(format_args!("{stage}: {} of {hosts:?}", epoch.number));
         self.figures.count(stage, 1);
         self.checkers.decided(&group);
+        let keeps =
+            |member: &Device| self.hosts[usize::from(member.0)].forgot < group.active.number;
+        if let Some(member) = group
+            .active
+            .devices()
+            .find(keeps)
+            .filter(|_| group.is_lost())
+        {
+            let what = format!("the state is called lost, and device {member} has it");
+            self.checkers.judge("epochs", Err(what));
+        }
         let wanted = self.entry().wanted.clone();
         self.publish(Entry { group, wanted });
     }

@@ -4,6 +4,7 @@ use super::at;
 use crate::protocol::multicast::epoch::Epochs;
 use crate::protocol::multicast::{Group, Heartbeat, Mark, Member, Proposal};
 use crate::protocol::{Device, Number};
+use crate::wire::Wire;
 
 fn member(device: u16) -> Member {
     Member {
@@ -82,6 +83,28 @@ fn the_first_proposal_of_a_member_counts_and_only_the_latest_epoch_becomes_activ
     let active = third.after(&Proposal::Ready { number: 3 }).unwrap();
     assert_eq!(active.version(), (3, 3));
     assert_eq!(active.after(&renew(3, 1, &[0])), None);
+}
+
+#[test]
+fn a_loss_counts_only_for_the_present_group_and_until_a_member_has_its_storage_back() {
+    let second = first().after(&renew(1, 1, &[1, 2])).unwrap();
+    assert_eq!(second.after(&Proposal::Lost { version: (1, 1) }), None);
+    let lost = second.after(&Proposal::Lost { version: (1, 2) }).unwrap();
+    assert_eq!(Group::from_bytes(&lost.to_bytes()).as_ref(), Ok(&lost));
+    for number in [2, 3] {
+        assert_eq!(lost.after(&Proposal::Ready { number }), None);
+    }
+    let own = Heartbeat {
+        group: lost.clone(),
+        ..restarted(0, 5)
+    };
+    let empty = Heartbeat {
+        group: lost,
+        holds: 0,
+        delivered: Number(0),
+        ..restarted(1, 0)
+    };
+    assert_eq!(proposed(&own, &[empty], 0), Some(vec![0]));
 }
 
 #[test]

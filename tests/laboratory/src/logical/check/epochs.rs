@@ -38,8 +38,10 @@ impl Epochs {
 
     pub(super) fn decided(&mut self, group: &Group) -> Result<(), String> {
         let before = std::mem::replace(&mut self.group, group.clone());
-        let (number, donor) = (group.latest().number, group.latest().members[0].device);
-        if before.active.place(donor).is_none() {
+        let number = group.latest().number;
+        if let Some(donor) = group.latest().devices().next()
+            && before.active.place(donor).is_none()
+        {
             return Err(format!(
                 "donor {donor} of epoch {number} was not in the active one"
             ));
