@@ -126,9 +126,10 @@ impl<'a> Call<'a> {
         let arguments =
             P::read_all(&mut decoder).and_then(|arguments| decoder.finish().map(|()| arguments));
         self.is_unreadable.set(arguments.is_err());
-        arguments.map_err(|damaged| {
-            Raised::server_failed(format!("{UNREADABLE}: {damaged}")).of_the_runtime()
-        })
+        match arguments {
+            Ok(arguments) => Ok(arguments),
+            Err(why) => Err(Raised::server_failed(format!("{UNREADABLE}: {why}")).of_the_runtime()),
+        }
     }
 
     /// The exception for a number that the class does not have.
