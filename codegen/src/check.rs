@@ -26,6 +26,8 @@ mod sharing;
 use cmsl_parser::diagnostic::Code;
 use cmsl_parser::{Diagnostic, Sources, ast};
 
+use crate::fingerprint;
+use crate::index::Index;
 use crate::ir::{ClassId, Program};
 use crate::resolve::Checker;
 use form::Form;
@@ -54,10 +56,12 @@ pub fn check(
     if checker.form.is_open() {
         return (None, Vec::new());
     }
+    checker.index = fingerprint::are_needed(files).then(Index::default);
     let diagnostics = run(&mut checker, files);
     if !checker.form.is_right() || diagnostics.iter().any(Diagnostic::is_error) {
         return (None, diagnostics);
     }
+    fingerprint::compute(&mut checker);
     let mut program = checker.program;
     crate::optimise::optimise(&mut program);
     (Some(program), diagnostics)

@@ -29,7 +29,6 @@ mod interface;
 mod item;
 mod loops;
 mod name;
-mod pieces;
 mod place;
 mod reserved;
 mod served;
@@ -44,7 +43,6 @@ use crate::ir::{ClassId, ClassKind, ModuleId, Program, Type};
 use code::cx_of;
 use item::Contents;
 use name::Names;
-use pieces::{Codes, Pieces};
 
 pub use embed::embed;
 pub use service::{Derives, service};
@@ -142,10 +140,9 @@ impl Emitter<'_> {
         let mut printer = Printer::new(&format!("The program `{name}`, as Rust."));
         printer.items(&self.head());
         let root = ModuleId::at(0);
-        let mut pieces = Pieces::of(self);
-        self.module(root, &mut pieces, &mut printer);
+        self.module(root, &mut printer);
         printer.items(&self.globals());
-        printer.items(&self.tables(name, &pieces.codes()));
+        printer.items(&self.tables(name));
         printer.items(&rust! {
             fn main() {
                 cmsl_runtime::program::run(&PROGRAM)
@@ -180,7 +177,7 @@ impl Emitter<'_> {
     }
 
     /// What the runtime must know of the program.
-    fn tables(&self, name: &str, codes: &Codes) -> Tokens {
+    fn tables(&self, name: &str) -> Tokens {
         let root = ModuleId::at(0);
         let all = (0..self.program.classes.len()).map(ClassId::at);
         let classes = commas(self.program.own_classes().map(|id| {
@@ -188,7 +185,7 @@ impl Emitter<'_> {
             rust!(#path::INFO)
         }));
         let servers = all.filter(|&id| self.program.class(id).kind == ClassKind::Server);
-        let servers = commas(servers.map(|id| self.registration(id, codes)));
+        let servers = commas(servers.map(|id| self.registration(id)));
         let (name, fingerprint) = (string(name), string(&self.interface()));
         rust! {
             /// What the runtime knows of this code.

@@ -4,6 +4,7 @@ mod analyse;
 pub mod build;
 pub mod check;
 pub mod emit;
+mod fingerprint;
 pub mod format;
 pub mod index;
 pub mod ir;

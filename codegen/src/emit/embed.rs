@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 
 use super::item::Contents;
 use super::name::{Names, ident};
-use super::pieces::Pieces;
 use super::{Derives, Emitter};
 use crate::format::{Printer, SourceMap, Tokens, documentation, rust, string};
 use crate::ir::{ClassId, ModuleId, Program};
@@ -94,10 +93,9 @@ impl Emitter<'_> {
         printer.items(&rust!(
             use cmsl_runtime::prelude::*;
         ));
-        let mut pieces = Pieces::of(self);
-        self.module(ModuleId::at(0), &mut pieces, printer);
+        self.module(ModuleId::at(0), printer);
         printer.items(&self.globals());
-        printer.items(&self.tables(name, &pieces.codes()));
+        printer.items(&self.tables(name));
         printer.items(&self.main());
         positions(printer.map(), printer.line(), sources)
     }

@@ -1,7 +1,7 @@
 //! Whether two texts of a program have the same classes, attributes and calls.
 
 use super::Emitter;
-use super::pieces::hash;
+use crate::fingerprint::Hash;
 
 impl Emitter<'_> {
     /// A hash of what states and messages show of the program: its classes with their attributes,
@@ -26,6 +26,8 @@ impl Emitter<'_> {
             parts.push(name);
         }
         parts.sort();
-        hash(&parts)
+        let mut hash = Hash::default();
+        parts.iter().for_each(|part| hash.text(part));
+        format!("{:016x}", hash.finish())
     }
 }

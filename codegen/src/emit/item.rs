@@ -3,7 +3,6 @@
 use super::Emitter;
 use super::body::BodyEmitter;
 use super::code::cx_of;
-use super::pieces::Pieces;
 use super::ty::is_copy;
 use crate::format::{Name, Position, Printer, Tokens, commas, rust, string};
 use crate::ir::{
@@ -81,23 +80,19 @@ pub(super) fn documentation(lines: &[String]) -> Tokens {
 
 impl Emitter<'_> {
     /// Prints the items of a module and of those inside it.
-    pub(super) fn module(&self, id: ModuleId, pieces: &mut Pieces, printer: &mut Printer) {
+    pub(super) fn module(&self, id: ModuleId, printer: &mut Printer) {
         let contents = &self.contents[id.index()];
         for &id in &contents.enums {
-            let item = self.enumeration(id, self.program.enumeration(id));
-            pieces.print(self.names.enumeration(id), &item, printer);
+            printer.items(&self.enumeration(id, self.program.enumeration(id)));
         }
         for &id in &contents.constants {
-            pieces.print(self.names.global(id), &self.constant(id), printer);
-            if self.constant_kind(id) == ConstantKind::Computed {
-                pieces.computed_by(self.names.global(id), &self.constant_function(id));
-            }
+            printer.items(&self.constant(id));
         }
         for &id in &contents.classes {
-            pieces.print(self.names.class(id), &self.class(id), printer);
+            printer.items(&self.class(id));
         }
         for &id in &contents.functions {
-            pieces.print(self.names.function(id), &self.function(id), printer);
+            printer.items(&self.function(id));
         }
         for &id in &contents.modules {
             let name = &self.names.modules[id.index()];
@@ -107,7 +102,7 @@ impl Emitter<'_> {
                     use cmsl_runtime::prelude::*;
                 ));
             }
-            self.module(id, pieces, printer);
+            self.module(id, printer);
             printer.end_module();
         }
     }

@@ -2,7 +2,6 @@
 
 use super::Emitter;
 use super::arguments::{types, values};
-use super::pieces::Codes;
 use crate::format::{Name, Tokens, commas, rust, string};
 use crate::ir::{Body, ClassId, MethodId, ModuleId, Type};
 
@@ -88,7 +87,7 @@ impl Emitter<'_> {
     }
 
     /// The registration of a server class with the runtime.
-    pub(super) fn registration(&self, id: ClassId, codes: &Codes) -> Tokens {
+    pub(super) fn registration(&self, id: ClassId) -> Tokens {
         let class = self.program.class(id);
         let source = string(&self.source_name(&class.name, class.module));
         let path = &self.class_path(id, ModuleId::at(0));
@@ -101,7 +100,7 @@ impl Emitter<'_> {
                 .any(|&field| self.holds_external(self.program.field(field).ty, 0))
         });
         let calls_rust = class.calls_rust;
-        let code = self.code(id, codes);
+        let code = class.code;
         let queries = self
             .program
             .public_methods(id)

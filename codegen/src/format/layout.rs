@@ -92,11 +92,6 @@ impl Printer {
         }
     }
 
-    /// What is printed so far.
-    pub(crate) fn text(&self) -> &str {
-        &self.text
-    }
-
     /// Prints items.
     pub(crate) fn items(&mut self, code: &Tokens) {
         let row = measure(code);

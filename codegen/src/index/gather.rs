@@ -28,6 +28,12 @@ impl Index {
         self
     }
 
+    /// The names that were noted, sorted by position; declarations are not added.
+    pub(crate) fn into_uses(mut self) -> Vec<Use> {
+        self.settle();
+        self.uses
+    }
+
     /// Sorts; of several notes on one name the last one stays.
     fn settle(&mut self) {
         self.uses.retain(|known| known.span != Span::default());

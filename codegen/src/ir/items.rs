@@ -173,6 +173,9 @@ pub struct Class {
     pub calls_servers: bool,
     /// A server of it may run embedding Rust code itself; that of other servers does not count.
     pub calls_rust: bool,
+    /// The fingerprint of its source code and of all that it uses; 0 in a program without server
+    /// classes.
+    pub code: u64,
     /// It is `exception` or derives from it.
     pub is_exception: bool,
     /// Doc comment.

@@ -651,7 +651,7 @@ static PROGRAM: Program = Program {
         name: "store",
         calls_servers: false,
         calls_rust: false,
-        code: 18350528154940357995,
+        code: 1003539441856229276,
         unreplicable: false,
         blank: || ServerObject::<Store>::boxed(&CODE),
         queries: &[],

@@ -1,0 +1,45 @@
+//! Fingerprints of source code: hashes of the tokens of a declaration and of all that it uses.
+//!
+//! Hosts store these values and compare them after an upgrade, so they are part of the data format:
+//! a program must have the same fingerprints in every release. They are therefore computed from the
+//! source text and the resolved names alone, never from the intermediate representation or the
+//! emitted Rust. `tests/compiler/fingerprint.rs` pins their values.
+
+mod code;
+mod components;
+mod graph;
+mod hash;
+mod tokens;
+
+use std::sync::Arc;
+
+use cmsl_parser::ast;
+
+use crate::resolve::Checker;
+pub(crate) use hash::Hash;
+use tokens::Text;
+
+/// Whether the program declares a server class. Other programs need no fingerprints.
+pub(crate) fn are_needed(files: &[ast::File]) -> bool {
+    files.iter().any(|file| has_server(&file.items))
+}
+
+fn has_server(items: &[Arc<ast::Item>]) -> bool {
+    items.iter().any(|item| match &item.kind {
+        ast::ItemKind::Class(class) => class.server.is_some(),
+        ast::ItemKind::Module(module) => has_server(&module.items),
+        _ => false,
+    })
+}
+
+/// Stores the fingerprints in a program that was checked with an index and has no errors.
+pub(crate) fn compute(checker: &mut Checker<'_>) {
+    let Some(index) = checker.index.take() else {
+        return;
+    };
+    let text = Text::new(checker.sources, index.into_uses());
+    let codes = code::of_classes(checker, &text);
+    for (class, code) in checker.program.classes.iter_mut().zip(codes) {
+        class.code = code;
+    }
+}
