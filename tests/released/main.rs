@@ -38,6 +38,11 @@ fn releases() -> Vec<PathBuf> {
     found
 }
 
+/// Release 0.1.0, whose data does not describe its own classes.
+fn first_release() -> PathBuf {
+    repository().join("tests/released/0.1.0")
+}
+
 fn text(release: &Path, name: &str) -> String {
     fs::read_to_string(release.join(name)).unwrap()
 }
@@ -162,7 +167,10 @@ fn an_edited_program_finds_what_a_release_left() {
     let edited = edited_program();
     for release in releases() {
         let data = copy_of_data(&release, "stopped");
-        // The one test that uses the ports of the release.
+        // The one test that uses the ports of a release.
+        if release != first_release() {
+            forget_addresses(&data);
+        }
         let outcome = Cmsl::new(["run", "--hosts", "3", "--data"])
             .arg(data.path())
             .arg(&*PROGRAM)
@@ -179,19 +187,18 @@ fn an_edited_program_finds_what_a_release_left_by_a_program_that_is_named() {
     let edited = edited_program();
     let former = repository().join("tests/released/program");
     let named = [OsStr::new("--written-by"), former.as_os_str()];
-    for release in releases() {
-        for starts in [vec![&named[..]], vec![&[], &named[..]]] {
-            let data = copy_of_data(&release, "stopped");
-            forget_addresses(&data);
-            for more in starts {
-                let run = Cmsl::new(["run", "--hosts", "3", "--data"]).arg(data.path());
-                let run = run.args(more).arg(edited.path()).args(["--", "nothing"]);
-                let said = run.run().stderr;
-                let is_helped = said.contains("name the former one with `--written-by FILE`");
-                assert_eq!(is_helped, more.is_empty(), "{said}");
-            }
-            read(&data, edited.path(), &release, "stopped", "0");
+    let release = first_release();
+    for starts in [vec![&named[..]], vec![&[], &named[..]]] {
+        let data = copy_of_data(&release, "stopped");
+        forget_addresses(&data);
+        for more in starts {
+            let run = Cmsl::new(["run", "--hosts", "3", "--data"]).arg(data.path());
+            let run = run.args(more).arg(edited.path()).args(["--", "nothing"]);
+            let said = run.run().stderr;
+            let is_helped = said.contains("name the former one with `--written-by FILE`");
+            assert_eq!(is_helped, more.is_empty(), "{said}");
         }
+        read(&data, edited.path(), &release, "stopped", "0");
     }
 }
 
@@ -304,4 +311,25 @@ fn no_released_key_of_the_status_is_gone() {
         .run()
         .expect_status(0);
     assert_keys("status.json", &outcome.stdout);
+}
+
+#[test]
+fn a_released_schema_is_still_read_and_none_of_its_keys_is_gone() {
+    let folder = tempfile::tempdir().unwrap();
+    let program = repository().join("tests/released/program");
+    let build = Cmsl::new(["build", "-o"]).arg(folder.path().join("program"));
+    let _ = build.arg(&program).run().expect_status(0);
+    let keys_of = |folder: &Path| {
+        let schema: Value = serde_json::from_str(&text(folder, "schema.json")).unwrap();
+        keys(&schema.to_string())
+    };
+    for release in releases() {
+        if release == first_release() {
+            continue;
+        }
+        let released = keys_of(&release);
+        assert!(released.is_subset(&keys_of(folder.path())), "{released:#?}");
+        let check = Cmsl::new(["check", "--against"]).arg(release.join("schema.json"));
+        let _ = check.arg(&program).run().expect_status(0);
+    }
 }

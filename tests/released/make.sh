@@ -8,6 +8,8 @@ cd "$2"
 work=$(mktemp -d)
 program=$work/program
 "$cmsl" build "$here/program" -o "$program"
+# Release 0.1.0 wrote no schema.
+[ ! -e "$work/schema.json" ] || cp "$work/schema.json" .
 
 # Without what each run makes anew.
 keep() {
@@ -22,6 +24,8 @@ read_again() {
 
 # After a run that ended in order. Some of it must be in snapshots.
 "$cmsl" run "$program" --hosts 3 --data "$work/data" -- write
+# A restart removes the log files that a snapshot has replaced.
+"$cmsl" run "$program" --hosts 3 --data "$work/data" -- nothing || [ $? = 2 ]
 keep stopped
 ls stopped/*/*/snapshot-* > /dev/null
 read_again stopped 0

@@ -22,7 +22,7 @@ pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const HELLO: u8 = 1;
 const REFUSED: u8 = 2;
 /// The version of everything that is said after the introduction.
-const PROTOCOL_VERSION: u16 = 2;
+const PROTOCOL_VERSION: u16 = 3;
 const NAME_BYTES_MAX: usize = 1024;
 
 /// What an end is.
