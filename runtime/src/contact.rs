@@ -3,7 +3,7 @@
 
 #[cfg(feature = "host")]
 use crate::client::Connector;
-use crate::identity::{FORMAT, Facts, Known, Secret};
+use crate::identity::{FORMAT, Facts, Known, Secret, read_key_file};
 use crate::transport::{Access, Listed};
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::path::Path;
@@ -57,8 +57,7 @@ impl Contact {
 
     fn of_file(path: &Path) -> Result<Self, String> {
         let shown = path.display();
-        let text = std::fs::read_to_string(path);
-        let text = text.map_err(|error| format!("cannot read {shown}: {error}"))?;
+        let text = read_key_file(path, "kernel invite --client NAME")?;
         let none = || format!("{shown} is no file that `kernel invite --client NAME` has written");
         let facts = Facts::of(&text).ok_or_else(none)?;
         if let Some(format) = facts.newer() {
@@ -174,8 +173,12 @@ mod tests {
         assert_eq!(contact.key, Some(own));
         assert!(contact.listed.hosts.contains(&host));
         assert!(contact.listed.plain.contains("127.0.0.1:2"));
+        let pasted = Facts::text(facts.clone()).replace('\n', "\r\n");
+        std::fs::write(&file, pasted).unwrap();
+        assert_eq!(Contact::named(file.to_str().unwrap()), Ok(contact));
         for (text, expected) in [
             (facts.clone(), "is no file that"),
+            (format!("format 2\n{facts}"), "is cut off"),
             (
                 Facts::text(format!("format 3\n{facts}")),
                 "is of format 3, and this program knows 2",

@@ -3,9 +3,11 @@
 //! All are plain numbers that mean the same on every host of one cluster. They are passed by value
 //! inside arguments, replies and replicated state, so their width never changes.
 
+mod key_file;
 mod keys;
 mod known;
 
+pub use key_file::read_key_file;
 pub use keys::{NoKey, NoRandomness, PublicKey, Secret};
 pub use known::{FORMAT, Facts, Known};
 

@@ -2,11 +2,13 @@
 
 pub mod backup;
 pub mod commands;
+pub mod compact;
 pub mod directory;
 pub mod driver;
 pub mod founding;
 pub mod host;
 pub mod job;
+mod link;
 pub mod log;
 mod machine;
 pub mod membership;

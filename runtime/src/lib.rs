@@ -21,6 +21,8 @@ pub mod message;
 #[cfg(feature = "host")]
 pub mod object;
 #[cfg(feature = "host")]
+mod output;
+#[cfg(feature = "host")]
 pub mod outside;
 #[cfg(feature = "host")]
 pub mod prelude;

@@ -1,9 +1,13 @@
 //! What one call may take of its host: memory, and time if that has a limit.
 //!
 //! A host without memory ends, and the next leader would try the same call and end, too. So values
-//! say how much they take, on the thread that makes them. What is given back is not counted: it is
-//! only a reason to look how much this process has grown since the call began. What others made
-//! meanwhile is left out, up to a bound.
+//! report their size to a meter of the current thread, and the meter keeps two counts:
+//!
+//! - The bytes that are *held*: [`hold`] adds when memory is allocated, and [`release`] subtracts
+//!   when it is freed. The count starts at zero with each call, and other threads cannot affect it.
+//! - The bytes that were *made*, which [`count`] adds and nothing subtracts. A call that all
+//!   replicas execute is limited by these. Logged calls are executed again by later releases and
+//!   must end in the same way, so no amount that is passed to `count` may ever change.
 //!
 //! A call that is over a limit ends by unwinding, because values grow in many places that cannot
 //! fail, and because the program must not catch it and go on. Unwinding starts where a value is
@@ -12,14 +16,15 @@
 use std::any::Any;
 use std::cell::Cell;
 use std::fmt;
+use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// What one call may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CallLimits {
-    /// So many bytes may its process grow by it.
+    /// Maximum size of the values that it holds.
     pub memory_bytes: u64,
     /// So long may it run; none if that has no limit.
     pub time: Option<Duration>,
@@ -50,8 +55,10 @@ impl Default for CallLimits {
 /// Why a call was ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Exceeded {
-    /// It took more memory than this.
+    /// It made values of more than this size.
     Memory(u64),
+    /// It held more memory than its limit.
+    Held { bytes: usize, limit: usize },
     /// It ran for longer than this.
     Time(Duration),
     /// It changed more than these bytes can say: no command could hold it.
@@ -65,6 +72,11 @@ impl fmt::Display for Exceeded {
                 f,
                 "took more than {} MiB of memory, the limit of one call",
                 bytes >> 20
+            ),
+            Self::Held { bytes, limit } => write!(
+                f,
+                "{}: it needed {bytes} bytes when it was stopped",
+                Self::Memory(*limit as u64)
             ),
             Self::Time(time) => write!(
                 f,
@@ -82,76 +94,131 @@ impl fmt::Display for Exceeded {
 
 /// What an object takes beside its state variables, about.
 const OBJECT_BYTES: usize = 160;
-/// A thread tells the others what it took in portions of so many bytes.
+/// The bytes that were made are compared with the limit in portions of this size.
 const PORTION_BYTES: usize = 1 << 18;
-/// A call looks at its process whenever it took this part of its limit.
-const LOOKS: u64 = 16;
-/// So many times its limit is left out at most as what other threads took.
-const OTHERS_MAX: u64 = 3;
 /// Rounds of loops between two looks at the clock.
 const ROUNDS: u32 = 64;
 
-/// What values took on all threads since the process began.
-static TAKEN: AtomicU64 = AtomicU64::new(0);
 /// Whether calls have a limit of time here: otherwise loops need not look.
 static IS_TIMED: AtomicBool = AtomicBool::new(false);
 
-/// What one thread knows of itself and of the call that it runs.
+/// The counts of one thread, and the limits of the call that it runs.
 struct Meter {
-    /// What values took here since the last portion.
+    held: Cell<usize>,
+    held_max: Cell<usize>,
+    /// Bytes made since the last full portion.
     fresh: Cell<usize>,
-    /// What they took before that.
-    taken: Cell<u64>,
-    /// When `taken` reaches this, the call looks at its process.
-    look_at: Cell<u64>,
-    memory_bytes: Cell<u64>,
-    /// Or it ends there, without a look.
-    is_counted: Cell<bool>,
-    /// What the first look saw.
-    first: Cell<Option<Seen>>,
+    /// Bytes made before that.
+    made: Cell<u64>,
+    made_max: Cell<u64>,
     /// When the time of the call is over, and how long that was.
     ends: Cell<Option<(Instant, Duration)>>,
     rounds: Cell<u32>,
-}
-
-/// A look at the process.
-#[derive(Clone, Copy)]
-struct Seen {
-    resident_bytes: u64,
-    /// What the values of other threads took so far.
-    others_bytes: u64,
+    /// The last call was stopped for its memory.
+    was_exhausted: Cell<bool>,
 }
 
 thread_local! {
     static METER: Meter = const {
         Meter {
+            held: Cell::new(0),
+            held_max: Cell::new(usize::MAX),
             fresh: Cell::new(0),
-            taken: Cell::new(0),
-            look_at: Cell::new(u64::MAX),
-            memory_bytes: Cell::new(u64::MAX),
-is_counted: Cell::new(false),
-            first: Cell::new(None),
+            made: Cell::new(0),
+            made_max: Cell::new(u64::MAX),
             ends: Cell::new(None),
             rounds: Cell::new(0),
+            was_exhausted: Cell::new(false),
         }
     };
 }
 
-/// A value takes so many bytes, about. Ends the call if that is too much.
+/// Notes that memory was allocated. This never unwinds; the next [`count`] checks the limit.
 #[inline]
-pub(crate) fn take(bytes: usize) {
+pub(crate) fn hold(bytes: usize) {
+    METER.with(|meter| meter.held.set(meter.held.get().saturating_add(bytes)));
+}
+
+/// Notes that memory was freed. Freeing what existed before the call earns it no credit below zero.
+#[inline]
+pub(crate) fn release(bytes: usize) {
+    METER.with(|meter| meter.held.set(meter.held.get().saturating_sub(bytes)));
+}
+
+/// Notes that a value of this size is made, and ends the call if it is over its limit.
+#[inline]
+pub(crate) fn count(bytes: usize) {
     METER.with(|meter| {
         let fresh = meter.fresh.get().saturating_add(bytes);
         meter.fresh.set(fresh);
-        if fresh >= PORTION_BYTES {
-            meter.tell();
+        if fresh >= PORTION_BYTES || meter.held.get() > meter.held_max.get() {
+            meter.check();
         }
     });
+}
+
+/// [`hold`] and [`count`] for a value that is about to be allocated.
+#[inline]
+pub(crate) fn take(bytes: usize) {
+    hold(bytes);
+    count(bytes);
 }
 
 /// An object is made. Ends the call if that is too much.
 pub(crate) fn take_object<T: ?Sized>(object: &T) {
     take(OBJECT_BYTES + size_of_val(object));
+}
+
+/// An object is freed.
+pub(crate) fn release_object<T: ?Sized>(object: &T) {
+    release(OBJECT_BYTES + size_of_val(object));
+}
+
+/// An element of a collection, which counts as the size of a `W` for as long as it exists. The
+/// collections copy shared elements before a change, and these copies count too. It has the layout
+/// of a `T`.
+pub struct Held<T, W = T> {
+    pub(crate) value: T,
+    _weight: Weight<W>,
+}
+
+struct Weight<W>(PhantomData<fn() -> W>);
+
+impl<T, W> Held<T, W> {
+    #[inline]
+    pub(crate) fn new(value: T) -> Self {
+        hold(size_of::<W>());
+        Self {
+            value,
+            _weight: Weight(PhantomData),
+        }
+    }
+}
+
+impl<T: Clone, W> Clone for Held<T, W> {
+    #[inline]
+    fn clone(&self) -> Self {
+        Self::new(self.value.clone())
+    }
+}
+
+impl<T: PartialEq, W> PartialEq for Held<T, W> {
+    fn eq(&self, other: &Self) -> bool {
+        self.value == other.value
+    }
+}
+
+impl<T: fmt::Debug, W> fmt::Debug for Held<T, W> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.value.fmt(f)
+    }
+}
+
+impl<W> Drop for Weight<W> {
+    #[inline]
+    fn drop(&mut self) {
+        release(size_of::<W>());
+    }
 }
 
 /// A loop begins a round, or a function that may call itself begins. Ends the call if its time is
@@ -179,26 +246,31 @@ pub(crate) fn exceeded(why: &(dyn Any + Send)) -> Option<Exceeded> {
     why.downcast_ref().copied()
 }
 
+/// Whether the last call on this thread was stopped for its memory. Asking resets it.
+pub(crate) fn take_exhaustion() -> bool {
+    METER.with(|meter| meter.was_exhausted.take())
+}
+
 /// Ends the call that runs. What is done while it unwinds has no limit.
 pub(crate) fn end(why: Exceeded) -> ! {
+    let is_memory = matches!(why, Exceeded::Memory(_) | Exceeded::Held { .. });
+    METER.with(|meter| meter.was_exhausted.set(is_memory));
     METER.with(Meter::end);
     resume_unwind(Box::new(why))
 }
 
 impl Meter {
     fn begin(&self, limits: CallLimits) {
-        self.memory_bytes.set(limits.memory_bytes);
-        self.is_counted.set(limits.is_counted);
-        let looks = if limits.is_counted {
-            // Portions begin with the call.
-            self.tell();
-            1
+        self.was_exhausted.set(false);
+        self.held.set(0);
+        self.fresh.set(0);
+        self.made.set(0);
+        if limits.is_counted {
+            self.made_max.set(limits.memory_bytes);
         } else {
-            LOOKS
-        };
-        self.look_at
-            .set(self.taken.get() + limits.memory_bytes / looks);
-        self.first.set(None);
+            let bytes = usize::try_from(limits.memory_bytes);
+            self.held_max.set(bytes.unwrap_or(usize::MAX));
+        }
         if let Some(time) = limits.time {
             IS_TIMED.store(true, Ordering::Relaxed);
             self.ends.set(Some((Instant::now() + time, time)));
@@ -207,40 +279,21 @@ impl Meter {
 
     /// What is made from here on is no call's.
     fn end(&self) {
-        self.look_at.set(u64::MAX);
+        self.held_max.set(usize::MAX);
+        self.made_max.set(u64::MAX);
         self.ends.set(None);
     }
 
     #[cold]
-    fn tell(&self) {
-        let fresh = self.fresh.take() as u64;
-        TAKEN.fetch_add(fresh, Ordering::Relaxed);
-        self.taken.set(self.taken.get() + fresh);
-        if self.taken.get() >= self.look_at.get() {
-            self.look_at_process();
+    fn check(&self) {
+        let (bytes, limit) = (self.held.get(), self.held_max.get());
+        if bytes > limit {
+            end(Exceeded::Held { bytes, limit });
         }
-    }
-
-    fn look_at_process(&self) {
-        let (limit, taken) = (self.memory_bytes.get(), self.taken.get());
-        if self.is_counted.get() {
-            end(Exceeded::Memory(limit));
-        }
-        let step = limit / LOOKS;
-        self.look_at.set(taken + step);
-        let Some(resident_bytes) = resident_bytes() else {
-            return;
-        };
-        let now = Seen {
-            resident_bytes,
-            others_bytes: TAKEN.load(Ordering::Relaxed).saturating_sub(taken),
-        };
-        let Some(first) = self.first.get() else {
-            self.first.set(Some(now));
-            return;
-        };
-        if now.since(first, limit) + step > limit {
-            end(Exceeded::Memory(limit));
+        let made = self.made.get().saturating_add(self.fresh.take() as u64);
+        self.made.set(made);
+        if made >= self.made_max.get() {
+            end(Exceeded::Memory(self.made_max.get()));
         }
     }
 
@@ -257,95 +310,5 @@ impl Meter {
     }
 }
 
-impl Seen {
-    /// By how much the process has grown since then without what others took.
-    fn since(self, first: Seen, limit: u64) -> u64 {
-        let others = self.others_bytes.saturating_sub(first.others_bytes);
-        let grown = self.resident_bytes.saturating_sub(first.resident_bytes);
-        grown.saturating_sub(others.min(limit.saturating_mul(OTHERS_MAX)))
-    }
-}
-
-/// How much memory this process has; none if the system does not say.
-fn resident_bytes() -> Option<u64> {
-    let text = std::fs::read_to_string("/proc/self/statm").ok()?;
-    let pages: u64 = text.split(' ').nth(1)?.parse().ok()?;
-    Some(pages * rustix::param::page_size() as u64)
-}
-
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::value::{List, Text};
-
-    fn limits(memory_bytes: u64) -> CallLimits {
-        CallLimits {
-            memory_bytes,
-            ..CallLimits::default()
-        }
-    }
-
-    #[test]
-    fn a_counted_call_ends_at_the_same_value_whatever_its_thread_did_before() {
-        for before in [0, 5000, PORTION_BYTES - 1] {
-            take(before);
-            let mut made = 0;
-            let outcome = within(CallLimits::EVERYWHERE, || {
-                for _ in 0..1 << 21 {
-                    made += 1;
-                    take(1024);
-                }
-            });
-            assert_eq!((outcome, made), (Err(Exceeded::Memory(1 << 30)), 1 << 20));
-        }
-    }
-
-    #[test]
-    fn a_call_that_keeps_too_much_ends_and_the_thread_goes_on() {
-        let limits = limits(48 << 20);
-        let outcome = within(limits, || {
-            let mut all = List::new();
-            loop {
-                all.append(Text::from("something of a little length"));
-            }
-        });
-        let ended: Result<(), Exceeded> = outcome;
-        assert_eq!(ended, Err(Exceeded::Memory(limits.memory_bytes)));
-        assert_eq!(within(limits, || 7), Ok(7));
-    }
-
-    #[test]
-    fn what_a_call_gives_back_does_not_count() {
-        let text = "a".repeat(1 << 20);
-        let made = within(limits(48 << 20), || {
-            (0..512).map(|_| Text::from(text.as_str()).len()).sum()
-        });
-        assert_eq!(made, Ok(512 << 20));
-    }
-
-    #[test]
-    fn what_others_took_is_left_out_up_to_a_bound() {
-        let seen = |resident_bytes, others_bytes| Seen {
-            resident_bytes,
-            others_bytes,
-        };
-        assert_eq!(seen(90, 0).since(seen(20, 0), 10), 70);
-        assert_eq!(seen(90, 55).since(seen(20, 30), 10), 45);
-        assert_eq!(seen(90, 500).since(seen(20, 30), 10), 40);
-    }
-
-    #[test]
-    fn a_call_that_loops_for_ever_ends_if_time_has_a_limit() {
-        let time = Duration::from_millis(5);
-        let limits = CallLimits {
-            time: Some(time),
-            ..CallLimits::default()
-        };
-        let ended: Result<(), Exceeded> = within(limits, || {
-            loop {
-                in_time();
-            }
-        });
-        assert_eq!(ended, Err(Exceeded::Time(time)));
-    }
-}
+mod tests;

@@ -26,6 +26,7 @@ mod host;
 mod ids;
 mod main;
 mod reference;
+mod refusal;
 mod relation;
 mod remote;
 mod replies;
@@ -35,7 +36,7 @@ mod tracer;
 mod unknown;
 
 pub use call::{Answer, Arguments, Call, Many, Parameters, answer};
-pub(crate) use call::{decode_reply, decode_reply_with, is_refusal, raised, too_large};
+pub(crate) use call::{decode_reply, decode_reply_with, is_refusal, raised};
 pub use class::{Attribute, Class, ClassInfo, Field, Object};
 pub use context::{Code, Context, host, print, println, sleep};
 pub(crate) use definition::texts_of;
@@ -53,6 +54,7 @@ pub use main::{
     Flow, assertion, attempt, invariant, postcondition, precondition, run_main, several,
 };
 pub use reference::{Identity, Item, Ref};
+pub(crate) use refusal::{arguments_too_large, effects_too_large, method_name, too_large};
 pub use relation::{Related, Replace};
 pub use remote::{
     Future, Futures, ServerOptions, accept, accept_within, call, delete, find_server, invoke,
@@ -72,9 +74,12 @@ use crate::program::ServerClass;
 use crate::protocol::executive::Config;
 use std::fmt;
 
+/// Maximum size of a call with its arguments.
+pub(crate) const ARGUMENT_BYTES_MAX: usize = 1 << 20;
+
 /// The change and the answer of a method that called servers may have so many bytes together: such
 /// a method must have its command.
-pub(crate) const EFFECT_BYTES_MAX: usize = Config::SIZE_FACTOR << 20;
+pub(crate) const EFFECT_BYTES_MAX: usize = Config::SIZE_FACTOR * ARGUMENT_BYTES_MAX;
 
 /// What one execution of a call gave: the command that replicas vote on.
 #[derive(Debug, Clone, PartialEq, Eq)]

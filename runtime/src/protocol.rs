@@ -195,6 +195,9 @@ pub enum Input<'a> {
     /// Somebody wants a snapshot of all that is issued by now: [`Protocol::snapshot`] gives it when
     /// it is taken.
     WantSnapshot,
+    /// The host is short of memory: drop the commands that the latest snapshot covers. A replica
+    /// that lags behind then gets the snapshot instead.
+    TrimHistory,
     /// The time of the latest [`Output::Wake`] has come (earlier and additional ticks are
     /// harmless).
     Tick,
@@ -475,6 +478,19 @@ pub struct Status {
     pub garbage: u64,
 }
 
+/// The memory and disk space that a replica takes beside its live state.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Footprint {
+    /// Size of the service's state in the latest snapshot.
+    pub state_bytes: usize,
+    /// Size of the commands since that snapshot.
+    pub log_bytes: usize,
+    /// Size of the commands in memory, including those that the snapshot covers.
+    pub history_bytes: usize,
+    /// Size of the requests that wait for their execution.
+    pub waiting_bytes: usize,
+}
+
 /// A replication protocol: one device's part of it.
 pub trait Protocol: Send {
     /// Handles one event and appends what is to be done to `out`.
@@ -482,6 +498,9 @@ pub trait Protocol: Send {
 
     /// A look from outside.
     fn status(&self) -> Status;
+
+    /// Its use of memory and disk space, in constant time.
+    fn footprint(&self) -> Footprint;
 
     /// The latest snapshot, if there is one: its number, and what all devices share of it, in parts
     /// that follow one another.

@@ -79,6 +79,15 @@ pub struct WriteTimes {
     pub waiting: Duration,
 }
 
+/// Space on the file system that holds a host's data folder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DiskSpace {
+    /// Bytes available to the user that the host runs as.
+    pub free_bytes: u64,
+    /// Size of the file system.
+    pub total_bytes: u64,
+}
+
 /// A server as the directory knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerStatus {
@@ -113,6 +122,8 @@ pub struct HostStatus {
     pub version: String,
     /// How long its disk takes.
     pub writes: WriteTimes,
+    /// Space on its disk; none if it has no data folder.
+    pub disk: Option<DiskSpace>,
     /// The hosts of the cluster and whether `me` hears them.
     pub hosts: Vec<HostInfo>,
     /// The servers that `me` knows to be running, in order.
@@ -145,6 +156,8 @@ pub struct HostView {
     pub version: String,
     /// How long its disk takes.
     pub writes: WriteTimes,
+    /// Space on its disk; none if it has no data folder.
+    pub disk: Option<DiskSpace>,
     /// The hosts that answered as well, and do not hear it.
     pub unheard_by: Vec<HostId>,
     /// How it sends packets to each other host; empty until a server needs that.
@@ -246,6 +259,16 @@ fn found<T>(all: &[(HostId, T)], id: HostId) -> Option<&T> {
     all.iter()
         .find(|(host, _)| *host == id)
         .map(|(_, what)| what)
+}
+
+/// A size in the largest binary unit that it reaches, such as `1.5 GiB`.
+#[must_use]
+pub fn size_text(bytes: u64) -> String {
+    let units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
+    match units.into_iter().find(|(shift, _)| bytes >> shift > 0) {
+        Some((shift, unit)) => format!("{:.1} {unit}", bytes as f64 / (1_u64 << shift) as f64),
+        None => format!("{bytes} bytes"),
+    }
 }
 
 /// Lower-case hexadecimal.

@@ -14,10 +14,12 @@
 //! This module knows nothing of what the records say.
 
 pub mod commit;
+mod descriptors;
 pub mod disk;
 mod error;
 mod folder;
 pub mod log;
+pub(crate) mod private;
 mod replicas;
 mod shared;
 mod whose;
@@ -28,7 +30,7 @@ use std::sync::Arc;
 
 pub use commit::{Completed, GroupCommit, StoreId};
 pub use error::StorageError;
-pub use folder::{Folder, invitation, whose_file};
+pub use folder::{Folder, invitation, read_invitation, whose_file};
 pub use log::Log;
 pub use replicas::Kept;
 pub use whose::{FORMAT, Tenant};

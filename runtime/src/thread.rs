@@ -4,7 +4,8 @@ use rustix::process::setpriority_process;
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::io;
-use std::sync::Arc;
+use std::panic::resume_unwind;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{Builder, JoinHandle};
 use std::time::Instant;
 
@@ -101,22 +102,46 @@ pub fn spawn_for_others<T: Send + 'static>(
 /// How much less than others a thread gets of the processors that nobody waits for: a tenth.
 const LESS: i32 = 10;
 
-/// Does what nobody waits for on another thread, which lets those go first for which somebody does.
-/// The thread that waits here can take a lock afterwards: that one would hold it for too long.
-///
-/// # Errors
-/// If the system gives no thread.
-pub fn at_leisure<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
-    let thread = spawn("leisure", move || {
+/// Starts a thread like [`spawn`], but returns the work if the system has no thread for it.
+fn try_spawn<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
+    name: &str,
+    prepare: fn(),
+    run: F,
+) -> Result<JoinHandle<T>, F> {
+    let take = |slot: &Mutex<Option<F>>| {
+        let run = slot.lock().unwrap_or_else(PoisonError::into_inner).take();
+        run.expect("either the new thread or this one takes the work")
+    };
+    let slot = Arc::new(Mutex::new(Some(run)));
+    let shared = Arc::clone(&slot);
+    let started = spawn(name, move || {
+        prepare();
+        take(&shared)()
+    });
+    started.map_err(|_| take(&slot))
+}
+
+/// Does the work on a new thread, or on this one if the system has no more threads.
+pub fn spawn_or_run(name: &str, run: impl FnOnce() + Send + 'static) {
+    if let Err(run) = try_spawn(name, || (), run) {
+        run();
+    }
+}
+
+/// Does background work on a thread of low priority, and waits for it. The calling thread keeps its
+/// priority, so it can take a lock afterwards. If the system has no more threads, the calling
+/// thread does the work.
+pub fn at_leisure<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
+    let lower_priority = || {
         // To the system, the process without a number is the calling thread. If that is refused,
         // it goes on as before.
         let _ = setpriority_process(None, LESS);
         IS_AT_LEISURE.set(true);
-        run()
-    })?;
-    thread
-        .join()
-        .map_err(|_| io::Error::other("it has panicked"))
+    };
+    match try_spawn("leisure", lower_priority, run) {
+        Ok(thread) => thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
+        Err(run) => run(),
+    }
 }
 
 /// Lets others go first, if this thread is [at leisure](at_leisure): to be called every tenth of a

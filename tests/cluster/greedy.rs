@@ -12,6 +12,12 @@ const CHANGE: u64 = method("void change()");
 const SPIN: u64 = method("void spin()");
 /// Counts its calls.
 const ADD: u64 = method("long add()");
+/// Replaces the note.
+const PUT: u64 = method("void put(string)");
+/// Returns its argument six times.
+const ECHO: u64 = method("string echo(string)");
+/// Prints its argument.
+const SAY: u64 = method("void say(string)");
 
 /// The class.
 pub const CLASS: ServerClass = ServerClass {
@@ -28,6 +34,9 @@ pub const CLASS: ServerClass = ServerClass {
         ("change", CHANGE),
         ("spin", SPIN),
         ("add", ADD),
+        ("put", PUT),
+        ("echo", ECHO),
+        ("say", SAY),
     ],
     first_calls: &[],
 };
@@ -92,6 +101,20 @@ impl Served for Greedy {
                 let total = int::add(this.read(cx)?.total, 1)?;
                 this.set(Greedy::TOTAL, total, cx)?;
                 answer(&total, cx)
+            }
+            PUT => {
+                let (note,) = call.arguments(cx)?;
+                this.set(Greedy::NOTE, note, cx)?;
+                answer(&(), cx)
+            }
+            ECHO => {
+                let (text,): (Text,) = call.arguments(cx)?;
+                answer(&Text::new(text.repeat(6))?, cx)
+            }
+            SAY => {
+                let (text,): (Text,) = call.arguments(cx)?;
+                println(text, cx);
+                answer(&(), cx)
             }
             _ => Err(call.unknown()),
         }

@@ -18,12 +18,15 @@ mod lost;
 mod members;
 mod mistakes;
 mod nested;
+mod private;
 mod prometheus;
 mod reads;
 mod rude;
 mod seeing;
 mod servers;
+mod shortages;
 mod slow;
+mod space;
 mod unknown;
 
 use cmsl_tests::cluster::{campaigns, harness, history, network};

@@ -44,7 +44,7 @@ pub fn samples(target: &str) -> Vec<(String, Vec<u8>)> {
         "peers" => numbered(peers()).collect(),
         "carriers" => numbered(carriers()).collect(),
         "logical" => numbered(logical()).collect(),
-        "clients" => numbered(clients()).collect(),
+        "clients" => numbered([clients(), status::about_space().into()].concat()).collect(),
         "directory" => numbered(directory()).collect(),
         "log" => numbered(vec![log()]).collect(),
         "recovery" => numbered(recovery()).collect(),

@@ -3,6 +3,7 @@
 use crate::failure::Failure;
 use crate::say;
 use std::fs::{self, File, TryLockError};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 /// The folder of a run; a temporary one goes when this is dropped, unless the run failed.
@@ -32,7 +33,14 @@ impl Folder {
                 "name a folder that can be written with `--data DIR`",
             )
         };
-        fs::create_dir_all(path).map_err(cannot)?;
+        if let Some(parent) = path.parent() {
+            fs::create_dir_all(parent).map_err(cannot)?;
+        }
+        let created = fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(path);
+        created.map_err(cannot)?;
         let path = fs::canonicalize(path).map_err(cannot)?;
         let lock = File::options()
             .create(true)

@@ -4,6 +4,7 @@ use crate::failure::Failure;
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::net::SocketAddr;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -73,6 +74,8 @@ impl Host {
         let log = File::options()
             .create(true)
             .append(true)
+            // Methods print into it.
+            .mode(0o600)
             .open(&self.log)
             .map_err(cannot)?;
         let second = log.try_clone().map_err(cannot)?;

@@ -133,10 +133,18 @@ impl Client {
         call: Vec<u8>,
     ) -> Result<Ticket, CallError> {
         if call.len() > FRAME_BYTES_MAX - OVERHEAD_BYTES {
-            let why = format!(
+            let mut why = format!(
                 "{} bytes of arguments are more than a call may have",
                 call.len()
             );
+            // A method that all replicas execute must see the message of earlier releases.
+            if !self
+                .nested
+                .as_ref()
+                .is_some_and(|nested| nested.must_go_on())
+            {
+                why.push_str("; the limit of one call is 1 MiB");
+            }
             return Err(CallError::Invalid(why));
         }
         if self.nested.is_some() {

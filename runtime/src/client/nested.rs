@@ -187,7 +187,7 @@ impl Nested {
                 "a method that calls servers may learn {} MiB at once, not more",
                 DRAW_BYTES_MAX >> 20
             );
-            return Err(CallError::ResourceExhausted(why));
+            return Err(self.exhausted(why, bytes.len()));
         }
         match self.agree(Draw::Value(bytes))? {
             None => Ok(value),
@@ -263,9 +263,18 @@ impl Nested {
                 "a method that calls servers may learn {} MiB from them, not more",
                 DRAWS_BYTES_MAX >> 20
             );
-            return Err(CallError::ResourceExhausted(why));
+            return Err(self.exhausted(why, self.draws_bytes));
         }
         Ok(())
+    }
+
+    /// The error for a journal limit. Where all replicas execute, the message must stay as it is in
+    /// the logs of earlier releases, without the size.
+    fn exhausted(&self, limit: String, bytes: usize) -> CallError {
+        CallError::ResourceExhausted(match self.ordered {
+            Some(_) => limit,
+            None => format!("{limit}; this one has learnt {bytes} bytes"),
+        })
     }
 
     fn fresh_calls(&self) -> Vec<(u64, u64)> {

@@ -276,19 +276,10 @@ impl Session {
         out: &mut Vec<Outgoing>,
     ) {
         match message {
-            ToClient::Reply { request, mut reply } => {
-                let Some(how) = reply.first().copied() else {
-                    return;
-                };
-                reply.drain(..1);
-                let outcome = match how {
-                    0 | 1 => Ok(Reply {
-                        raised: how == 1,
-                        body: reply.into(),
-                    }),
-                    _ => Err(CallError::Never),
-                };
-                self.take_answer(request, outcome, now, out);
+            ToClient::Reply { request, reply } => {
+                if let Some(outcome) = outcome_of(reply) {
+                    self.take_answer(request, outcome, now, out);
+                }
             }
             ToClient::Refused {
                 request,
@@ -313,6 +304,9 @@ impl Session {
                     self.take_answer(request, Err(refused(request, why, unknown)), now, out);
                 }
             }
+            ToClient::TooLarge { request, why } => {
+                self.take_answer(request, Err(CallError::Invalid(why)), now, out);
+            }
             ToClient::Redirect {
                 request,
                 leader,
@@ -335,7 +329,8 @@ impl Session {
             ToClient::Hosts { .. }
             | ToClient::Status(_)
             | ToClient::ReplicaState { .. }
-            | ToClient::Backup { .. } => {}
+            | ToClient::Backup { .. }
+            | ToClient::Compacted { .. } => {}
         }
     }
 
@@ -535,6 +530,19 @@ fn failed(server: ServerId, given_up: GivenUp, why: String) -> CallError {
             CallError::OutcomeUnknown { call, why }
         }
     }
+}
+
+/// Decodes a reply, whose first byte says how the call ended.
+fn outcome_of(mut reply: Vec<u8>) -> Option<Result<Reply, CallError>> {
+    let how = *reply.first()?;
+    reply.drain(..1);
+    Some(match how {
+        0 | 1 => Ok(Reply {
+            raised: how == 1,
+            body: reply.into(),
+        }),
+        _ => Err(CallError::Never),
+    })
 }
 
 fn refused(request: ServerRequest, why: Refusal, unknown: Option<u64>) -> CallError {

@@ -14,6 +14,7 @@ use crate::thread;
 use crate::wall::WallClock;
 use std::fmt;
 use std::net::SocketAddr;
+use std::ops::Deref;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -122,9 +123,9 @@ pub enum Settled {
 
 /// A cluster that is connected to; cheap to clone. With the last clone, those in clients included,
 /// the sessions end in order: servers without a name stop, and so do hosts that were started for
-/// this.
+/// this. Within a tokio runtime that happens on one of its blocking threads.
 #[derive(Clone)]
-pub struct Cluster(Arc<Shared>);
+pub struct Cluster(Arc<Owner>);
 
 struct Shared {
     code: &'static Code,
@@ -135,6 +136,29 @@ struct Shared {
     contexts: Mutex<Vec<Context>>,
     /// Ends behind the sessions.
     _local: Option<Local>,
+}
+
+/// The owner of a cluster's resources. Dropping those waits for running calls and for local hosts,
+/// which must not happen on a thread that runs the service's tasks.
+struct Owner(Option<Shared>);
+
+impl Deref for Owner {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        self.0.as_ref().expect("only `drop` takes it")
+    }
+}
+
+impl Drop for Owner {
+    fn drop(&mut self) {
+        let is_real = matches!(self.backend, Backend::System(..));
+        if is_real && let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            // A runtime that shuts down drops or finishes this, so the end is orderly either way.
+            let shared = self.0.take();
+            runtime.spawn_blocking(move || drop(shared));
+        }
+    }
 }
 
 impl Cluster {
@@ -156,14 +180,14 @@ impl Cluster {
         sessions: Sessions,
         local: Option<Local>,
     ) -> Self {
-        Self(Arc::new(Shared {
+        Self(Arc::new(Owner(Some(Shared {
             addresses: (sessions.route)().0,
             code,
             backend,
             sessions,
             contexts: Mutex::default(),
             _local: local,
-        }))
+        }))))
     }
 
     pub(super) fn backend(&self) -> &Backend {

@@ -4,7 +4,7 @@ use super::cluster::{Cluster, SESSIONS_MAX};
 use crate::contact::Contact;
 use crate::identity::HostId;
 use crate::kernel::commands::{self, Command};
-use crate::kernel::driver::Embedded;
+use crate::kernel::driver::{Embedded, LimitSettings};
 use crate::kernel::options::KernelOptions;
 use crate::object::Code;
 use crate::program::Program;
@@ -17,6 +17,7 @@ use std::ops::Deref;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// The flags of `BIN kernel` that are methods here.
@@ -35,6 +36,7 @@ pub struct HostBuilder {
     founds: bool,
     invitation: Option<OsString>,
     sessions: usize,
+    limits: LimitSettings,
 }
 
 /// Why a host did not start, or does not serve.
@@ -64,6 +66,7 @@ impl HostBuilder {
             founds: false,
             invitation: None,
             sessions: SESSIONS_MAX,
+            limits: LimitSettings::default(),
         }
     }
 
@@ -77,9 +80,10 @@ impl HostBuilder {
         self.flag("listen", address.to_string())
     }
 
-    /// The folder for its state. It is made if it is not there.
+    /// The folder for its state. It is made if it is not there. A relative path is resolved now, so
+    /// the process may change its working directory later.
     pub fn data(self, folder: impl AsRef<Path>) -> Self {
-        self.flag("data", folder.as_ref())
+        self.flag("data", absolute(folder.as_ref()))
     }
 
     /// All hosts of the cluster, this one included, the same for each of them:
@@ -101,7 +105,7 @@ impl HostBuilder {
 
     /// Joins a cluster with the file that `BIN kernel invite` wrote, unless it has done so before.
     pub fn join(mut self, invitation: impl AsRef<Path>) -> Self {
-        self.invitation = Some(invitation.as_ref().into());
+        self.invitation = Some(absolute(invitation.as_ref()));
         self
     }
 
@@ -123,6 +127,20 @@ impl HostBuilder {
     /// How many calls of this process may run at once; more wait. 32 without this.
     pub fn sessions(mut self, most: usize) -> Self {
         self.sessions = most;
+        self
+    }
+
+    /// The memory that one call may hold, in MiB. Takes precedence over `CMSL_CALL_MIB`; the
+    /// default is 256.
+    pub fn call_memory_mib(mut self, mib: u32) -> Self {
+        self.limits.memory_bytes = Some(u64::from(mib) << 20);
+        self
+    }
+
+    /// The time that one call may run. Takes precedence over `CMSL_CALL_SECONDS`; by default there
+    /// is no limit.
+    pub fn call_time(mut self, limit: Duration) -> Self {
+        self.limits.time = Some(limit);
         self
     }
 
@@ -151,7 +169,7 @@ impl HostBuilder {
                 return started(Err(FLAGS.into_iter().fold(why, method)));
             }
         };
-        Embedded::run(self.program, &options, |kernel| {
+        Embedded::run(self.program, &options, self.limits, |kernel| {
             started(kernel.map(|kernel| {
                 let (hosts, me, key) = (kernel.hosts(), options.me, options.key.clone());
                 let route = Arc::new(move || {
@@ -215,6 +233,12 @@ impl HostBuilder {
             Some(_) | None => unreachable!("these commands start hosts"),
         }
     }
+}
+
+/// The path, independent of the working directory. If that fails, opening the path reports why.
+fn absolute(path: &Path) -> OsString {
+    let absolute = std::path::absolute(path);
+    absolute.map_or_else(|_| path.into(), OsString::from)
 }
 
 impl Node {

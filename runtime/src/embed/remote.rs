@@ -7,8 +7,8 @@ use super::failure::Failure;
 use super::sessions::Request;
 use crate::client::Reply;
 use crate::object::{
-    Class, Context, Encoder, Outcome, Predefined, Raised, Ref, decode_reply_with, delete,
-    is_refusal,
+    ARGUMENT_BYTES_MAX, Class, Context, Encoder, Outcome, Predefined, Raised, Ref,
+    arguments_too_large, decode_reply_with, delete, is_refusal,
 };
 use crate::value::Value;
 use std::fmt;
@@ -86,6 +86,10 @@ impl<C: Class> Remote<C> {
         write: impl FnOnce(&mut Arguments<'_>) -> Outcome<()>,
     ) -> Call<T, E> {
         let request = Arguments::encode(&self.cluster, write).and_then(|arguments| {
+            if arguments.len() > ARGUMENT_BYTES_MAX {
+                let why = arguments_too_large(C::INFO.name, name, arguments.len());
+                return Err(Raised::resource_exhausted(why));
+            }
             let server = self.server.server()?.ok_or_else(Raised::null)?;
             Ok(Request {
                 server,

@@ -15,25 +15,29 @@ mod dialer;
 mod effects;
 mod embedded;
 mod ending;
+mod greedy;
 mod intake;
 mod late;
 mod limits;
+mod logger;
 mod metrics;
 mod process;
 mod replies;
 mod service;
+mod space;
 mod start;
 mod states;
 mod turns;
 
 pub(crate) use embedded::Embedded;
+pub(crate) use limits::LimitSettings;
 pub use process::run;
 pub use start::StartError;
 pub(super) use start::{new_cluster, tenant};
 
 use super::host::{Effect, Event, Host};
 use super::job::{Finished, Job};
-use super::log::{Level, LogStyle};
+use super::log::Level;
 use super::replica::ClientId;
 use crate::clock::Time;
 use crate::identity::{HostId, Known, ServerId};
@@ -45,11 +49,12 @@ use crate::wall::WallClock;
 use carriers::Carriers;
 use dialer::Dialer;
 use ending::Ending;
+use greedy::Greedy;
 use intake::Intake;
+use logger::Logger;
 use replies::Replies;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::io::{self, Write as _};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, Once, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
@@ -67,10 +72,9 @@ pub(super) struct Driver {
     /// The hosts, for clients in this process: they may outlive the kernel.
     known: Arc<Mutex<Vec<Known>>>,
     me: HostId,
-    name: String,
     /// Who may connect.
     access: Arc<Access>,
-    log: LogStyle,
+    logger: Logger,
     ending: Arc<Ending>,
     /// Before the folder: it must have written all when the lock of that is given back.
     commit: OnceLock<GroupCommit>,
@@ -88,6 +92,8 @@ pub(super) struct Driver {
     limits: CallLimits,
     /// Methods that run on threads of their own.
     turns: Arc<Turns<Job>>,
+    /// Threads for methods that have exceeded their memory limit.
+    greedy: Greedy,
 }
 
 struct Core {
@@ -203,6 +209,9 @@ impl Driver {
 
     /// Runs a method on a thread of its own when its turn has come.
     fn run_elsewhere(self: &Arc<Self>, job: Job) {
+        let Some(job) = self.greedy.offer(job) else {
+            return;
+        };
         self.turns.push(job.priority(), job);
         let driver = Arc::clone(self);
         self.beside(move || {
@@ -215,6 +224,16 @@ impl Driver {
 
     /// Runs a method that may block, on this thread.
     fn run_blocking(self: &Arc<Self>, job: Job) {
+        let (finished, took) = self.execute_blocking(job);
+        if crate::limits::take_exhaustion() {
+            return self.serve_greedy(finished, took);
+        }
+        self.dispatch_and_run(move |host, now, effects| {
+            host.handle(Event::Executed { finished, took }, now, effects);
+        });
+    }
+
+    fn execute_blocking(self: &Arc<Self>, job: Job) -> (Finished, Duration) {
         let driver = Arc::downgrade(self);
         job.post_with(move |server, ticket, step| {
             let Some(driver) = driver.upgrade() else {
@@ -229,25 +248,21 @@ impl Driver {
                 host.handle(event, now, effects);
             });
         });
-        let (finished, took) = self.execute(job);
+        let executed = self.execute(job);
         thread::waits();
-        self.dispatch_and_run(move |host, now, effects| {
-            host.handle(Event::Executed { finished, took }, now, effects);
-        });
+        executed
     }
 
     fn execute(&self, job: Job) -> (Finished, Duration) {
         let _guard = thread::PanicGuard;
         let start = Instant::now();
-        let finished = job.within(self.limits).run();
+        let finished = crate::output::in_host(|| job.within(self.limits).run());
         (finished, start.elapsed())
     }
 
     /// Ends the kernel: what it would do from here on cannot be trusted.
     fn fail(&self, why: &str) {
-        // The reason is the last line of a process: its other threads write no more.
-        let _last = (!self.ending.is_embedded()).then(|| io::stderr().lock());
-        self.note(why);
+        self.logger.failure(self.clock.now(), why);
         self.ending.fail(why);
     }
 
@@ -256,19 +271,8 @@ impl Driver {
         self.say(Level::Warning, line);
     }
 
-    /// One line for the log of this process. A log that cannot be written, for its terminal has
-    /// closed, stops no host.
+    /// Writes a line to the log. It never blocks.
     fn say(&self, level: Level, line: impl fmt::Display) {
-        #[cfg(feature = "tracing")]
-        if self.ending.is_embedded() && tracing::dispatcher::has_been_set() {
-            return match level {
-                Level::Info => tracing::info!(target: "cmsl", host = self.name, "{line}"),
-                Level::Warning => tracing::warn!(target: "cmsl", host = self.name, "{line}"),
-            };
-        }
-        let line = self.log.line(self.clock.now(), &self.name, level, line);
-        if let Some(line) = line {
-            let _ = writeln!(io::stderr(), "{line}");
-        }
+        self.logger.line(self.clock.now(), level, line);
     }
 }

@@ -15,6 +15,7 @@ mod noticed;
 mod orphans;
 mod refused;
 mod replicas;
+mod space;
 mod stopping;
 
 use super::directory::{HostLife, Shared};
@@ -34,6 +35,7 @@ pub use events::{Effect, Event};
 pub use members::{Peer, Stranger};
 use noticed::Seen;
 use orphans::Presence;
+use space::Space;
 
 pub use crate::storage::{Kept, Recovered as Stored};
 use std::collections::{BTreeMap, BTreeSet};
@@ -107,6 +109,7 @@ pub struct Host {
     /// Servers whose only replica was here, and is lost.
     lost: BTreeSet<ServerId>,
     seen: Seen,
+    space: Space,
 }
 
 impl Host {
@@ -141,6 +144,7 @@ impl Host {
             told: Told::default(),
             lost: BTreeSet::new(),
             seen: Seen::default(),
+            space: Space::default(),
         };
         host.show_hosts();
         host.listed = host.keys();
@@ -295,6 +299,7 @@ impl Host {
             ToPeer::Removed => self.is_removed(from, effects),
             ToPeer::Heartbeat { standing, .. } if !belongs => self.peer_stands(from, standing),
             ToPeer::Group { .. } | ToPeer::Directory(_) | ToPeer::State(_) if !belongs => {}
+            ToPeer::Group { .. } if self.space.is_disk_behind() => {}
             ToPeer::Directory(call) => self.ask_directory(call, now, effects)?,
             ToPeer::State(mark) => self.compare(from, *mark, effects)?,
             ToPeer::Heartbeat {
@@ -336,6 +341,7 @@ impl Host {
             self.tend(now, effects)?;
             self.note_waiting(now, effects);
             self.notice(now, effects);
+            self.tend_space(now, effects)?;
         }
         if changed {
             self.hosts_changed(now, effects)?;

@@ -179,7 +179,7 @@ impl Job {
                 self.environment.connector = Some(connector.clone());
                 let execution = self.service.execute(call.body, &self.environment);
                 connector.finish();
-                self.within_a_command(execution)
+                self.within_a_command(call.body, execution)
             }
             Err(why) => self.instead(object::raised(&why)),
         }
@@ -216,12 +216,13 @@ impl Job {
     }
 
     /// A method that called servers has its command, whatever it did.
-    fn within_a_command(&mut self, execution: Execution) -> Execution {
-        if execution.delta.len() + execution.reply.len() <= EFFECT_BYTES_MAX {
+    fn within_a_command(&mut self, call: &[u8], execution: Execution) -> Execution {
+        let bytes = execution.delta.len() + execution.reply.len();
+        if bytes <= EFFECT_BYTES_MAX {
             return execution;
         }
         self.service.undo();
-        self.instead(object::too_large())
+        self.instead(object::too_large(call, bytes, &self.environment))
     }
 
     /// An execution that changes nothing and raises.

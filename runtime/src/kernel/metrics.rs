@@ -3,7 +3,7 @@
 use super::host::ListedReplica;
 use super::tally::{CLASSES, Tally, Times};
 use crate::identity::Replication;
-use crate::status::WriteTimes;
+use crate::status::{DiskSpace, WriteTimes};
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -22,6 +22,41 @@ pub struct Figures {
     pub clients: usize,
     /// The replicas here.
     pub replicas: Vec<ListedReplica>,
+}
+
+/// The metrics that come from the operating system. The core of the host cannot measure them.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SystemFigures {
+    /// Space on the file system of the data folder, if there is one.
+    pub disk: Option<DiskSpace>,
+    /// Lines of the log that were dropped because nobody read them.
+    pub dropped_log_lines: u64,
+    /// Output of methods that was dropped for the same reason, in calls of `print` and `println`.
+    pub dropped_prints: u64,
+}
+
+impl SystemFigures {
+    /// These metrics in the text format.
+    #[must_use]
+    pub fn render(&self) -> String {
+        let mut text = String::new();
+        let mut metric = |name, kind, means, value: u64| {
+            head(&mut text, name, kind, means);
+            let _ = writeln!(text, "{name} {value}");
+        };
+        if let Some(disk) = self.disk {
+            let means = "Free space on the file system of the data folder.";
+            metric("cmsl_disk_free_bytes", "gauge", means, disk.free_bytes);
+            let means = "Size of the file system of the data folder.";
+            metric("cmsl_disk_total_bytes", "gauge", means, disk.total_bytes);
+        }
+        let (lines, prints) = (self.dropped_log_lines, self.dropped_prints);
+        let means = "Log lines dropped because their reader did not keep up.";
+        metric("cmsl_dropped_log_lines_total", "counter", means, lines);
+        let means = "Prints of methods dropped because standard output was blocked.";
+        metric("cmsl_dropped_prints_total", "counter", means, prints);
+        text
+    }
 }
 
 /// What is shown of each replica: the name, its kind, what it means, and the value if there is one.

@@ -8,7 +8,9 @@ mod aside;
 mod backup;
 mod hash;
 mod outputs;
+mod oversized;
 mod show;
+mod space;
 mod versions;
 mod watched;
 mod work;
@@ -18,7 +20,9 @@ use backup::Copied;
 use hash::Hashes;
 pub use hash::{HashJob, Hashed};
 pub(super) use outputs::ForHost;
+use oversized::Oversized;
 use show::Shown;
+use space::Space;
 use versions::Versions;
 use watched::Watched;
 use work::Work;
@@ -132,6 +136,9 @@ pub struct Replica {
     early_gates: BTreeMap<Ticket, Arc<StepGate>>,
     versions: Versions,
     watched: Watched,
+    space: Space,
+    /// The latest request or execution, if it exceeds the size of a command.
+    oversized: Option<Oversized>,
     /// What was stored here before is being read.
     begins: bool,
 }
@@ -184,6 +191,8 @@ impl Replica {
             early_gates: BTreeMap::new(),
             versions: Versions::default(),
             watched: Watched::default(),
+            space: Space::default(),
+            oversized: None,
             begins: true,
         }
     }
@@ -303,6 +312,7 @@ impl Replica {
         around.tally.methods.note(took, around.now);
         self.gate = None;
         self.watched.ends();
+        self.oversized = Oversized::effects(finished.method, &finished.execution);
         self.service = Some(finished.service);
         let Finished {
             ticket, execution, ..
@@ -352,6 +362,7 @@ impl Replica {
             self.also_waiting.entry(id).or_default().insert(other);
         }
         self.log_call(id, around, |server| format!("arrives for {server}"));
+        self.oversized = Oversized::arguments(&request.call);
         self.step(Input::Request(request), around)
     }
 

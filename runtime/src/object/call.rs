@@ -218,12 +218,6 @@ pub(crate) fn raised(why: &str) -> Vec<u8> {
     described(Predefined::ServerFailed, why)
 }
 
-/// The reply of a method whose effects are too large to be replicated.
-pub(crate) fn too_large() -> Vec<u8> {
-    let why = "the method changes, or returns, more than one command may hold";
-    described(Predefined::ResourceExhausted, why)
-}
-
 /// The reply that raises a predefined exception.
 pub(super) fn described(kind: Predefined, why: &str) -> Vec<u8> {
     let mut out = crate::wire::Writer::new();

@@ -13,7 +13,6 @@ use super::{Environment, Host};
 use crate::client::Connector;
 use crate::identity::{HostId, ServerId};
 use crate::value::{List, Text, Timestamp};
-use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -239,15 +238,12 @@ pub fn sleep(seconds: f64, cx: &mut Context) {
 
 /// `print`
 pub fn print(text: impl std::fmt::Display, _: &mut Context) {
-    // A reader that has gone away is no business of the program's.
-    let mut stdout = std::io::stdout().lock();
-    let _ = write!(stdout, "{text}").and_then(|()| stdout.flush());
+    crate::output::print(text);
 }
 
 /// `println`
 pub fn println(text: impl std::fmt::Display, _: &mut Context) {
-    let mut stdout = std::io::stdout().lock();
-    let _ = writeln!(stdout, "{text}");
+    crate::output::print(format_args!("{text}\n"));
 }
 
 /// `host (name)`

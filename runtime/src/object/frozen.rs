@@ -9,7 +9,6 @@ use super::definition::{Classes, Definitions};
 use super::graph::Encoder;
 use super::heap::{DEFINED, Heap};
 use super::reference::{Handle, Ref};
-use crate::limits;
 use crate::message::Digest;
 use crate::thread;
 use crate::wire::{Writer, checksum_from};
@@ -139,7 +138,6 @@ impl Parts {
     /// Encodes the attributes of one more object.
     pub(super) fn with(mut self, class: u32, object: &dyn Object, out: &mut Encoder) -> Self {
         let sums = self.0.entry(class).or_default();
-        let before = out.out().len();
         let mut number = 0;
         object.all(&mut |attribute| {
             let begin = out.out().len();
@@ -153,8 +151,6 @@ impl Parts {
             }
             number += 1;
         });
-        // Calls that run meanwhile must not take this memory for theirs.
-        limits::take(out.out().len() - before);
         self
     }
 

@@ -503,7 +503,9 @@ impl Heap {
         if self.ids.at(released.id) == Some(slot) {
             self.ids.put(released.id, None);
         }
-        self.objects.put(slot, None)
+        let object = self.objects.put(slot, None)?;
+        limits::release_object(&*object);
+        Some(object)
     }
 
     /// All objects of a class, but not of those that derive from it.

@@ -4,15 +4,16 @@
 //! call runs as one transaction: it completes and its delta is logged, or it raises and nothing has
 //! changed.
 
-use super::call::{Answer, Call, encode_raised, too_large};
+use super::call::{Answer, Call, encode_raised};
 use super::class::Class;
 use super::context::{Code, Context};
-use super::exception::{Cause, Outcome, Position, Predefined, Raised};
+use super::exception::{Cause, Outcome, Predefined, Raised};
 use super::reference::Ref;
+use super::refusal::{named, nowhere, stopped, too_large};
 use super::replies::{Replies, Reply};
 use super::unknown::leaving;
 use super::{Damaged, EFFECT_BYTES_MAX, Environment, Execution, Frozen, Service, Summary, Verdict};
-use crate::limits::{self, Exceeded};
+use crate::limits;
 use std::sync::Arc;
 
 /// What the compiler generates for each server class.
@@ -63,7 +64,7 @@ impl<T: Served> ServerObject<T> {
         self.context.heap_mut().start();
         let outcome = limits::within(environment.limits, || self.run(call));
         let outcome = outcome
-            .unwrap_or_else(|exceeded| Err(ended::<T>(exceeded, call, environment)))
+            .unwrap_or_else(|exceeded| Err(stopped(T::INFO.name, exceeded, call, environment)))
             .and_then(|answer| {
                 let delta = self.context.heap_mut().complete();
                 // If it failed, it has been taken back; its empty record follows below.
@@ -76,6 +77,7 @@ impl<T: Served> ServerObject<T> {
                 verdict: Verdict::Completed,
             },
             Err(raised) => {
+                let raised = named(T::INFO.name, raised, call, environment);
                 let raised = leaving(raised, &self.context);
                 let reply = encode_raised(&raised, &self.context);
                 self.context.heap_mut().abandon();
@@ -122,21 +124,6 @@ impl<T: Served> ServerObject<T> {
     }
 }
 
-/// The exception of a call that took more than it may: it says which one that was.
-fn ended<T: Class>(exceeded: Exceeded, call: &[u8], environment: &Environment) -> Raised {
-    let number = Call::parse(call).map(|call| call.number);
-    let mut calls = environment.calls.iter();
-    let called = calls.find(|(_, known)| Some(*known) == number);
-    let (class, method) = (T::INFO.name, called.map_or("a method", |(name, _)| name));
-    nowhere(format!("{class}: {method} {exceeded}"))
-}
-
-/// `resource_exhausted` of no line of the program: of the method as a whole.
-fn nowhere(why: String) -> Raised {
-    let cause = Cause::Predefined(Predefined::ResourceExhausted, why);
-    Raised::at(cause, Position::Source(String::new()))
-}
-
 impl<T: Served> Service for ServerObject<T> {
     fn classes(&self) -> Vec<String> {
         self.context.heap().class_texts()
@@ -157,15 +144,16 @@ impl<T: Served> Service for ServerObject<T> {
         // What this program cannot begin, a later one may.
         let id = id.filter(|_| !self.has_refused);
         let mut reply = id.map(|id| Reply::add_to(&mut execution, id, call));
+        let bytes = execution.delta.len() + execution.reply.len();
         if let Some(id) = id
-            && execution.delta.len() + execution.reply.len() > EFFECT_BYTES_MAX
+            && bytes > EFFECT_BYTES_MAX
         {
             // It has run, and may have called other servers: its id is used.
             self.context.heap_mut().undo_newest();
             self.context.heap_mut().push_empty_record();
             execution = Execution {
                 delta: Vec::new(),
-                reply: too_large(),
+                reply: too_large(call, bytes, environment),
                 verdict: Verdict::Raised,
             };
             reply = Some(Reply::add_to(&mut execution, id, call));

@@ -4,8 +4,9 @@ use super::inspect::{self, Look};
 use super::{Local, Program, Start, help, lifeline};
 use crate::client::{Connector, Reached};
 use crate::contact::Contact;
-use crate::kernel::backup::{self, Failed};
+use crate::kernel::backup;
 use crate::kernel::commands::{self, Command};
+use crate::kernel::compact::compact;
 use crate::kernel::driver;
 use crate::kernel::options::{self, KernelOptions};
 use crate::thread;
@@ -34,8 +35,7 @@ pub fn run(program: &'static Program) -> ! {
         Some(text) => help::print(&text),
         None => obey(program, arguments),
     };
-    // What main printed must be out before the process ends.
-    let _ = std::io::stdout().flush();
+    // This flushes standard output unless another thread is blocked on it.
     std::process::exit(status)
 }
 
@@ -136,6 +136,7 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
         Some(Ok(Command::Restore { file, host })) => {
             return tell("kernel restore", backup::restore(program, &file, &host));
         }
+        Some(Ok(Command::Compact(cluster))) => return tell("kernel compact", compact(&cluster)),
         Some(Err(why)) => Err((why, commands::USAGE)),
     };
     let options = match options {
@@ -153,7 +154,7 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
 }
 
 /// Says what was done, or why it was not.
-fn tell(who: &str, done: Result<String, Failed>) -> i32 {
+fn tell(who: &str, done: Result<String, impl ToString>) -> i32 {
     match done {
         Ok(done) => help::print(&format!("{done}\n")),
         Err(why) => complain(who, &why.to_string(), AROUND_MAIN),

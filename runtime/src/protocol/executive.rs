@@ -85,7 +85,9 @@ use super::journal::Journal;
 use super::sessions::Sessions;
 use super::stable::Stable;
 use crate::clock::Time;
-use crate::protocol::{Bytes, Device, Input, MayLead, Number, Output, Protocol, Role, Status};
+use crate::protocol::{
+    Bytes, Device, Footprint, Input, MayLead, Number, Output, Protocol, Role, Status,
+};
 use crate::wire::{Part, Wire};
 
 /// One device of a group that runs the protocol.
@@ -419,6 +421,7 @@ impl Protocol for Executive {
                 self.handle_snapshot_taken(number, state, out)
             }
             Input::WantSnapshot => self.handle_want_snapshot(out),
+            Input::TrimHistory => self.log.trim(self.snapshots.offered.number(), 0),
             Input::Tick => self.handle_tick(out),
             Input::Reachable { devices } => self.handle_reachable(&devices),
             Input::MayLead(may_lead) => self.may_lead = may_lead,
@@ -428,6 +431,19 @@ impl Protocol for Executive {
         }
         self.give_way(out);
         self.end_step(ticked, out);
+    }
+
+    fn footprint(&self) -> Footprint {
+        let reads = match &self.role {
+            RoleState::Leading(leader) => leader.reads.bytes(),
+            RoleState::Following | RoleState::Trying(_) => 0,
+        };
+        Footprint {
+            state_bytes: self.snapshots.offered.state_bytes(),
+            log_bytes: self.log.bytes_since_snapshot(),
+            history_bytes: self.log.bytes(),
+            waiting_bytes: self.executor.waiting_bytes() + reads,
+        }
     }
 
     fn status(&self) -> Status {

@@ -63,7 +63,7 @@ use super::executive::Random;
 use super::offered::Offered;
 use super::recovered::{Damaged, Recovered};
 use super::stable::Stable;
-use super::{Bytes, Device, Input, MayLead, Number, Output, Protocol, Role, Status};
+use super::{Bytes, Device, Footprint, Input, MayLead, Number, Output, Protocol, Role, Status};
 use crate::clock::Time;
 use crate::wire::{Part, Wire};
 
@@ -321,6 +321,7 @@ impl Protocol for Logical {
                 self.handle_snapshot_taken(number, state, out)
             }
             Input::WantSnapshot => self.vote.wants_snapshot |= self.vote.taking.is_none(),
+            Input::TrimHistory => self.store.compact(self.offered.number(), 0),
             Input::Tick => {
                 self.wake = Time::NEVER;
                 self.repeat(out);
@@ -389,6 +390,15 @@ impl Protocol for Logical {
             needs_other_build: !self.can_execute() || self.epochs.others().any(runs_another),
             waiting: self.vote.waiting.len(),
             garbage: self.garbage,
+        }
+    }
+
+    fn footprint(&self) -> Footprint {
+        Footprint {
+            state_bytes: self.offered.state_bytes(),
+            log_bytes: self.vote.bytes,
+            history_bytes: self.store.history_bytes(),
+            waiting_bytes: self.waiting_bytes(),
         }
     }
 

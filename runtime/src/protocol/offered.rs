@@ -59,6 +59,18 @@ impl Offered {
         self.latest.as_ref().map_or(0, Snapshot::len)
     }
 
+    /// The last command in it, or 0 without a snapshot.
+    pub(super) fn number(&self) -> Number {
+        let latest = self.latest.as_ref();
+        latest.map_or(Number(0), |latest| latest.number)
+    }
+
+    /// Size of the service's state in it.
+    pub(super) fn state_bytes(&self) -> usize {
+        let state = self.latest.as_ref().and_then(|latest| latest.parts.get(1));
+        state.map_or(0, |state| state.len())
+    }
+
     /// Keeps what all replicas share of a snapshot: its first two parts.
     pub(super) fn keep(&mut self, number: Number, parts: &[Part], now: Time) {
         let latest = Snapshot {

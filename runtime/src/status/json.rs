@@ -1,7 +1,8 @@
 //! The status of a cluster as JSON, for programs: a key that was there once stays.
 
 use super::{
-    Availability, ClusterStatus, ReplicaStatus, Running, ServerView, WriteTimes, hex, quoted,
+    Availability, ClusterStatus, DiskSpace, ReplicaStatus, Running, ServerView, WriteTimes, hex,
+    quoted,
 };
 use crate::identity::{HostId, HostInfo, Replication};
 use std::fmt::Write as _;
@@ -32,10 +33,11 @@ impl ClusterStatus {
         });
         let _ = write!(
             json,
-            ",\"version\":{},\"unheard_by\":{},\"writes\":{},\"carriers\":{carriers}}}",
+            ",\"version\":{},\"unheard_by\":{},\"writes\":{},\"carriers\":{carriers},\"disk\":{}}}",
             or_null(answer.map(|answer| quoted(&answer.version))),
             self.names_json(answer.map_or(&[], |answer| &answer.unheard_by)),
             or_null(answer.map(|answer| writes_json(&answer.writes))),
+            or_null(answer.and_then(|answer| answer.disk).map(disk_json)),
         );
         json
     }
@@ -119,6 +121,13 @@ fn writes_json(writes: &WriteTimes) -> String {
         writes.usual.as_secs_f64(),
         writes.slowest.as_secs_f64(),
         writes.waiting.as_secs_f64(),
+    )
+}
+
+fn disk_json(disk: DiskSpace) -> String {
+    format!(
+        "{{\"free_bytes\":{},\"total_bytes\":{}}}",
+        disk.free_bytes, disk.total_bytes
     )
 }
 

@@ -1,6 +1,6 @@
 //! The status of a cluster for people.
 
-use super::{Availability, ClusterStatus, HostView, ReplicaStatus, ServerView, hex};
+use super::{Availability, ClusterStatus, HostView, ReplicaStatus, ServerView, hex, size_text};
 use crate::identity::{HostId, HostInfo, Replication};
 use crate::transport::Carrier;
 use std::fmt::Write as _;
@@ -93,6 +93,10 @@ fn up(status: &ClusterStatus, answer: &HostView) -> String {
             ", slow disk: a write took {:.1} s",
             slowest.as_secs_f64()
         );
+    }
+    if let Some(disk) = answer.disk {
+        let (free, total) = (size_text(disk.free_bytes), size_text(disk.total_bytes));
+        let _ = write!(text, ", {free} of {total} free");
     }
     text
 }
@@ -190,7 +194,7 @@ fn work(view: &ServerView, replica: &ReplicaStatus) -> String {
 mod tests {
     use super::*;
     use crate::identity::{RequestId, ServerId};
-    use crate::status::{HostStatus, Running, ServerStatus, WriteTimes};
+    use crate::status::{DiskSpace, HostStatus, Running, ServerStatus, WriteTimes};
     use std::net::SocketAddr;
 
     const HOSTS: [HostId; 3] = [HostId(0), HostId(1), HostId(2)];
@@ -228,6 +232,10 @@ mod tests {
                 slowest: Duration::from_millis(2500) * u32::from(me.0),
                 ..WriteTimes::default()
             },
+            disk: Some(DiskSpace {
+                free_bytes: 3 << 19,
+                total_bytes: 20 << 30,
+            }),
             absence: (me == HOSTS[0]).then(|| "takes no part".to_owned()),
             hosts: hosts.clone(),
             carriers: Vec::new(),
@@ -269,7 +277,7 @@ mod tests {
         for expected in [
             "  host1  127.0.0.1:4001  takes no part  program former, CMSL 0.1.0\n",
             "  host3  127.0.0.1:4003  does not answer\n",
-            "  host2  127.0.0.1:4002  up, slow disk: a write took 2.5 s  program later, CMSL 0.1.0\n",
+            "  host2  127.0.0.1:4002  up, slow disk: a write took 2.5 s, 1.5 MiB of 20.0 GiB free  program later, CMSL 0.1.0\n",
             "  directory (server 0): issued 0, unavailable without host1, host2, host3, durable",
             "  database (server 3): issued 41, tolerates 0 now of 1 (without host1, host3), durable",
             "    host1  no vote  issued 40  ballot 7  state abababababab  1 behind\n",

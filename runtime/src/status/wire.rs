@@ -1,6 +1,6 @@
 //! How a host's report is written down.
 
-use super::{HostStatus, ReplicaStatus, Running, ServerStatus, WriteTimes};
+use super::{DiskSpace, HostStatus, ReplicaStatus, Running, ServerStatus, WriteTimes};
 use crate::identity::{Replication, RequestId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 use std::time::Duration;
@@ -47,6 +47,20 @@ impl Wire for WriteTimes {
             usual: read_duration(from)?,
             slowest: read_duration(from)?,
             waiting: read_duration(from)?,
+        })
+    }
+}
+
+impl Wire for DiskSpace {
+    const BYTES_MIN: usize = 16;
+    fn write(&self, to: &mut Writer) {
+        to.u64(self.free_bytes);
+        to.u64(self.total_bytes);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Self {
+            free_bytes: from.u64()?,
+            total_bytes: from.u64()?,
         })
     }
 }
@@ -128,6 +142,7 @@ impl Wire for HostStatus {
         to.str(&self.program);
         to.str(&self.version);
         self.writes.write(to);
+        self.disk.write(to);
         self.hosts.write(to);
         self.servers.write(to);
         self.replicas.write(to);
@@ -140,6 +155,7 @@ impl Wire for HostStatus {
             program: from.value()?,
             version: from.value()?,
             writes: from.value()?,
+            disk: from.value()?,
             hosts: from.value()?,
             servers: from.value()?,
             replicas: from.value()?,

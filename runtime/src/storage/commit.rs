@@ -16,7 +16,7 @@ use std::thread::{self, JoinHandle};
 use super::shared::{Records, SharedLog};
 use super::{StorageError, Store};
 use crate::wire::Part;
-use saving::Saving;
+use saving::{Purpose, Saving};
 
 /// Names a store that a [`GroupCommit`] writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -68,10 +68,22 @@ enum Request {
     Snapshot {
         token: Option<u64>,
         parts: Vec<Part>,
+        purpose: Purpose,
     },
+    AfterCompactions(Box<dyn FnOnce() + Send>),
     /// The snapshot that was begun is written.
     Saved(Result<(), StorageError>),
     Remove(Box<dyn FnOnce() + Send>),
+}
+
+impl Request {
+    fn snapshot(token: Option<u64>, parts: Vec<Part>, purpose: Purpose) -> Self {
+        Self::Snapshot {
+            token,
+            parts,
+            purpose,
+        }
+    }
 }
 
 impl GroupCommit {
@@ -86,6 +98,7 @@ impl GroupCommit {
             stores: BTreeMap::new(),
             saving: BTreeMap::new(),
             shared_log: None,
+            after_compactions: Vec::new(),
             completed,
         };
         let thread = crate::thread::spawn("commit", move || writer.run())?;
@@ -119,7 +132,22 @@ impl GroupCommit {
     /// Replaces what the store holds by a snapshot, whose parts follow one another. With a token,
     /// what comes later waits until it is durable, and then the token is told.
     pub fn save_snapshot(&self, store: StoreId, token: Option<u64>, parts: Vec<Part>) {
-        self.shared.push(store, Request::Snapshot { token, parts });
+        let request = Request::snapshot(token, parts, Purpose::Routine);
+        self.shared.push(store, request);
+    }
+
+    /// Like [`GroupCommit::save_snapshot`], but the snapshot is also written if an earlier one is
+    /// still in progress.
+    pub fn compact(&self, store: StoreId, token: Option<u64>, parts: Vec<Part>) {
+        let request = Request::snapshot(token, parts, Purpose::Compaction);
+        self.shared.push(store, request);
+    }
+
+    /// Waits for all [compactions](GroupCommit::compact), empties the shared log, and calls `done`
+    /// on the commit thread.
+    pub fn after_compactions(&self, done: impl FnOnce() + Send + 'static) {
+        let request = Request::AfterCompactions(Box::new(done));
+        self.shared.push(SHARED, request);
     }
 
     /// Closes a store, after what was asked of it before, and calls `closed` when nothing is
@@ -186,6 +214,8 @@ struct Writer<F> {
     /// Those of which a snapshot is being written.
     saving: BTreeMap<StoreId, Saving>,
     shared_log: Option<SharedLog>,
+    /// Callbacks that wait for the compactions in progress.
+    after_compactions: Vec<Box<dyn FnOnce() + Send>>,
     completed: F,
 }
 
@@ -204,6 +234,10 @@ impl<F: FnMut(Completed)> Writer<F> {
             self.tell(completed);
             if self.shared_log.as_ref().is_some_and(SharedLog::is_full) {
                 self.empty_shared();
+            }
+            if !self.after_compactions.is_empty() && !self.saving.values().any(Saving::compacts) {
+                self.empty_shared();
+                self.after_compactions.drain(..).for_each(|done| done());
             }
         }
         self.empty_shared();
@@ -232,6 +266,10 @@ impl<F: FnMut(Completed)> Writer<F> {
                     self.stores.insert(id, (replica, store));
                     continue;
                 }
+                Request::AfterCompactions(done) => {
+                    self.after_compactions.push(done);
+                    continue;
+                }
                 Request::Remove(closed) => {
                     let result = self.remove(id, touched.remove(&id), &mut completed);
                     closed();
@@ -247,8 +285,12 @@ impl<F: FnMut(Completed)> Writer<F> {
                         Ok(())
                     })
                 }),
-                Request::Snapshot { token, parts } => {
-                    let begun = self.begin_snapshot(id, token, parts);
+                Request::Snapshot {
+                    token,
+                    parts,
+                    purpose,
+                } => {
+                    let begun = self.begin_snapshot(id, (token, purpose), parts);
                     begun.map(|is_durable| {
                         if is_durable && let Some(touched) = touched.get_mut(&id) {
                             touched.records.clear();

@@ -4,13 +4,14 @@
 //! What a disk promises is what POSIX does and no more: bytes survive a power cut
 //! after [`DiskFile::sync`], a file's existence or name after [`Disk::sync_folder`].
 
+mod real;
 mod simulated;
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::path::PathBuf;
 
+pub use real::RealDisk;
 pub use simulated::{Simulated, SimulatedReader};
 
 /// So much of a file is given back at a time.
@@ -57,7 +58,7 @@ pub trait Disk: Send {
     fn sync_folder(&mut self) -> io::Result<()>;
 }
 
-/// A file open for writing at its end.
+/// A file open for writing at its end. To go on writing after a rename, open it under its new name.
 pub trait DiskFile: Send {
     /// Writes all the bytes.
     ///
@@ -84,66 +85,6 @@ pub trait DiskFile: Send {
     /// # Errors
     /// The operating system's; never to be tried again.
     fn sync(&mut self) -> io::Result<()>;
-}
-
-/// A folder of the operating system.
-#[derive(Clone, Debug)]
-pub struct RealDisk {
-    folder: PathBuf,
-}
-
-impl RealDisk {
-    /// The folder, which must exist.
-    #[must_use]
-    pub fn new(folder: PathBuf) -> Self {
-        Self { folder }
-    }
-}
-
-impl Disk for RealDisk {
-    fn describe(&self, name: &str) -> String {
-        self.folder.join(name).display().to_string()
-    }
-
-    fn list(&self) -> io::Result<Vec<String>> {
-        let mut names = Vec::new();
-        for entry in fs::read_dir(&self.folder)? {
-            // A name that is not UTF-8 is none of ours.
-            if let Ok(name) = entry?.file_name().into_string() {
-                names.push(name);
-            }
-        }
-        names.sort();
-        Ok(names)
-    }
-
-    fn read(&self, name: &str) -> io::Result<Vec<u8>> {
-        fs::read(self.folder.join(name))
-    }
-
-    fn create(&mut self, name: &str) -> io::Result<Box<dyn DiskFile>> {
-        let file = File::create(self.folder.join(name))?;
-        Ok(Box::new(file))
-    }
-
-    fn open(&mut self, name: &str) -> io::Result<Box<dyn DiskFile>> {
-        let file = OpenOptions::new()
-            .append(true)
-            .open(self.folder.join(name))?;
-        Ok(Box::new(file))
-    }
-
-    fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
-        fs::rename(self.folder.join(from), self.folder.join(to))
-    }
-
-    fn remove(&mut self, name: &str) -> io::Result<()> {
-        fs::remove_file(self.folder.join(name))
-    }
-
-    fn sync_folder(&mut self) -> io::Result<()> {
-        File::open(&self.folder)?.sync_all()
-    }
 }
 
 impl DiskFile for File {
@@ -181,6 +122,8 @@ impl DiskFile for File {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs::{self, OpenOptions};
+    use std::path::PathBuf;
 
     /// Does to a folder what a log does; gives what is there then.
     fn used(disk: &mut dyn Disk) -> Vec<(String, Vec<u8>)> {

@@ -5,19 +5,20 @@
 //! share](super::shared); and one folder a replica. A lock of the operating system, not the file's
 //! existence, keeps others out, so nothing is left over when a kernel is killed.
 
-use std::fs::{self, File, Metadata, OpenOptions, TryLockError};
+use std::fs::{self, File, Metadata, TryLockError};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt as _};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::UNIX_EPOCH;
 
+use super::descriptors::Descriptors;
 use super::disk::{Disk, RealDisk};
 use super::replicas::{Kept, Replicas};
-use super::shared;
 use super::whose::{self, Stored, Tenant};
 use super::{Log, Owner, Recovered, StorageError, log_name};
-use crate::identity::{Facts, Known, Standing};
+use super::{private, shared};
+use crate::identity::{Facts, Known, Standing, read_key_file};
 
 /// A data folder that this process alone uses.
 #[derive(Debug)]
@@ -29,6 +30,7 @@ pub struct Folder {
     /// Where it was at first.
     began: u64,
     replicas: Mutex<Replicas>,
+    descriptors: Arc<Descriptors>,
     _lock: File,
 }
 
@@ -47,41 +49,30 @@ impl Folder {
         let known = above
             .find(|folder| folder.is_dir())
             .unwrap_or(Path::new("."));
-        fs::create_dir_all(path).map_err(failed("create", path))?;
-        let lock_path = path.join("lock");
-        let lock = OpenOptions::new()
-            .create(true)
-            .truncate(false)
-            .write(true)
-            .open(&lock_path)
-            .map_err(failed("open", &lock_path))?;
-        match lock.try_lock() {
-            Ok(()) => {}
-            Err(TryLockError::WouldBlock) => {
-                return Err(StorageError::InUse {
-                    path: path.display().to_string(),
-                });
-            }
-            Err(TryLockError::Error(error)) => return Err(failed("lock", &lock_path)(error)),
-        }
-        let place = place(&lock.metadata().map_err(failed("look at", &lock_path))?);
-        let logs = logs(path)?;
+        private::create_folder(path).map_err(failed("create", path))?;
+        let (lock, place) = lock(path)?;
+        let descriptors =
+            Descriptors::reserve().map_err(failed("reserve descriptors for", path))?;
+        let logs = logs(path, &descriptors)?;
         let found = read_whose(path, &tenant, !logs.is_empty())?;
         sync_up_to(known, path).map_err(failed("sync the folder of", path))?;
+        private::restrict_folder(path, is_ours);
         let converts = found.is_some_and(|stored| stored.place.is_none());
         // A folder without a log is one of a replica that has not begun.
-        let begun = logs
-            .into_iter()
-            .filter(|name| converts && has_log(&path.join(name)));
-        let begun: Vec<String> = begun.collect();
+        let mut begun = Vec::new();
+        for name in logs.into_iter().filter(|_| converts) {
+            begun.extend(has_log(&path.join(&name), &descriptors)?.then_some(name));
+        }
         let folder = Self {
-            path: path.to_owned(),
+            // The process may change its working directory.
+            path: std::path::absolute(path).map_err(failed("find", path))?,
             tenant: Mutex::new(tenant),
             place,
             began: found
                 .and_then(|stored| stored.began.or(stored.place))
                 .unwrap_or(place),
             replicas: Mutex::new(Replicas::open(path, place, &begun)?),
+            descriptors: Arc::new(descriptors),
             _lock: lock,
         };
         let standing = match found {
@@ -114,7 +105,7 @@ impl Folder {
     /// If they cannot be read.
     pub fn first_classes(&self) -> Result<Vec<String>, StorageError> {
         let path = self.path.join(CLASSES);
-        match fs::read_to_string(&path) {
+        match self.descriptors.run(|| fs::read_to_string(&path)) {
             Ok(text) => {
                 let classes = text
                     .split(BETWEEN_CLASSES)
@@ -197,16 +188,25 @@ impl Folder {
         let beside = self.path.join(format!("{name}.new"));
         // One that was left there may be open to others.
         let _ = fs::remove_file(&beside);
-        let mut file = OpenOptions::new()
-            .create_new(true)
-            .write(true)
-            .mode(OWNER_ALONE)
-            .open(&beside)
-            .map_err(failed("create"))?;
+        let create = || private::file().create_new(true).open(&beside);
+        let mut file = self.descriptors.run(create).map_err(failed("create"))?;
         file.write_all(text.as_bytes()).map_err(failed("write"))?;
         file.sync_all().map_err(failed("sync"))?;
+        self.descriptors.close(file);
         fs::rename(&beside, &path).map_err(failed("rename"))?;
-        sync(&self.path).map_err(failed("sync the folder of"))
+        self.sync().map_err(failed("sync the folder of"))
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.descriptors.run(|| sync(&self.path))
+    }
+
+    fn remove_all(&self, path: &Path) -> io::Result<()> {
+        self.descriptors.run(|| fs::remove_dir_all(path))
+    }
+
+    fn disk(&self, path: PathBuf) -> Box<dyn Disk> {
+        Box::new(RealDisk::sharing(path, Arc::clone(&self.descriptors)))
     }
 
     fn replicas(&self) -> MutexGuard<'_, Replicas> {
@@ -243,21 +243,22 @@ impl Folder {
             let at = path.display().to_string();
             move |error: io::Error| StorageError::io(action, at, &error)
         };
-        let kept = self.replicas().kept(name, has_log(&path));
+        let has_log = has_log(&path, &self.descriptors)?;
+        let kept = self.replicas().kept(name, has_log);
         if kept == Kept::Lost {
             // Before there is a folder that could be taken for the one that is lost.
             self.replicas().lost(name)?;
             if path.is_dir() {
                 // What a removal left that was not finished, or a copy without a vote.
-                fs::remove_dir_all(&path).map_err(failed("remove"))?;
+                self.remove_all(&path).map_err(failed("remove"))?;
             }
         }
         if !path.is_dir() {
-            fs::create_dir(&path).map_err(failed("create"))?;
-            sync(&self.path).map_err(failed("sync the folder of"))?;
+            private::create_folder(&path).map_err(failed("create"))?;
+            self.sync().map_err(failed("sync the folder of"))?;
         }
         let owner = Owner { cluster, replica };
-        let (log, recovered) = Log::open(Box::new(RealDisk::new(path)), owner)?;
+        let (log, recovered) = Log::open(self.disk(path), owner)?;
         if kept == Kept::All {
             self.votes(name, true)?;
         }
@@ -281,8 +282,7 @@ impl Folder {
             let path = self.path.join(&name);
             // The folder of one that is gone may be half removed.
             let is_here = self.replicas().is_known(&name) && path.is_dir();
-            let disk: Box<dyn Disk> = Box::new(RealDisk::new(path));
-            is_here.then_some((disk, Owner { cluster, replica }))
+            is_here.then_some((self.disk(path), Owner { cluster, replica }))
         })?;
         Ok(shared)
     }
@@ -292,7 +292,7 @@ impl Folder {
     /// # Errors
     /// If the folder cannot be read.
     pub fn logs(&self) -> Result<Vec<String>, StorageError> {
-        logs(&self.path)
+        logs(&self.path, &self.descriptors)
     }
 
     /// Removes the log of a replica that is no more.
@@ -303,8 +303,8 @@ impl Folder {
         let path = self.path.join(name);
         // What is said first must hold when only half of the folder is there.
         self.replicas().lost(name)?;
-        fs::remove_dir_all(&path)
-            .and_then(|()| sync(&self.path))
+        self.remove_all(&path)
+            .and_then(|()| self.sync())
             .map_err(|error| StorageError::io("remove", path.display().to_string(), &error))?;
         self.replicas().gone(name)
     }
@@ -318,11 +318,51 @@ const SHARED: &str = "shared";
 const CLASSES: &str = "classes";
 const BETWEEN_CLASSES: &str = "\n\n";
 
-/// Who may read and write what keys are in.
-const OWNER_ALONE: u32 = 0o600;
-
 /// The file that says whose a folder is.
 const WHOSE: &str = "cluster";
+
+/// Whether an entry of a data folder is one that a host writes.
+fn is_ours(name: &str) -> bool {
+    let name = name.strip_suffix(".new").unwrap_or(name);
+    let replica = name.strip_prefix(super::LOG_PREFIX);
+    replica.is_some_and(|number| number.parse::<u128>().is_ok())
+        || ["lock", "replicas", SHARED, CLASSES, WHOSE].contains(&name)
+}
+
+/// Locks a data folder. Returns the lock file and the folder's [`place`].
+fn lock(folder: &Path) -> Result<(File, u64), StorageError> {
+    let path = folder.join("lock");
+    let failed = |action, error| StorageError::io(action, path.display().to_string(), &error);
+    let lock = private::file().create(true).open(&path);
+    let lock = lock.map_err(|error| failed("open", error))?;
+    match lock.try_lock() {
+        Ok(()) => {}
+        Err(TryLockError::WouldBlock) => {
+            let path = folder.display().to_string();
+            return Err(StorageError::InUse { path });
+        }
+        Err(TryLockError::Error(error)) => return Err(failed("lock", error)),
+    }
+    let about = lock.metadata().map_err(|error| failed("look at", error))?;
+    Ok((lock, place(&about)))
+}
+
+/// Reads an invitation. Returns the invited host and the id of its cluster.
+///
+/// # Errors
+/// One line that says what is wrong with the file.
+pub fn read_invitation(path: &Path) -> Result<(Tenant, u128), String> {
+    let shown = path.display().to_string();
+    let text = read_key_file(path, "kernel invite NAME")?;
+    if let Some(found) = Facts::of(&text).and_then(Facts::newer) {
+        let (path, known) = (shown, whose::FORMAT);
+        return Err(StorageError::Newer { path, found, known }.to_string());
+    }
+    match Tenant::parse(&text).map(|(tenant, stored)| (tenant, stored.standing)) {
+        Some((tenant, Standing::Member(cluster))) => Ok((tenant, cluster)),
+        Some(_) | None => Err(format!("{shown} is no invitation")),
+    }
+}
 
 /// Whose a folder is, as such a file or an invitation says; none if there is no file.
 ///
@@ -360,10 +400,10 @@ pub fn invitation(tenant: &Tenant, cluster: u128) -> String {
     })
 }
 
-fn logs(path: &Path) -> Result<Vec<String>, StorageError> {
+fn logs(path: &Path, descriptors: &Descriptors) -> Result<Vec<String>, StorageError> {
     let failed = |error| StorageError::io("read the folder", path.display().to_string(), &error);
     let mut names = Vec::new();
-    for entry in fs::read_dir(path).map_err(failed)? {
+    for entry in descriptors.run(|| fs::read_dir(path)).map_err(failed)? {
         let entry = entry.map_err(failed)?;
         if entry.path().is_dir()
             && let Ok(name) = entry.file_name().into_string()
@@ -376,11 +416,23 @@ fn logs(path: &Path) -> Result<Vec<String>, StorageError> {
     Ok(names)
 }
 
-/// Whether a replica has a log in its folder: an empty one is as good as none.
-fn has_log(folder: &Path) -> bool {
-    let files = fs::read_dir(folder).into_iter().flatten().flatten();
-    let mut names = files.filter_map(|file| file.file_name().into_string().ok());
-    names.any(|name| name.starts_with("log-") || name.starts_with("snapshot-"))
+/// Whether a replica has a log in its folder: an empty one is as good as none. A folder that cannot
+/// be read is an error, because a replica without a log is started anew.
+fn has_log(folder: &Path, descriptors: &Descriptors) -> Result<bool, StorageError> {
+    if !folder.is_dir() {
+        return Ok(false);
+    }
+    let search = || {
+        for file in fs::read_dir(folder)? {
+            let name = file?.file_name().into_string().unwrap_or_default();
+            if name.starts_with("log-") || name.starts_with("snapshot-") {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    };
+    let failed = |error| StorageError::io("read the folder", folder.display().to_string(), &error);
+    descriptors.run(search).map_err(failed)
 }
 
 /// Tells a folder from its copies, by a file that is made once: a copy is another file, made at

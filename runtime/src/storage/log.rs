@@ -39,6 +39,9 @@ use super::{Owner, RECORD_BYTES_MAX, Recovered, Snapshot, StorageError, Store};
 /// A segment that is longer than this is followed by a new one.
 const SEGMENT_BYTES: usize = 64 << 20;
 
+/// Capacity that the write buffer keeps between syncs. A host may have thousands of logs.
+const BUFFER_BYTES_MAX: usize = 64 << 10;
+
 /// One replica's durable log.
 pub struct Log {
     disk: Box<dyn Disk>,
@@ -163,6 +166,7 @@ impl Log {
         self.length += self.pending.len();
         self.pending.clear();
         self.durable = self.next - 1;
+        self.pending.shrink_to(BUFFER_BYTES_MAX);
         mark::write(
             self.mark.as_mut(),
             self.disk.as_ref(),
@@ -290,6 +294,7 @@ fn write_again(
         .map_err(|error| failed("rename", error))?;
     disk.sync_folder()
         .map_err(|error| failed("sync the folder of", error))?;
+    let file = disk.open(&name).map_err(|error| failed("open", error))?;
     Ok((file, bytes.len()))
 }
 

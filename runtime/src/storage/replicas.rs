@@ -5,7 +5,7 @@
 //! of it, which may be older than its votes. Lines are only added; the last one about a replica
 //! counts.
 
-use super::StorageError;
+use super::{StorageError, private};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs::{self, File, OpenOptions};
@@ -70,7 +70,7 @@ impl Replicas {
         });
         let beside = folder.join("replicas.new");
         let write = || -> io::Result<()> {
-            let mut file = File::create(&beside)?;
+            let mut file = private::file().create(true).truncate(true).open(&beside)?;
             file.write_all(text.as_bytes())?;
             file.sync_all()?;
             fs::rename(&beside, &path)?;

@@ -2,9 +2,12 @@
 //! nodes.
 
 use super::{List, Value};
+use crate::limits;
 use crate::object::{Encoder, Future, Outcome, Ref};
 use std::cmp::Ordering;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// A change of a collection in place, as it is performed and logged.
 pub trait Edit<T> {
@@ -20,16 +23,37 @@ pub trait Edit<T> {
 }
 
 /// Marks collections that may share nodes: all copies of one collection have its lineage, and its
-/// count says how many of them there are. Collections that hold no references need none.
+/// count says how many of them there are. The collector relies on that for collections of
+/// references. Other collections need a lineage only to account for their nodes.
 #[derive(Debug, Clone, Default)]
-pub struct Lineage(pub(crate) Option<Arc<()>>);
+pub struct Lineage(pub(crate) Option<Arc<Slack>>);
+
+/// The bytes that count as held for the unused part of a collection's nodes. A node has room for
+/// many elements, so this is most of what a short collection takes.
+#[derive(Debug, Default)]
+pub(crate) struct Slack(AtomicUsize);
 
 impl Lineage {
-    /// Called before the first reference comes in.
-    pub(crate) fn begin<T: Value>(&mut self) {
-        if T::REFERENCES && self.0.is_none() {
-            self.0 = Some(Arc::new(()));
+    /// Called before a change, after which the nodes have about `slack_bytes` of unused room.
+    #[inline]
+    pub(crate) fn change(&mut self, has_references: bool, slack_bytes: usize) {
+        if !has_references {
+            // A copy that is changed gets nodes of its own.
+            self.0.take_if(|slack| Arc::strong_count(slack) > 1);
+            if slack_bytes == 0 {
+                return;
+            }
         }
+        let Slack(counted) = &**self.0.get_or_insert_default();
+        if slack_bytes > counted.load(Relaxed) {
+            limits::hold(slack_bytes.saturating_sub(counted.swap(slack_bytes, Relaxed)));
+        }
+    }
+}
+
+impl Drop for Slack {
+    fn drop(&mut self) {
+        limits::release(*self.0.get_mut());
     }
 }
 

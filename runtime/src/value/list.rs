@@ -1,15 +1,22 @@
 //! `list<T>`: elements in the order of insertion. Copies share their nodes until one changes.
 
 use super::{Described, Edit, Lineage, SET, Value, listed};
-use crate::limits;
+use crate::limits::{self, Held};
 use crate::object::{Damaged, Decoder, Encoder, Outcome, Raised, Tracer};
 use imbl::Vector;
+use imbl::shared_ptr::DefaultSharedPtr;
+use imbl::vector::ConsumingIter;
 use std::fmt;
+
+/// Number of elements that a node of a [`Vector`] has room for.
+const NODE_LENGTH: usize = 64;
+/// A [`Vector`] keeps elements up to this total size in itself, without a node.
+const INLINE_BYTES: usize = 56;
 
 /// A list of the language.
 #[derive(Debug, Clone)]
 pub struct List<T: Clone> {
-    items: Vector<T>,
+    items: Vector<Held<T>>,
     lineage: Lineage,
 }
 
@@ -44,7 +51,7 @@ impl<T: Value> List<T> {
             .ok()
             .and_then(|position| self.items.get(position))
         {
-            Some(item) => Ok(item.clone()),
+            Some(item) => Ok(item.value.clone()),
             None => Err(Raised::index(index, self.items.len() as i64)),
         }
     }
@@ -56,7 +63,7 @@ impl<T: Value> List<T> {
     #[track_caller]
     pub fn first(&self) -> Outcome<T> {
         match self.items.front() {
-            Some(item) => Ok(item.clone()),
+            Some(item) => Ok(item.value.clone()),
             None => Err(Raised::no_such_element("first () of an empty list")),
         }
     }
@@ -68,7 +75,7 @@ impl<T: Value> List<T> {
     #[track_caller]
     pub fn last(&self) -> Outcome<T> {
         match self.items.back() {
-            Some(item) => Ok(item.clone()),
+            Some(item) => Ok(item.value.clone()),
             None => Err(Raised::no_such_element("last () of an empty list")),
         }
     }
@@ -76,14 +83,22 @@ impl<T: Value> List<T> {
     /// Whether an element equals `item`.
     #[must_use]
     pub fn contains(&self, item: &T) -> bool {
-        self.items.iter().any(|other| other == item)
+        self.iter().any(|other| other == item)
+    }
+
+    /// Accounts for a new element. Ends the running call if it is over its limit.
+    #[inline]
+    fn before_adding(&mut self) {
+        limits::count(size_of::<T>());
+        let is_inline = (self.items.len() + 1) * size_of::<T>() <= INLINE_BYTES;
+        let slack = if is_inline { 0 } else { NODE_LENGTH };
+        self.lineage.change(T::REFERENCES, slack * size_of::<T>());
     }
 
     /// Adds an element at the end.
     pub fn append(&mut self, item: T) {
-        limits::take(size_of::<T>());
-        self.lineage.begin::<T>();
-        self.items.push_back(item);
+        self.before_adding();
+        self.items.push_back(Held::new(item));
     }
 
     /// Adds an element before `index`; at the length, appends.
@@ -93,9 +108,8 @@ impl<T: Value> List<T> {
     #[track_caller]
     pub fn insert(&mut self, index: i64, item: T) -> Outcome<()> {
         let position = self.position(index, self.items.len() + 1)?;
-        limits::take(size_of::<T>());
-        self.lineage.begin::<T>();
-        self.items.insert(position, item);
+        self.before_adding();
+        self.items.insert(position, Held::new(item));
         Ok(())
     }
 
@@ -117,9 +131,8 @@ impl<T: Value> List<T> {
     #[track_caller]
     pub fn put(&mut self, index: i64, item: T) -> Outcome<()> {
         let position = self.position(index, self.items.len())?;
-        limits::take(size_of::<T>());
-        self.lineage.begin::<T>();
-        self.items.set(position, item);
+        self.before_adding();
+        self.items.set(position, Held::new(item));
         Ok(())
     }
 
@@ -130,7 +143,7 @@ impl<T: Value> List<T> {
 
     /// The elements in order.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
-        self.items.iter()
+        self.items.iter().map(|item| &item.value)
     }
 }
 
@@ -161,19 +174,45 @@ impl<T: Value> FromIterator<T> for List<T> {
 
 impl<T: Value> IntoIterator for List<T> {
     type Item = T;
-    type IntoIter = imbl::vector::ConsumingIter<T, imbl::shared_ptr::DefaultSharedPtr>;
+    type IntoIter = IntoIter<T>;
 
-    fn into_iter(self) -> Self::IntoIter {
-        self.items.into_iter()
+    fn into_iter(self) -> IntoIter<T> {
+        IntoIter(self.items.into_iter())
     }
 }
+
+/// The elements of a list, by value.
+pub struct IntoIter<T>(ConsumingIter<Held<T>, DefaultSharedPtr>);
+
+impl<T: Clone> Iterator for IntoIter<T> {
+    type Item = T;
+
+    #[inline]
+    fn next(&mut self) -> Option<T> {
+        self.0.next().map(|item| item.value)
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        self.0.size_hint()
+    }
+}
+
+impl<T: Clone> DoubleEndedIterator for IntoIter<T> {
+    fn next_back(&mut self) -> Option<T> {
+        self.0.next_back().map(|item| item.value)
+    }
+}
+
+impl<T: Clone> ExactSizeIterator for IntoIter<T> {}
+
+impl<T: Clone> std::iter::FusedIterator for IntoIter<T> {}
 
 impl<T: Value> Value for List<T> {
     const REFERENCES: bool = T::REFERENCES;
 
     fn write(&self, out: &mut Encoder) {
         out.out().length(self.items.len());
-        for item in &self.items {
+        for item in self.iter() {
             item.write(out);
         }
     }
@@ -188,18 +227,13 @@ impl<T: Value> Value for List<T> {
     }
 
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        listed(
-            f,
-            ['[', ']'],
-            self.items.len(),
-            self.items.iter().map(Described),
-        )
+        listed(f, ['[', ']'], self.items.len(), self.iter().map(Described))
     }
 
     fn trace(&self, tracer: &mut Tracer<'_>) {
         if T::REFERENCES {
             tracer.collection(&self.lineage, |tracer| {
-                for item in &self.items {
+                for item in self.iter() {
                     item.trace(tracer);
                 }
             });

@@ -4,7 +4,7 @@
 
 use super::collection::lexicographic;
 use super::{Edit, Key, Lineage, List, SET, Value, listed};
-use crate::limits;
+use crate::limits::{self, Held};
 use crate::object::{Damaged, Decoder, Encoder, Outcome, Raised, Tracer};
 use imbl::OrdMap;
 use std::cmp::Ordering;
@@ -55,10 +55,16 @@ macro_rules! compared_by_order {
 
 compared_by_order!(Sought, Placed);
 
+/// Number of entries that a node of an [`OrdMap`] has room for.
+const NODE_LENGTH: usize = 16;
+
+/// The value of an entry. It counts for two entries, because nodes are about half full.
+type Entry<K, V> = Held<V, [(Placed<K>, V); 2]>;
+
 /// A map of the language.
 #[derive(Clone)]
 pub struct Map<K: Clone, V: Clone> {
-    entries: OrdMap<Placed<K>, V>,
+    entries: OrdMap<Placed<K>, Entry<K, V>>,
     /// The places of the keys that have no order.
     places: OrdMap<Sought<K>, u64>,
     next_place: u64,
@@ -92,7 +98,7 @@ impl<K: Key, V: Value> Map<K, V> {
     #[must_use]
     pub(super) fn entry(&self, key: &K) -> Option<(&K, &V)> {
         let (placed, value) = self.entries.get_key_value(&self.placed(key)?)?;
-        Some((&placed.key.0, value))
+        Some((&placed.key.0, &value.value))
     }
 
     /// The value of a key, if it is there.
@@ -121,12 +127,13 @@ impl<K: Key, V: Value> Map<K, V> {
 
     /// Gives a key its value.
     pub fn set(&mut self, key: K, value: V) {
-        limits::take(size_of::<(Placed<K>, V)>());
-        self.lineage.begin::<K>();
-        self.lineage.begin::<V>();
+        let bytes = size_of::<(Placed<K>, V)>();
+        limits::count(bytes);
+        let has_references = K::REFERENCES || V::REFERENCES;
+        self.lineage.change(has_references, NODE_LENGTH * bytes);
         let key = Sought(key);
         let place = if K::PLACED { self.place_of(&key) } else { 0 };
-        self.entries.insert(Placed { place, key }, value);
+        self.entries.insert(Placed { place, key }, Held::new(value));
     }
 
     fn place_of(&mut self, key: &Sought<K>) -> u64 {
@@ -166,14 +173,14 @@ impl<K: Key, V: Value> Map<K, V> {
     /// The values in the order of their keys.
     #[must_use]
     pub fn values(&self) -> List<V> {
-        self.entries.values().cloned().collect()
+        self.iter().map(|(_, value)| value.clone()).collect()
     }
 
     /// Keys and values in order.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.entries
             .iter()
-            .map(|(placed, value)| (&placed.key.0, value))
+            .map(|(placed, value)| (&placed.key.0, &value.value))
     }
 }
 

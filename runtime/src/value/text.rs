@@ -193,6 +193,15 @@ fn bounded(bytes: usize) -> Outcome<()> {
     Ok(())
 }
 
+impl Drop for Text {
+    #[inline]
+    fn drop(&mut self) {
+        if Arc::strong_count(&self.0) == 1 {
+            limits::release(self.0.len() + SHARED_BYTES);
+        }
+    }
+}
+
 impl Deref for Text {
     type Target = str;
 

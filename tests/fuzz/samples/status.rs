@@ -3,8 +3,12 @@
 use std::time::Duration;
 
 use cmsl_runtime::identity::{HostId, Replication, ServerId};
-use cmsl_runtime::status::{HostStatus, ReplicaStatus, Running, ServerStatus, WriteTimes};
+use cmsl_runtime::message::{ToClient, ToKernel};
+use cmsl_runtime::status::{
+    DiskSpace, HostStatus, ReplicaStatus, Running, ServerStatus, WriteTimes,
+};
 use cmsl_runtime::transport::Carrier;
+use cmsl_runtime::wire::Wire;
 
 use super::{hosts, request};
 
@@ -17,6 +21,10 @@ pub(super) fn status() -> HostStatus {
             slowest: Duration::from_secs(2),
             waiting: Duration::ZERO,
         },
+        disk: Some(DiskSpace {
+            free_bytes: 5 << 30,
+            total_bytes: 20 << 30,
+        }),
         me: HostId(1),
         absence: Some("away".to_owned()),
         hosts: hosts(),
@@ -52,4 +60,21 @@ pub(super) fn status() -> HostStatus {
             }),
         }],
     }
+}
+
+/// The messages about compaction and about the size of calls.
+pub(super) fn about_space() -> [Vec<u8>; 3] {
+    let compacted = ToClient::Compacted {
+        data_bytes: 1 << 20,
+        skipped: vec![ServerId(3)],
+    };
+    let too_large = ToClient::TooLarge {
+        request: request(),
+        why: "too large".to_owned(),
+    };
+    [
+        ToKernel::Compact.to_bytes(),
+        compacted.to_bytes(),
+        too_large.to_bytes(),
+    ]
 }

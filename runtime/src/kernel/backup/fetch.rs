@@ -5,21 +5,20 @@ use super::{Failed, counted};
 use crate::contact::Contact;
 use crate::identity::{HostId, HostInfo, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
-use crate::message::{BackupPiece, FROM_CLIENT, TO_CLIENT, ToClient, ToKernel};
+use crate::kernel::link::{ANSWER, Link};
+use crate::message::{BackupPiece, ToClient, ToKernel};
 use crate::program::Program;
 use crate::protocol::executive::Backup;
-use crate::transport::{Access, Identity, Listed, Role, Talk};
-use crate::wire::{Wire, frame_with};
+use crate::transport::Access;
+use crate::wire::Wire;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A host that does not take a connection for so long is taken to be down.
-const CONNECT: Duration = Duration::from_secs(2);
-/// A host that does not answer for so long is asked no more.
-const ANSWER: Duration = Duration::from_secs(10);
+/// The name under which the command connects to hosts.
+const NAME: &str = "backup";
 /// Without a piece for so long, there is no backup.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Who has no piece yet is asked again after so long.
@@ -97,24 +96,13 @@ struct Hosts {
 impl Hosts {
     /// Those that the first one that answers knows.
     fn find(cluster: &[SocketAddr], access: Access) -> Result<Self, Failed> {
-        let mut why = Failed::new("no address was given");
-        for address in cluster {
-            match Link::open(*address, &access).and_then(Link::greeted) {
-                Ok((link, me, hosts)) => {
-                    let cluster = link.0.peer.identity.cluster;
-                    let link = Some((me, link));
-                    access.list(Listed::of(&hosts));
-                    return Ok(Self {
-                        cluster,
-                        access,
-                        hosts,
-                        link,
-                    });
-                }
-                Err(error) => why = error,
-            }
-        }
-        Err(why)
+        let (link, me, hosts) = Link::first(cluster, &access, NAME).map_err(Failed::new)?;
+        Ok(Self {
+            cluster: link.cluster(),
+            access,
+            hosts,
+            link: Some((me, link)),
+        })
     }
 
     /// Copies what a backup keeps of a server, from the host that leads it: its length first. False
@@ -171,7 +159,11 @@ impl Hosts {
             number,
             offset,
         };
-        match link.ask(&question) {
+        let answer = link.ask(&question, ANSWER, |message| match message {
+            ToClient::Backup { piece, .. } => Some(piece),
+            _ => None,
+        });
+        match answer {
             Ok(piece) => piece,
             Err(_) => {
                 self.link = None;
@@ -190,47 +182,8 @@ impl Hosts {
         if let Some(host) = self.hosts.get(turn % count)
             && known != Some(host.id)
         {
-            let link = Link::open(host.address, &self.access);
+            let link = Link::open(host.address, &self.access, NAME);
             self.link = link.ok().map(|link| (host.id, link));
         }
-    }
-}
-
-/// A connection to a host.
-struct Link(Talk);
-
-impl Link {
-    fn open(address: SocketAddr, access: &Access) -> Result<Self, Failed> {
-        let identity = Identity::outside(Role::Status, "backup");
-        let talk = Talk::open(address, &identity, access, CONNECT);
-        let talk = talk.map_err(|why| Failed::new(format_args!("{address}: {why}")))?;
-        Ok(Self(talk))
-    }
-
-    /// What the host says first: who it is, and which hosts there are.
-    fn greeted(mut self) -> Result<(Self, HostId, Vec<HostInfo>), Failed> {
-        loop {
-            if let ToClient::Hosts { me, hosts } = self.next()? {
-                return Ok((self, me, hosts));
-            }
-        }
-    }
-
-    fn ask(&mut self, question: &ToKernel) -> Result<Option<BackupPiece>, Failed> {
-        let frame = frame_with(FROM_CLIENT, |to| question.write(to)).map_err(Failed::new)?;
-        self.0.send(&frame).map_err(Failed::new)?;
-        loop {
-            if let ToClient::Backup { piece, .. } = self.next()? {
-                return Ok(piece);
-            }
-        }
-    }
-
-    fn next(&mut self) -> Result<ToClient, Failed> {
-        let frame = self.0.next(Instant::now() + ANSWER).map_err(Failed::new)?;
-        if frame.kind != TO_CLIENT {
-            return Err(Failed::new("it is no kernel of ours"));
-        }
-        ToClient::from_bytes(&frame.payload).map_err(Failed::new)
     }
 }

@@ -6,6 +6,7 @@
 
 use super::Failed;
 use crate::identity::ServerId;
+use crate::storage::private;
 use crate::thread::Steps;
 use crate::wire::{Part, Reader, WireError, Writer};
 use std::fs::{self, File};
@@ -47,7 +48,10 @@ impl Unfinished {
         let mut name = path.file_name().unwrap_or_default().to_owned();
         name.push(".new");
         let beside = path.with_file_name(name);
-        let file = File::create(&beside).map_err(failed("create", &beside))?;
+        // A file that was left there may be open to others.
+        let _ = fs::remove_file(&beside);
+        let file = private::file().create_new(true).open(&beside);
+        let file = file.map_err(failed("create", &beside))?;
         let mut unfinished = Self {
             path: path.to_owned(),
             beside,

@@ -23,6 +23,8 @@ enum Other {
 impl Connections {
     /// Brings messages to the core, in one go.
     fn handle(&self, from: Other, frames: Vec<Frame>) {
+        let sizes = frames.iter().map(|frame| frame.payload.len());
+        self.0.wait_for_room(sizes.sum());
         let events = move |core: &mut Host, now, effects: &mut Vec<Effect>| {
             for frame in &frames {
                 let message = &frame.payload;

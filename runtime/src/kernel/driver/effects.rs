@@ -12,7 +12,7 @@ use crate::storage::{
 };
 use crate::thread;
 use crate::transport::{Connection, Listed, Rights};
-use crate::wire::{Wire, Writer, frame_with};
+use crate::wire::{Part, Wire, Writer, frame_with};
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -71,21 +71,19 @@ impl Driver {
                     server,
                     token,
                     records,
-                } => {
-                    if let Some((commit, store)) = self.store_of(core, server) {
-                        commit.append(store, token.0, records);
-                    }
-                }
+                } => self.persist(core, server, token, records),
                 Effect::SaveSnapshot {
                     server,
                     token,
                     snapshot,
                     ..
-                } => {
-                    if let Some((commit, store)) = self.store_of(core, server) {
-                        commit.save_snapshot(store, token.map(|token| token.0), snapshot);
-                    }
-                }
+                } => self.save_snapshot(core, server, token, snapshot),
+                Effect::Compact {
+                    server,
+                    token,
+                    snapshot,
+                } => self.compact(core, server, token, snapshot),
+                Effect::Compacted { to, skipped } => self.answer_compaction(to, skipped),
                 Effect::Open(server) => self.open_beside(core, server),
                 Effect::Remove(server) => self.remove(core, server),
                 Effect::Close(server) => self.close(core, server),
@@ -107,6 +105,18 @@ impl Driver {
                 Effect::Aside(aside) => self.do_aside(*aside),
                 Effect::Fail(why) => return self.fail(&why),
             }
+        }
+    }
+
+    fn persist(&self, core: &Core, server: ServerId, token: Token, records: Vec<Bytes>) {
+        if let Some((commit, store)) = self.store_of(core, server) {
+            commit.append(store, token.0, records);
+        }
+    }
+
+    fn save_snapshot(&self, core: &Core, server: ServerId, token: Option<Token>, parts: Vec<Part>) {
+        if let Some((commit, store)) = self.store_of(core, server) {
+            commit.save_snapshot(store, token.map(|token| token.0), parts);
         }
     }
 
@@ -177,14 +187,12 @@ impl Driver {
             let done = if aside.can_wait() {
                 thread::at_leisure(move || aside.run())
             } else {
-                Ok(aside.run())
+                aside.run()
             };
-            match done.map(Box::new) {
-                Ok(done) => driver.dispatch(move |host, now, effects| {
-                    host.handle(Event::Aside(done), now, effects);
-                }),
-                Err(error) => driver.fail(&format!("no thread for a state: {error}")),
-            }
+            let done = Box::new(done);
+            driver.dispatch(move |host, now, effects| {
+                host.handle(Event::Aside(done), now, effects);
+            });
         });
     }
 
@@ -218,7 +226,11 @@ impl Driver {
     }
 
     /// Where a server's records go, if it has a store.
-    fn store_of(&self, core: &Core, server: ServerId) -> Option<(&GroupCommit, StoreId)> {
+    pub(super) fn store_of(
+        &self,
+        core: &Core,
+        server: ServerId,
+    ) -> Option<(&GroupCommit, StoreId)> {
         self.commit.get().zip(core.stores.get(&server).copied())
     }
 

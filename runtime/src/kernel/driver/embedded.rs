@@ -1,9 +1,9 @@
 //! A kernel within another program. It leaves the process alone: no signal handler, no panic hook,
 //! no exit. One thread supervises it, and gives back its port, threads and data folder at its end.
 
-use super::Driver;
 use super::ending::Ending;
 use super::start::{Running, launch};
+use super::{Driver, LimitSettings, logger};
 use crate::identity::Known;
 use crate::kernel::host::Event;
 use crate::kernel::log::Level;
@@ -39,11 +39,12 @@ impl Embedded {
     pub(crate) fn run(
         program: &'static Program,
         options: &KernelOptions,
+        limits: LimitSettings,
         started: impl FnOnce(Result<Self, String>),
     ) {
         let ending = Arc::new(Ending::supervised_here());
         thread::work_for(Arc::clone(&ending) as _);
-        let (runtime, running) = match launch(program, options, Arc::clone(&ending)) {
+        let (runtime, running) = match launch(program, options, Arc::clone(&ending), limits) {
             Ok(launched) => launched,
             Err(error) => return started(Err(error.to_string())),
         };
@@ -137,8 +138,10 @@ fn clear_up(runtime: Runtime, running: Running, done: impl FnOnce(Result<(), Str
         }
     }
     driver.timer.notify_all();
+    driver.greedy.release_threads();
     let deadline = Instant::now() + PATIENCE;
     runtime.shutdown_timeout(PATIENCE);
+    logger::flush();
     let mut done = Some(done);
     while let Err(shared) = Arc::try_unwrap(driver) {
         driver = shared;

@@ -39,6 +39,7 @@ impl Ending {
     /// The kernel cannot go on.
     pub(super) fn fail(&self, why: &str) {
         let Some(supervisor) = &self.supervisor else {
+            super::logger::flush();
             std::process::exit(FAILED);
         };
         // The first reason counts.

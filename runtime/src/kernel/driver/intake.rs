@@ -14,6 +14,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Beyond so many, who brings more waits for the core.
 const WAITING_MAX: usize = 64;
+/// Maximum size of the waiting messages. Smaller ones than [`LARGE_BYTES`] are not counted.
+const WAITING_BYTES_MAX: usize = 16 << 20;
+const LARGE_BYTES: usize = 64 << 10;
 /// After so many rounds for others, methods that became ready are run by other threads.
 const ROUNDS_MAX: usize = 8;
 
@@ -25,6 +28,8 @@ struct State {
     /// A thread has the core and will handle what waits.
     is_taken: bool,
     waiting: Vec<Events>,
+    /// Size of the large messages announced since the last round.
+    bytes: usize,
 }
 
 /// Events that wait for the thread which has the core.
@@ -43,11 +48,27 @@ impl Intake {
         if state.waiting.is_empty() {
             state.is_taken = false;
         }
+        state.bytes = 0;
         std::mem::take(&mut state.waiting)
     }
 }
 
 impl Driver {
+    /// Waits until the queue has room for messages of this size, which the caller dispatches next.
+    pub(super) fn wait_for_room(&self, bytes: usize) {
+        while bytes >= LARGE_BYTES && !self.ending.is_over() {
+            let mut state = self.intake.state();
+            if state.bytes < WAITING_BYTES_MAX {
+                state.bytes += bytes;
+                return;
+            }
+            drop(state);
+            // Until a round is over.
+            drop(self.core());
+            std::thread::yield_now();
+        }
+    }
+
     /// Lets the core handle events, now or in a moment, and performs what follows. What one thread
     /// brings stays in order. No method runs on this thread: even a quick one may hang some day.
     pub(super) fn dispatch(

@@ -5,7 +5,6 @@
 use super::connections::Connections;
 use crate::transport::{Closed, Connection, Handler};
 use crate::wire::Frame;
-use std::io::Write as _;
 use std::sync::{Arc, OnceLock};
 
 /// The handler of the listener.
@@ -49,9 +48,7 @@ impl Handler for Late {
     fn note(&self, line: &str) {
         match self.0.get() {
             Some(connections) => connections.note(line),
-            None => {
-                let _ = writeln!(std::io::stderr(), "{line}");
-            }
+            None => crate::output::log_line(line),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What one call may take of this host, as its environment says.
+//! What one call may take of this host, as its settings and its environment say.
 
 use crate::limits::CallLimits;
 use std::env;
@@ -9,13 +9,28 @@ const MEMORY_VARIABLE: &str = "CMSL_CALL_MIB";
 /// How many seconds one call may run.
 const TIME_VARIABLE: &str = "CMSL_CALL_SECONDS";
 
-/// The limits of calls.
-///
-/// # Errors
-/// Says which variable has no value that it can have.
-pub(super) fn of_calls() -> Result<CallLimits, String> {
-    let value = |name| env::var_os(name).map(|value| value.to_string_lossy().into_owned());
-    parse(value(MEMORY_VARIABLE), value(TIME_VARIABLE))
+/// Limits that an embedding service has set. They take precedence over the environment.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LimitSettings {
+    pub memory_bytes: Option<u64>,
+    pub time: Option<Duration>,
+}
+
+impl LimitSettings {
+    /// The limits of calls.
+    ///
+    /// # Errors
+    /// Names the setting or variable whose value is invalid.
+    pub(super) fn of_calls(self) -> Result<CallLimits, String> {
+        if self.memory_bytes == Some(0) || self.time == Some(Duration::ZERO) {
+            return Err(".call_memory_mib() and .call_time() must be above 0".to_owned());
+        }
+        let value = |name| env::var_os(name).map(|value| value.to_string_lossy().into_owned());
+        let mut limits = parse(value(MEMORY_VARIABLE), value(TIME_VARIABLE))?;
+        limits.memory_bytes = self.memory_bytes.unwrap_or(limits.memory_bytes);
+        limits.time = self.time.or(limits.time);
+        Ok(limits)
+    }
 }
 
 fn parse(memory: Option<String>, time: Option<String>) -> Result<CallLimits, String> {

@@ -3,9 +3,10 @@
 
 use super::Driver;
 use crate::kernel::log::Level;
+use crate::kernel::metrics::SystemFigures;
+use crate::output;
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -55,9 +56,15 @@ impl Driver {
         let (status, body) = match requested(&head) {
             Ok(()) => {
                 let figures = self.core().host.figures();
-                let folder = self.folder.as_ref();
-                let bytes = folder.map(|folder| bytes_below(folder.path()));
-                ("200 OK", figures.render(bytes))
+                let system = SystemFigures {
+                    disk: self.disk_space(),
+                    dropped_log_lines: super::logger::dropped_lines(),
+                    dropped_prints: output::STDOUT.dropped(),
+                };
+                (
+                    "200 OK",
+                    figures.render(self.data_bytes()) + &system.render(),
+                )
             }
             Err(status) => (status, format!("{status}\n")),
         };
@@ -106,17 +113,6 @@ fn requested(head: &[u8]) -> Result<(), &'static str> {
         (Some(b"GET"), _) => Err("404 Not Found"),
         _ => Err("405 Method Not Allowed"),
     }
-}
-
-/// How many bytes the files in a folder have; what vanishes meanwhile has none.
-fn bytes_below(folder: &Path) -> u64 {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    let sizes = entries.map(|entry| match entry.metadata() {
-        Ok(about) if about.is_dir() => bytes_below(&entry.path()),
-        Ok(about) => about.len(),
-        Err(_) => 0,
-    });
-    sizes.sum()
 }
 
 #[cfg(test)]

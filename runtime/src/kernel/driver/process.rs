@@ -1,15 +1,16 @@
 //! A kernel that is a process of its own: it ends with a signal, and the process with it.
 
-use super::Driver;
 use super::embedded::{LOOK_AGAIN, PATIENCE};
 use super::ending::Ending;
 use super::start::{StartError, launch};
+use super::{Driver, LimitSettings, logger};
 use crate::kernel::options::KernelOptions;
+use crate::output;
 use crate::program::Program;
 use crate::signals::is_ignored;
 use crate::thread;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::signal::unix::{SignalKind, signal};
@@ -26,15 +27,16 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     thread::is_needed();
     end_at_panic();
     raise_open_files();
-    let (runtime, running) = launch(program, options, Arc::new(Ending::of_process()))?;
-    // Nobody need read it.
-    let _ = writeln!(io::stdout(), "listening {}", running.listening.address());
-    let _ = io::stdout().flush();
+    let ending = Arc::new(Ending::of_process());
+    let launched = launch(program, options, ending, LimitSettings::default());
+    let (runtime, running) = launched.inspect_err(|_| logger::flush())?;
+    output::print_for_host(format_args!("listening {}\n", running.listening.address()));
     runtime.block_on(told_to_end(options.with_parent));
     rest(&running.driver);
     drop(running);
     // Methods that never return must not keep the process.
     runtime.shutdown_background();
+    logger::flush();
     Ok(())
 }
 
@@ -72,8 +74,13 @@ fn raise_open_files() {
 fn end_at_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
-        report(info);
+        if output::is_stderr_blocked() {
+            output::log_line(info);
+        } else {
+            report(info);
+        }
         if thread::is_ours() && !crate::object::is_inside_embedded() {
+            logger::flush();
             std::process::exit(FAILED);
         }
     }));

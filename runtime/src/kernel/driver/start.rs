@@ -5,9 +5,11 @@ use super::carriers::Carriers;
 use super::connections::Connections;
 use super::dialer::{Dialer, known};
 use super::ending::Ending;
+use super::greedy::Greedy;
 use super::intake::Intake;
 use super::late::Late;
-use super::limits;
+use super::limits::LimitSettings;
+use super::logger::Logger;
 use super::service::keep_main;
 use super::turns::Turns;
 use super::{BLOCKING_THREADS_MAX, Core, Driver};
@@ -16,6 +18,7 @@ use crate::identity::{HostId, ServerId, Standing};
 use crate::kernel::host::{Host, HostOptions, Peer};
 use crate::kernel::log::Level;
 use crate::kernel::options::KernelOptions;
+use crate::limits::CallLimits;
 use crate::object::texts_of;
 use crate::program::Program;
 use crate::schema::Schema;
@@ -27,7 +30,7 @@ use crate::wall::{WallClock, random_bits};
 use crate::wire::checksum;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io::{self, Write};
+use std::io;
 use std::num::NonZero;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Condvar, Mutex, Once, OnceLock, Weak};
@@ -76,7 +79,9 @@ pub(super) fn launch(
     program: &'static Program,
     options: &KernelOptions,
     ending: Arc<Ending>,
+    limits: LimitSettings,
 ) -> Result<(Runtime, Running), StartError> {
+    let limits = limits.of_calls().map_err(StartError::Setting)?;
     let (folder, standing) = match &options.data {
         Some(path) => {
             let opened = Folder::open(path, tenant(program, options)?);
@@ -87,10 +92,9 @@ pub(super) fn launch(
             }
             if options.written_by.is_some() && first_classes(Some(&folder))?.is_empty() {
                 let (name, path) = (&options.name, path.display());
-                let _ = writeln!(
-                    io::stderr(),
+                crate::output::log_line(format_args!(
                     "kernel {name}: --written-by is ignored: {path} has no data of release 0.1.0"
-                );
+                ));
             }
             (Some(folder), standing)
         }
@@ -99,6 +103,7 @@ pub(super) fn launch(
     let owner = Arc::clone(&ending);
     let runtime = Builder::new_multi_thread()
         .worker_threads(WORKERS)
+        .thread_name("cmsl-host")
         .max_blocking_threads(BLOCKING_THREADS_MAX)
         .thread_stack_size(thread::STACK_BYTES)
         .on_thread_start(move || {
@@ -113,7 +118,7 @@ pub(super) fn launch(
         options,
         (folder, standing),
         &runtime,
-        Arc::clone(&ending),
+        (Arc::clone(&ending), limits),
     ) {
         Ok(running) => Ok((runtime, running)),
         Err(error) => {
@@ -182,7 +187,7 @@ fn start(
     options: &KernelOptions,
     (folder, standing): (Option<Folder>, Standing),
     runtime: &Runtime,
-    ending: Arc<Ending>,
+    (ending, limits): (Arc<Ending>, CallLimits),
 ) -> Result<Running, StartError> {
     let tcp = Tcp::new(runtime.handle().clone());
     let founded = Arc::default();
@@ -214,7 +219,7 @@ fn start(
     let data = (folder, standing, founded);
     let carriers = Carriers::new(listening.address()).map_err(StartError::Setting)?;
     let network = (&peers, access, carriers);
-    let driver = driver(program, options, network, data, runtime, ending)?;
+    let driver = driver(program, options, network, data, runtime, (ending, limits))?;
     // It was empty until now.
     let _ = driver.dialer.set(Dialer::new(tcp, identity, options.me));
     driver.introduce(program, options)?;
@@ -245,7 +250,7 @@ fn driver(
     (peers, access, carriers): (&BTreeMap<HostId, Peer>, Arc<Access>, Carriers),
     (folder, standing, founded): (Option<Folder>, Standing, Arc<OnceLock<u128>>),
     runtime: &Runtime,
-    ending: Arc<Ending>,
+    (ending, limits): (Arc<Ending>, CallLimits),
 ) -> Result<Arc<Driver>, StartError> {
     let clock = WallClock::new();
     let host = Host::new(
@@ -276,9 +281,12 @@ fn driver(
         dialer: OnceLock::new(),
         known: Arc::new(Mutex::new(known(peers))),
         me: options.me,
-        name: options.name.clone(),
         access,
-        log: options.watching.log,
+        logger: Logger {
+            host: options.name.clone(),
+            style: options.watching.log,
+            is_embedded: ending.is_embedded(),
+        },
         ending,
         folder,
         founded,
@@ -287,8 +295,9 @@ fn driver(
         timer: Condvar::new(),
         worker_runs_methods: AtomicBool::new(false),
         runtime: runtime.handle().clone(),
-        limits: limits::of_calls().map_err(StartError::Setting)?,
+        limits,
         turns: Turns::new(available_parallelism().map_or(1, NonZero::get)),
+        greedy: Greedy::default(),
     });
     let weak: Weak<Driver> = Arc::downgrade(&driver);
     let commit = GroupCommit::start(move |completed| {

@@ -18,10 +18,7 @@ const PATIENCE: Duration = Duration::from_millis(500);
 impl Driver {
     pub(super) fn hash(self: &Arc<Self>, job: HashJob) {
         let driver = Arc::clone(self);
-        self.beside(move || match thread::at_leisure(|| job.run()) {
-            Ok(hashed) => driver.is_hashed(hashed),
-            Err(error) => driver.fail(&format!("no thread for a state: {error}")),
-        });
+        self.beside(move || driver.is_hashed(thread::at_leisure(|| job.run())));
     }
 
     fn is_hashed(self: &Arc<Self>, hashed: Hashed) {
@@ -40,8 +37,7 @@ impl Driver {
         let (sender, hashes) = channel();
         let hashing = Arc::clone(self);
         self.beside(move || {
-            let note = Arc::clone(&hashing);
-            let hashed = thread::at_leisure(move || {
+            thread::at_leisure(move || {
                 for job in jobs {
                     let hashed = job.run();
                     // Nobody may wait for it any more.
@@ -49,9 +45,6 @@ impl Driver {
                     hashing.is_hashed(hashed);
                 }
             });
-            if let Err(error) = hashed {
-                note.fail(&format!("no thread for a state: {error}"));
-            }
         });
         let driver = Arc::clone(self);
         self.beside(move || {
@@ -60,6 +53,7 @@ impl Driver {
             while let Ok(hashed) = hashes.recv_timeout(left()) {
                 status.set_hash(&hashed);
             }
+            status.disk = driver.disk_space();
             let client = {
                 let core = driver.core();
                 status.carriers = core.carriers.chosen();

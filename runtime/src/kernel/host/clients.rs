@@ -99,6 +99,10 @@ impl Host {
                 number,
                 offset,
             } => self.back_up(client, server, (number, offset), now, effects),
+            ToKernel::Compact => {
+                self.space.request_compaction(client, now);
+                Ok(())
+            }
         }
     }
 
@@ -182,6 +186,9 @@ impl Host {
                 why: Refusal::Reentrant,
             });
         }
+        if !self.has_room_for_request(request.server) {
+            return Some(ToClient::Unknown { request });
+        }
         self.elsewhere(request)
     }
 
@@ -249,7 +256,8 @@ impl Host {
             writes: self.write_times(),
             hosts: self.hosts(),
             servers,
-            // Only the driver knows them.
+            // Only the driver knows these two.
+            disk: None,
             carriers: Vec::new(),
             replicas: self
                 .replicas

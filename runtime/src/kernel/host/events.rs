@@ -150,6 +150,23 @@ pub enum Effect {
         /// The snapshot, in parts that follow one another.
         snapshot: Vec<Part>,
     },
+    /// [`Effect::SaveSnapshot`] for a snapshot that is meant to free disk space. It is never left
+    /// out, and the records that it covers are also removed from the shared log.
+    Compact {
+        /// The replica's server.
+        server: ServerId,
+        /// The token for [`Event::Durable`], if anything depends on the snapshot.
+        token: Option<Token>,
+        /// The snapshot, in consecutive parts.
+        snapshot: Vec<Part>,
+    },
+    /// Send [`ToClient::Compacted`] when every earlier [`Effect::Compact`] is complete.
+    Compacted {
+        /// The client that asked for the compaction.
+        to: ClientId,
+        /// Servers whose replicas could not take a snapshot.
+        skipped: Vec<ServerId>,
+    },
     /// Open the store of a replica; then [`Event::Opened`].
     Open(ServerId),
     /// Remove the store of a replica.

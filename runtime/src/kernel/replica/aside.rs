@@ -27,6 +27,7 @@ pub struct Aside {
 
 enum What {
     Write(Number, Frozen),
+    Measure(Frozen),
     Show(ClientId, ToShow),
     Read(Reading),
     /// To give back much memory takes long too.
@@ -51,6 +52,8 @@ pub struct Done {
 
 enum Came {
     Written(Number, Vec<u8>),
+    /// The size of the state in a snapshot.
+    Measured(usize),
     Shown(ClientId, Shown),
     Read(Reading),
     Dropped,
@@ -74,6 +77,7 @@ impl Aside {
     pub fn run(self) -> Done {
         let what = match self.what {
             What::Write(number, frozen) => Came::Written(number, frozen()),
+            What::Measure(frozen) => Came::Measured(frozen().len()),
             What::Show(client, state) => Came::Shown(client, state()),
             What::Read(mut reading) => {
                 reading.run();
@@ -148,7 +152,12 @@ impl Replica {
         self.do_aside(What::Write(number, service.freeze()), around);
     }
 
-    /// The same for a client.
+    /// Finds out how large a snapshot of the current state would be.
+    pub(super) fn measure_aside(&self, service: &dyn Service, around: &mut Surroundings<'_>) {
+        self.do_aside(What::Measure(service.freeze()), around);
+    }
+
+    /// Has the state written down for a client.
     pub(super) fn show_aside(
         &self,
         client: ClientId,
@@ -209,6 +218,7 @@ impl Replica {
                 self.has_snapshot = true;
                 around.effects.push(Aside::drop(self.entry.id, former));
             }
+            Came::Measured(bytes) => self.measured(bytes, around)?,
             Came::Shown(client, shown) => self.begin_to_show(client, shown, around),
             Came::Dropped => {}
             Came::Read(mut reading) => {

@@ -3,6 +3,7 @@
 
 use super::{ClientId, Replica, Surroundings};
 use crate::clock::Time;
+use crate::identity::ServerId;
 use crate::message::BackupPiece;
 use crate::protocol::{Input, Role};
 use crate::wire::{Part, piece_bytes, piece_of};
@@ -54,7 +55,9 @@ impl Replica {
             return Ok(Some(piece));
         }
         let status = self.machine.status();
-        if status.role != Role::Leading || !status.quorum_connected || status.issued.0 == 0 {
+        // The directory of a new cluster has no commands. Other servers begin with a constructor.
+        let is_blank = status.issued.0 == 0 && self.entry.id != ServerId::DIRECTORY;
+        if status.role != Role::Leading || !status.quorum_connected || is_blank {
             return Ok(None);
         }
         let wanted = if number == 0 { status.issued.0 } else { number };

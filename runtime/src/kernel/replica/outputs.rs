@@ -110,11 +110,24 @@ impl Replica {
                 inner.extend(token.map(Inner::Durable));
             }
             Output::Persist { token, records } => {
-                self.watched.writes(token, around.now);
+                let bytes = records.iter().map(|record| record.len()).sum();
+                self.watched.writes(token, bytes, around.now);
                 around.effects.push(Effect::Persist {
                     server,
                     token,
                     records,
+                });
+            }
+            Output::SaveSnapshot {
+                token,
+                number,
+                snapshot,
+            } if self.space.is_compacted_by(number) => {
+                self.space.end_compaction();
+                around.effects.push(Effect::Compact {
+                    server,
+                    token,
+                    snapshot,
                 });
             }
             Output::SaveSnapshot {
@@ -155,10 +168,7 @@ impl Replica {
                 why: Refusal::StateLost,
             },
             protocol::Refusal::Busy => ToClient::Unknown { request },
-            protocol::Refusal::TooLarge => ToClient::Refused {
-                request,
-                why: Refusal::TooLarge,
-            },
+            protocol::Refusal::TooLarge => self.too_large(request),
             protocol::Refusal::NeedsCommand => ToClient::Refused {
                 request,
                 why: Refusal::NeedsCommand,

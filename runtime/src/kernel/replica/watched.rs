@@ -19,8 +19,10 @@ pub(super) struct Watched {
     running: Option<(u64, RequestId, Time)>,
     /// The servers that it has called last.
     calls: Vec<ServerId>,
-    /// What is not durable yet, and since when.
-    writes: VecDeque<(Token, Time)>,
+    /// Writes that are not durable yet, with their start times and sizes.
+    writes: VecDeque<(Token, Time, usize)>,
+    /// Total size of those writes.
+    write_bytes: usize,
 }
 
 impl Watched {
@@ -38,13 +40,15 @@ impl Watched {
     }
 
     /// Something is on its way to the disk.
-    pub(super) fn writes(&mut self, token: Token, now: Time) {
-        self.writes.push_back((token, now));
+    pub(super) fn writes(&mut self, token: Token, bytes: usize, now: Time) {
+        self.writes.push_back((token, now, bytes));
+        self.write_bytes += bytes;
     }
 
     /// That is durable, and what was written before.
     pub(super) fn is_durable(&mut self, durable: Token, around: &mut Surroundings<'_>) {
-        while let Some((_, since)) = self.writes.pop_front_if(|(token, _)| *token <= durable) {
+        while let Some((_, since, bytes)) = self.writes.pop_front_if(|write| write.0 <= durable) {
+            self.write_bytes -= bytes;
             let took = around.now.since(since);
             around.tally.writes.note(took, around.now);
         }
@@ -55,7 +59,12 @@ impl Replica {
     /// How long the oldest write has been under way.
     pub(in crate::kernel) fn waits_for_disk(&self, now: Time) -> Duration {
         let oldest = self.watched.writes.front();
-        oldest.map_or(Duration::ZERO, |(_, since)| now.since(*since))
+        oldest.map_or(Duration::ZERO, |(_, since, _)| now.since(*since))
+    }
+
+    /// Size of the records that are not durable yet.
+    pub(in crate::kernel) fn unwritten_bytes(&self) -> usize {
+        self.watched.write_bytes
     }
 
     /// What it is at this moment; with the hash of its state, if that was computed before.

@@ -108,7 +108,7 @@ impl Executive {
             // The message is ignored until the precedent arrives; it is kept so that it need not be
             // sent again.
             if number.0 - self.log.last().number.0 <= EARLY_MAX {
-                self.early.insert(number, (ballot, command));
+                self.keep_early(ballot, command);
             }
             return;
         }
@@ -117,6 +117,18 @@ impl Executive {
         }
         self.vote(ballot, command);
         self.vote_for_early(out);
+    }
+
+    /// Keeps a proposal until its precedent arrives. Beyond two windows of bytes the last ones are
+    /// dropped, as if the network had lost them.
+    fn keep_early(&mut self, ballot: Ballot, command: Arc<Command>) {
+        self.early.insert(command.number(), (ballot, command));
+        let mut bytes: usize = self.early.values().map(|(_, early)| early.size()).sum();
+        while bytes > 2 * self.config.window_bytes
+            && let Some((_, (_, last))) = self.early.pop_last()
+        {
+            bytes -= last.size();
+        }
     }
 
     /// Whether the precedent of a proposal is issued here or has this device's vote in the same

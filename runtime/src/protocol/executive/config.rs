@@ -63,6 +63,8 @@ pub struct Config {
     pub snapshot_bytes: usize,
     /// So many commands stay in memory for peers that lag behind, also when a snapshot covers them.
     pub log_keep: usize,
+    /// Maximum size of those commands, in bytes.
+    pub log_keep_bytes: usize,
     /// A snapshot goes to a peer in pieces of at most this size.
     pub piece_bytes: usize,
     /// How `Success` is told.
@@ -99,6 +101,7 @@ impl Config {
             },
             snapshot_bytes: 16 << 20,
             log_keep: 1_024,
+            log_keep_bytes: 8 << 20,
             piece_bytes: 1 << 20,
             announce: Announce::Piggybacked,
         }

@@ -70,6 +70,11 @@ impl Executor {
         self.intake.len()
     }
 
+    /// Size of the requests that wait.
+    pub(super) fn waiting_bytes(&self) -> usize {
+        self.intake.bytes()
+    }
+
     /// By how many executions the service is ahead of the issued list.
     pub(super) fn unissued(&self) -> usize {
         self.ahead

@@ -15,6 +15,8 @@ pub struct Log {
     /// The last command that is not in memory.
     base: CommandId,
     commands: VecDeque<Arc<Command>>,
+    /// Size of `commands`.
+    bytes: usize,
     last: CommandId,
     last_time: Time,
     /// Size of the commands issued since the last snapshot.
@@ -28,6 +30,7 @@ impl Log {
         Log {
             base,
             commands: VecDeque::new(),
+            bytes: 0,
             last: base,
             last_time: time,
             bytes_since_snapshot: 0,
@@ -71,7 +74,9 @@ impl Log {
     pub fn push(&mut self, command: Arc<Command>) {
         self.last = command.id;
         self.last_time = self.last_time.max(command.time);
-        self.bytes_since_snapshot += command.size();
+        let size = command.size();
+        self.bytes += size;
+        self.bytes_since_snapshot += size;
         self.commands.push_back(command);
     }
 
@@ -115,13 +120,28 @@ impl Log {
 
     /// Drops commands up to `number` from memory, but keeps the last `keep`.
     pub fn compact(&mut self, number: Number, keep: usize) {
-        while self.commands.len() > keep {
-            match self.commands.front() {
-                Some(command) if command.number() <= number => self.base = command.id,
-                _ => break,
-            }
-            self.commands.pop_front();
-        }
+        while self.commands.len() > keep && self.drop_first(number) {}
+    }
+
+    /// Drops commands up to `number` from memory until the rest has at most `keep_bytes`.
+    pub fn trim(&mut self, number: Number, keep_bytes: usize) {
+        while self.bytes > keep_bytes && self.drop_first(number) {}
+    }
+
+    /// Drops the oldest command unless it comes after `number`; returns whether it did.
+    fn drop_first(&mut self, number: Number) -> bool {
+        let Some(first) = self.commands.pop_front_if(|first| first.number() <= number) else {
+            return false;
+        };
+        self.base = first.id;
+        self.bytes -= first.size();
+        true
+    }
+
+    /// Size of the commands in memory.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Whether the list is what it should be; for assertions, in constant time.
@@ -178,6 +198,18 @@ mod tests {
             let mut log = log();
             log.compact(Number(number), keep);
             assert_eq!(log.base(), Number(base), "up to {number}, but {keep}");
+            assert!(log.is_sound());
+        }
+    }
+
+    #[test]
+    fn commands_that_a_snapshot_covers_are_trimmed_to_a_size() {
+        let size = command(1).size();
+        for (number, keep_bytes, base) in [(5, 2 * size, 3), (5, 2 * size - 1, 4), (2, 0, 2)] {
+            let mut log = log();
+            log.trim(Number(number), keep_bytes);
+            assert_eq!(log.base(), Number(base));
+            assert_eq!(log.bytes() as u64, (5 - base) * size as u64);
             assert!(log.is_sound());
         }
     }

@@ -110,6 +110,11 @@ impl Reads {
         Some((read.id, read.reply))
     }
 
+    /// Size of the reads that wait for their execution.
+    pub(super) fn bytes(&self) -> usize {
+        self.arrived_bytes
+    }
+
     /// Forgets who confirmed the round in progress: the group has changed.
     pub(super) fn begin_anew(&mut self) {
         self.by = Devices::default();

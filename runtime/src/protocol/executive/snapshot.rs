@@ -232,6 +232,7 @@ impl Executive {
         // Nothing depends on it: what it holds is stable already.
         self.save(shared, None, out);
         self.log.compact(number, self.config.log_keep);
+        self.log.trim(number, self.config.log_keep_bytes);
     }
 
     /// Makes a snapshot, with everything else that is stable, the beginning of stable storage.

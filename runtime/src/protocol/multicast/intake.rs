@@ -18,6 +18,8 @@ const UNDER_WAY: usize = 2;
 const UNDER_WAY_MAX: usize = 8;
 /// No request is stamped while a member has more commands than this to execute.
 const UNEXECUTED_MAX: u64 = 256;
+/// The same limit in bytes.
+const UNEXECUTED_BYTES_MAX: usize = 64 << 20;
 
 /// What waits.
 #[derive(Debug, Clone, Default)]
@@ -90,7 +92,7 @@ impl Logical {
             return;
         }
         let is_full = self.vote.waiting.len() > limits.waiting_max
-            || self.intake.bytes + bytes > limits.waiting_bytes_max;
+            || self.waiting_bytes() + bytes > limits.waiting_bytes_max;
         let at_once = if bytes > limits.command_bytes_max {
             Some(Err(Refusal::TooLarge))
         } else if !self.takes_requests() {
@@ -119,6 +121,11 @@ impl Logical {
         }
     }
 
+    /// Size of the requests that are not stamped yet, and of the reads that are not executed yet.
+    pub(super) fn waiting_bytes(&self) -> usize {
+        self.intake.bytes + self.vote.read_bytes
+    }
+
     /// Whether it is a member, and is to stay one.
     pub(super) fn takes_requests(&self) -> bool {
         let group = &self.epochs.group;
@@ -143,7 +150,9 @@ impl Logical {
 
     /// Whether a replica that has executed this command has too much to do.
     pub(super) fn lags(&self, executed: Number) -> bool {
+        let sizes = self.store.after(executed).map(|batch| batch.size());
         self.store.delivered().0.saturating_sub(executed.0) > UNEXECUTED_MAX
+            || sizes.sum::<usize>() > UNEXECUTED_BYTES_MAX
     }
 
     /// Stamps the next batch; whether there was one.
@@ -197,6 +206,7 @@ impl Logical {
             {
                 for read in reads {
                     intake.bytes -= read.call.len();
+                    self.vote.read_bytes += read.call.len();
                     self.vote.reads.push_back((self.store.delivered(), read));
                 }
             }

@@ -48,6 +48,8 @@ pub(super) struct Store {
     /// The last command that is in a snapshot alone.
     base: Number,
     history: VecDeque<Arc<Batch>>,
+    /// Size of `history`.
+    history_bytes: usize,
     /// The stamp of the last command.
     pub last: Stamp,
     pub held: BTreeMap<Stamp, Arc<Batch>>,
@@ -66,6 +68,7 @@ impl Store {
             epoch: 0,
             base: Number(0),
             history: VecDeque::new(),
+            history_bytes: 0,
             last: Stamp::ZERO,
             held: BTreeMap::new(),
             aside: None,
@@ -118,8 +121,14 @@ impl Store {
     fn deliver(&mut self, batch: Arc<Batch>) {
         if batch.stamp > self.last {
             self.last = batch.stamp;
+            self.history_bytes += batch.size();
             self.history.push_back(batch);
         }
+    }
+
+    /// Size of the commands in memory.
+    pub(super) fn history_bytes(&self) -> usize {
+        self.history_bytes
     }
 
     /// The number of the last command.
@@ -151,6 +160,7 @@ impl Store {
         );
         (self.base, self.last) = (number, last);
         self.history.clear();
+        self.history_bytes = 0;
         self.held.retain(|stamp, _| *stamp > last);
     }
 
@@ -162,7 +172,8 @@ impl Store {
         );
         let covered = self.history.len() - self.after(number).count();
         let kept = up_to(self.history.range(..covered).rev(), keep_bytes).len();
-        self.history.drain(..covered - kept);
+        let dropped = self.history.drain(..covered - kept);
+        self.history_bytes -= dropped.map(|batch| batch.size()).sum::<usize>();
         self.base.0 += (covered - kept) as u64;
     }
 

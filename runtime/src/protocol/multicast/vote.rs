@@ -38,6 +38,8 @@ pub(super) struct Vote {
     pub drawn: Option<Draw>,
     /// Confirmed reads, each with the command that is to be executed before it.
     pub reads: VecDeque<(Number, Request)>,
+    /// Size of their calls.
+    pub read_bytes: usize,
     running: Option<Running>,
     ticket: Ticket,
     /// The size of the commands since the last snapshot.
@@ -67,6 +69,7 @@ impl Vote {
             draws: BTreeMap::new(),
             drawn: None,
             reads: VecDeque::new(),
+            read_bytes: 0,
             running: None,
             ticket: Ticket(0),
             bytes: 0,
@@ -91,6 +94,7 @@ impl Vote {
     /// Nobody gets an answer here.
     pub(super) fn refuse_all(&mut self, why: Refusal, out: &mut Vec<Output>) {
         self.reads.clear();
+        self.read_bytes = 0;
         let waiting = std::mem::take(&mut self.waiting).into_iter();
         out.extend(waiting.map(|id| Output::Refused { id, why }));
     }
@@ -157,6 +161,7 @@ impl Vote {
                 out.push(Output::TakeSnapshot { number });
             }
             if let Some((_, read)) = self.reads.pop_front_if(|(after, _)| *after <= number) {
+                self.read_bytes -= read.call.len();
                 self.execute(&read, now.max(self.executed.time), None, out);
                 self.running = Some(Running::Read {
                     id: read.id,

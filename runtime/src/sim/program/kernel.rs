@@ -456,19 +456,19 @@ impl SimulatedHost {
                 token,
                 records,
             } => {
-                let took = self.write_time(inner);
-                self.write(
-                    server,
-                    (Some(token), Content::Records(records)),
-                    took,
-                    inner,
-                );
+                let (took, records) = (self.write_time(inner), Content::Records(records));
+                self.write(server, (Some(token), records), took, inner);
             }
             Effect::SaveSnapshot {
                 server,
                 token,
                 snapshot,
                 ..
+            }
+            | Effect::Compact {
+                server,
+                token,
+                snapshot,
             } => {
                 let took = self.write_time(inner) * 4;
                 self.write(server, (token, Content::Snapshot(snapshot)), took, inner);
@@ -476,16 +476,14 @@ impl SimulatedHost {
             Effect::Open(server) => {
                 inner.for_kernel(now + OPENING, place, ForKernel::Open(server));
             }
-            Effect::Remove(server) => {
-                self.drives.remove(server);
-            }
+            Effect::Remove(server) => self.drives.remove(server),
             Effect::Tell { to, message } => self.send(to, message, inner),
             Effect::Run(job) => inner.for_kernel(now, place, ForKernel::Run(job)),
             Effect::Close(server) => self.drives.close(server).map_err(Stop::Disk)?,
             // The hosts stay the same.
             Effect::Peers(_) => {}
             // Nobody asks for it here: the simulator looks at the kernels themselves.
-            Effect::Status { .. } => {}
+            Effect::Status { .. } | Effect::Compacted { .. } => {}
             Effect::Hash(job) => inner.for_kernel(now, place, ForKernel::Hashed(job.run())),
             Effect::Aside(aside) => {
                 drop(locked);

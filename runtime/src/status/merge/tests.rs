@@ -21,6 +21,7 @@ fn report(me: u16, hears: &[u16], leads: bool) -> HostStatus {
         program: String::new(),
         version: String::new(),
         writes: super::super::WriteTimes::default(),
+        disk: None,
         hosts: hosts.collect(),
         carriers: Vec::new(),
         servers: vec![ServerStatus {

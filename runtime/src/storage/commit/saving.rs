@@ -2,7 +2,7 @@
 //!
 //! If something depends on the snapshot, all that is asked of the same store later waits for it.
 //! Otherwise records may follow at once, and become durable first. A store writes one snapshot at a
-//! time: one more, on which nothing depends, is left out.
+//! time: one more, on which nothing depends, is left out unless it is a compaction.
 
 use super::{Completed, Request, Shared, StoreId, Touched, Writer};
 use crate::storage::disk::DiskFile;
@@ -12,8 +12,18 @@ use crate::wire::Part;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+/// The reason for a snapshot.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// It shortens the log. A later snapshot would do as well.
+    Routine,
+    /// It removes data from the disk, so it must be written.
+    Compaction,
+}
+
 /// A snapshot that is being written.
 pub(super) struct Saving {
+    purpose: Purpose,
     /// What is to be told when it is durable, if something depends on it.
     token: Option<u64>,
     /// What was asked of the store since and has to wait, in order.
@@ -21,12 +31,20 @@ pub(super) struct Saving {
 }
 
 impl Saving {
+    /// Whether this snapshot, or one that waits for it, is a compaction.
+    pub(super) fn compacts(&self) -> bool {
+        let compacts = |request: &Request| matches!(request, Request::Snapshot { purpose, .. } if *purpose == Purpose::Compaction);
+        self.purpose == Purpose::Compaction || self.held.iter().any(compacts)
+    }
+
     /// Whether this has to wait for the snapshot.
     fn holds(&self, request: &Request) -> bool {
         let is_free = match request {
             Request::Append { .. } => self.token.is_none(),
-            Request::Snapshot { token, .. } => token.is_none(),
-            Request::Saved(_) => true,
+            Request::Snapshot { token, purpose, .. } => {
+                token.is_none() && *purpose == Purpose::Routine
+            }
+            Request::Saved(_) | Request::AfterCompactions(_) => true,
             Request::Add { .. } | Request::Remove(_) | Request::Share(_) => false,
         };
         !is_free || (!self.held.is_empty() && !matches!(request, Request::Saved(_)))
@@ -50,7 +68,7 @@ impl<F: FnMut(Completed)> Writer<F> {
     pub(super) fn begin_snapshot(
         &mut self,
         id: StoreId,
-        token: Option<u64>,
+        (token, purpose): (Option<u64>, Purpose),
         parts: Vec<Part>,
     ) -> Result<bool, StorageError> {
         if self.saving.contains_key(&id) {
@@ -60,14 +78,15 @@ impl<F: FnMut(Completed)> Writer<F> {
             return Ok(false);
         };
         let begun = store.begin_snapshot()?;
-        let held = Vec::new();
-        self.saving.insert(id, Saving { token, held });
+        let saving = Saving {
+            purpose,
+            token,
+            held: Vec::new(),
+        };
+        self.saving.insert(id, saving);
         let shared = Arc::clone(&self.shared);
-        let failed =
-            |error: std::io::Error| StorageError::io("start", "a thread".to_owned(), &error);
-        thread::spawn("snapshot", move || write(begun, parts, id, &shared))
-            .map(|_| true)
-            .map_err(failed)
+        thread::spawn_or_run("snapshot", move || write(begun, parts, id, &shared));
+        Ok(true)
     }
 
     /// A snapshot is written, or could not be: what waited for it comes before everything else.
@@ -101,8 +120,6 @@ fn write(mut begun: Box<dyn Snapshot>, parts: Vec<Part>, id: StoreId, shared: &S
         let mut steps = thread::Steps::begin();
         begun.write(&parts, &mut || steps.pause())
     });
-    let failed = |error| StorageError::io("start", "a thread".to_owned(), &error);
-    let written = written.map_err(failed).flatten();
     shared.push(id, Request::Saved(written));
 }
 

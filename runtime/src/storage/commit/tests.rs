@@ -101,7 +101,7 @@ fn several_stores_complete_in_one_round_or_more_and_a_snapshot_counts() {
     assert_eq!(found.records, [record("c")]);
 }
 
-/// A store whose snapshots wait for permission to be written.
+/// A store whose first snapshot waits for permission to be written.
 struct Patient {
     log: Log,
     gate: Option<std::sync::mpsc::Receiver<()>>,
@@ -121,7 +121,10 @@ impl Store for Patient {
     }
     fn begin_snapshot(&mut self) -> Result<Box<dyn Snapshot>, StorageError> {
         let begun = self.log.begin_snapshot()?;
-        Ok(Box::new(Waiting(begun, self.gate.take().unwrap())))
+        Ok(match self.gate.take() {
+            Some(gate) => Box::new(Waiting(begun, gate)),
+            None => begun,
+        })
     }
     fn end_snapshot(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError> {
         self.log.end_snapshot()
@@ -165,6 +168,32 @@ fn a_snapshot_delays_only_what_depends_on_it() {
         assert_eq!(found.snapshot, Some(part("all")));
         assert_eq!(found.records, [record("after")]);
     }
+}
+
+#[test]
+fn a_compaction_waits_for_an_earlier_snapshot_and_is_not_left_out() {
+    let disk = Simulated::new();
+    let ((open, gate), (done, compacted)) = (channel(), channel());
+    let commit = GroupCommit::start(|_| ()).unwrap();
+    let (log, _) = Log::open(Box::new(disk.clone()), OWNER).unwrap();
+    let gate = Some(gate);
+    let id = commit.add(2, Box::new(Patient { log, gate }));
+    commit.save_snapshot(id, None, vec![part("large")]);
+    commit.append(id, 1, vec![record("clear")]);
+    commit.compact(id, None, vec![part("small")]);
+    let seen = disk.clone();
+    commit.after_compactions(move || done.send(seen.list().unwrap()).unwrap());
+    commit.append(id, 2, vec![record("after")]);
+    open.send(()).unwrap();
+    let files = compacted.recv_timeout(TIMEOUT).unwrap();
+    assert_eq!(
+        files.iter().filter(|name| name.starts_with("log-")).count(),
+        1
+    );
+    drop(commit);
+    let (_, found) = Log::open(Box::new(disk), OWNER).unwrap();
+    assert_eq!(found.snapshot, Some(part("small")));
+    assert_eq!(found.records, [record("after")]);
 }
 
 #[test]
@@ -319,6 +348,7 @@ fn write_rounds(disk: &Simulated, all: &mut [Written], dice: &mut Dice, life: us
         shared: Arc::default(),
         stores: BTreeMap::new(),
         saving: BTreeMap::new(),
+        after_compactions: Vec::new(),
         shared_log: Some(SharedLog::new(Box::new(shared))),
         completed: |_| (),
     };
@@ -344,7 +374,7 @@ fn write_rounds(disk: &Simulated, all: &mut [Written], dice: &mut Dice, life: us
             if dice.below(8) == 0 {
                 let parts = vec![token.to_le_bytes().to_vec().into()];
                 let token = (dice.below(2) == 0).then_some(token);
-                requests.push((id, Request::Snapshot { token, parts }));
+                requests.push((id, Request::snapshot(token, parts, Purpose::Routine)));
             }
         }
         let mut completed = writer.round(requests);
@@ -406,6 +436,7 @@ fn what_several_stores_write_at_once_needs_one_sync() {
         shared: Arc::default(),
         stores: BTreeMap::new(),
         saving: BTreeMap::new(),
+        after_compactions: Vec::new(),
         shared_log: Some(SharedLog::new(Box::new(shared))),
         completed: |_| (),
     };

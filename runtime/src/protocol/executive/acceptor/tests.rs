@@ -145,6 +145,17 @@ fn what_comes_far_too_early_is_not_kept() {
     assert_eq!(kept, [Number(2 + EARLY_MAX)]);
 }
 
+#[test]
+fn early_proposals_are_bounded_in_bytes() {
+    let mut bench = knowing_two();
+    bench.device.config.window_bytes = command(4).size();
+    for number in [6, 4, 7, 5] {
+        assert_eq!(said(&mut bench, 1, &proposes(ballot(1, 1), number)), []);
+    }
+    let kept: Vec<Number> = bench.device.early.keys().copied().collect();
+    assert_eq!(kept, [Number(4), Number(5)]);
+}
+
 /// What waits is forgotten once it is issued, or its ballot is over.
 #[test]
 fn what_waits_in_vain_is_forgotten() {

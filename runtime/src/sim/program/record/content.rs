@@ -147,7 +147,10 @@ pub(in crate::sim::program) fn of_client(message: &ToKernel, names: &Names) -> O
         ToKernel::Probe { request } => {
             content(Sort::Call, format!("still there? {}", told(request, names)))
         }
-        ToKernel::Status | ToKernel::ReplicaState { .. } | ToKernel::Backup { .. } => None,
+        ToKernel::Status
+        | ToKernel::ReplicaState { .. }
+        | ToKernel::Backup { .. }
+        | ToKernel::Compact => None,
     }
 }
 
@@ -174,12 +177,15 @@ fn of_kernel(message: &ToClient, names: &Names) -> Option<Content> {
             Some(leader) => said(&format!("host{} leads", leader.0 + 1), request),
             None => said("not here", request),
         },
-        ToClient::Refused { request, .. } => said("refused", request),
+        ToClient::Refused { request, .. } | ToClient::TooLarge { request, .. } => {
+            said("refused", request)
+        }
         ToClient::Working { request } => said("in work", request),
         ToClient::Unknown { request } => said("unknown", request),
         ToClient::Hosts { .. }
         | ToClient::Status(_)
         | ToClient::ReplicaState { .. }
-        | ToClient::Backup { .. } => None,
+        | ToClient::Backup { .. }
+        | ToClient::Compacted { .. } => None,
     }
 }

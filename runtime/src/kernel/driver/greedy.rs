@@ -1,0 +1,74 @@
+//! Threads for methods that have exceeded their memory limit before.
+//!
+//! The allocator keeps freed memory in a pool of the thread that allocated it. If each repetition
+//! of a refused call ran on another thread, the process would grow by the limit each time. So a
+//! thread on which a call was refused stays, and later calls of that method run on it when it is
+//! idle.
+
+use super::Driver;
+use crate::call::Call;
+use crate::kernel::host::Event;
+use crate::kernel::job::{Finished, Job};
+use std::collections::BTreeSet;
+use std::sync::mpsc::{Sender, channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// The methods, and their idle threads.
+#[derive(Default)]
+pub(super) struct Greedy(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    methods: BTreeSet<u64>,
+    /// A channel to each idle thread, the most recently used last.
+    idle: Vec<Sender<Job>>,
+    is_released: bool,
+}
+
+impl Greedy {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Hands the job to an idle thread if its method is one of these. Otherwise returns it.
+    pub(super) fn offer(&self, job: Job) -> Option<Job> {
+        let mut state = self.state();
+        let is_greedy = !state.idle.is_empty()
+            && Call::decode(&job.call).is_ok_and(|call| state.methods.contains(&call.method()));
+        match is_greedy.then(|| state.idle.pop()).flatten() {
+            Some(thread) => thread.send(job).err().map(|unsent| unsent.0),
+            None => Some(job),
+        }
+    }
+
+    /// Lets the threads end, because the host stops.
+    pub(super) fn release_threads(&self) {
+        let mut state = self.state();
+        state.is_released = true;
+        state.idle.clear();
+    }
+}
+
+impl Driver {
+    /// Reports a call that was refused for its memory on this thread, and then runs such methods
+    /// until the host stops.
+    pub(super) fn serve_greedy(self: &Arc<Self>, mut finished: Finished, mut took: Duration) {
+        self.greedy.state().methods.insert(finished.method);
+        loop {
+            // The thread must be idle before the reply leaves, for the caller may repeat at once.
+            let (sender, jobs) = channel();
+            let mut state = self.greedy.state();
+            let sender = Some(sender).filter(|_| !state.is_released);
+            state.idle.extend(sender);
+            drop(state);
+            self.dispatch(move |host, now, effects| {
+                host.handle(Event::Executed { finished, took }, now, effects);
+            });
+            let Ok(job) = jobs.recv() else {
+                return;
+            };
+            (finished, took) = self.execute_blocking(job);
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! The limits on memory that apply to a host as a whole, and compaction on request.
+//!
+//! Each replica bounds its own queues, but a host can have any number of replicas. At each
+//! heartbeat the host adds up what they hold, and acts on the totals.
+
+use super::{Effect, Host};
+use crate::clock::Time;
+use crate::identity::ServerId;
+use crate::kernel::log::Level;
+use crate::kernel::replica::{ClientId, Replica};
+use crate::protocol::Footprint;
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// Memory for past commands, beyond the size of each server's snapshot. Commands up to that size
+/// are not counted: replacing them by a snapshot would write more than it frees.
+const HISTORY_BYTES_MAX: usize = 64 << 20;
+/// Maximum number of replicas that release their history in one heartbeat.
+const RELEASES_MAX: usize = 16;
+/// Memory for requests that wait for their execution.
+const WAITING_BYTES_MAX: usize = 256 << 20;
+/// A replica with less than this always accepts a request: the waiting calls may depend on it.
+const WAITING_BYTES_MIN: usize = 64 << 10;
+/// Memory for records that wait for the disk.
+const UNWRITTEN_BYTES_MAX: usize = 256 << 20;
+/// Delay of a requested compaction, in which followers learn the leader's commit index.
+const COMPACTION_DELAY: Duration = Duration::from_millis(200);
+/// A replica that has no snapshot after this time, plus a second for every
+/// [`SNAPSHOT_BYTES_PER_SECOND`] on the host, is reported as skipped.
+const COMPACTION_TIMEOUT: Duration = Duration::from_secs(20);
+const SNAPSHOT_BYTES_PER_SECOND: usize = 4 << 20;
+
+/// The totals at the last heartbeat, and the compaction in progress.
+#[derive(Debug, Default)]
+pub(super) struct Space {
+    waiting_bytes: usize,
+    unwritten_bytes: usize,
+    /// Clients that wait for the compaction.
+    clients: BTreeSet<ClientId>,
+    compaction: Option<Compaction>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Compaction {
+    Requested { start: Time },
+    Running { deadline: Time },
+}
+
+impl Space {
+    /// Whether so many records wait for the disk that the replicas must take no more messages.
+    pub(super) fn is_disk_behind(&self) -> bool {
+        self.unwritten_bytes > UNWRITTEN_BYTES_MAX
+    }
+
+    /// Schedules a compaction of all replicas. One that is in progress begins again.
+    pub(super) fn request_compaction(&mut self, client: ClientId, now: Time) {
+        self.clients.insert(client);
+        let start = now + COMPACTION_DELAY;
+        self.compaction = Some(Compaction::Requested { start });
+    }
+}
+
+/// The replicas that are to release their history, the largest first.
+fn over_budget(footprints: &[(ServerId, Footprint)]) -> Vec<ServerId> {
+    let excess = |of: &Footprint| of.history_bytes.saturating_sub(of.state_bytes);
+    let mut total: usize = footprints.iter().map(|(_, of)| excess(of)).sum();
+    if total <= HISTORY_BYTES_MAX {
+        return Vec::new();
+    }
+    let mut sorted = footprints.to_vec();
+    sorted.sort_by_key(|(_, footprint)| Reverse(excess(footprint)));
+    let mut chosen = Vec::new();
+    for (server, footprint) in sorted.into_iter().take(RELEASES_MAX) {
+        if total > HISTORY_BYTES_MAX / 2 {
+            total -= excess(&footprint);
+            chosen.push(server);
+        }
+    }
+    chosen
+}
+
+impl Host {
+    /// Enforces the limits of the host, and advances compactions. Called at each heartbeat.
+    pub(super) fn tend_space(
+        &mut self,
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), String> {
+        let footprints = self.replicas.iter();
+        let footprints: Vec<(ServerId, Footprint)> = footprints
+            .map(|(server, replica)| (*server, replica.footprint()))
+            .collect();
+        self.space.waiting_bytes = footprints.iter().map(|(_, of)| of.waiting_bytes).sum();
+        self.watch_disk(effects);
+        for server in over_budget(&footprints) {
+            self.with_replica(server, now, effects, Replica::release_history)?;
+        }
+        self.advance_compaction(&footprints, now, effects);
+        for (server, _) in footprints {
+            self.with_replica(server, now, effects, Replica::tend_space)?;
+        }
+        Ok(())
+    }
+
+    /// Whether a request for this server may wait here. Otherwise its client repeats it.
+    pub(super) fn has_room_for_request(&self, server: ServerId) -> bool {
+        let has_few = |replica: &Replica| replica.footprint().waiting_bytes < WAITING_BYTES_MIN;
+        self.space.waiting_bytes <= WAITING_BYTES_MAX
+            || self.replicas.get(&server).is_none_or(has_few)
+    }
+
+    fn watch_disk(&mut self, effects: &mut Vec<Effect>) {
+        let was_behind = self.space.is_disk_behind();
+        self.space.unwritten_bytes = self.replicas.values().map(Replica::unwritten_bytes).sum();
+        if self.space.is_disk_behind() && !was_behind {
+            let line = format!(
+                "more than {} MiB wait for the disk; replication pauses until it has caught up",
+                UNWRITTEN_BYTES_MAX >> 20
+            );
+            effects.push(Effect::Log(Level::Warning, line));
+        }
+    }
+
+    fn advance_compaction(
+        &mut self,
+        footprints: &[(ServerId, Footprint)],
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) {
+        match self.space.compaction {
+            Some(Compaction::Requested { start }) if now >= start => {
+                let sizes = footprints
+                    .iter()
+                    .map(|(_, of)| of.state_bytes + of.log_bytes);
+                let seconds = sizes.sum::<usize>() / SNAPSHOT_BYTES_PER_SECOND;
+                let deadline = now + COMPACTION_TIMEOUT + Duration::from_secs(seconds as u64);
+                self.space.compaction = Some(Compaction::Running { deadline });
+                self.replicas
+                    .values_mut()
+                    .for_each(Replica::begin_compaction);
+            }
+            Some(Compaction::Running { deadline }) => {
+                let replicas = self.replicas.iter();
+                let pending = replicas.filter(|(_, replica)| replica.is_compacting());
+                let skipped: Vec<ServerId> = pending.map(|(server, _)| *server).collect();
+                if skipped.is_empty() || now >= deadline {
+                    self.space.compaction = None;
+                    for to in std::mem::take(&mut self.space.clients) {
+                        let skipped = skipped.clone();
+                        effects.push(Effect::Compacted { to, skipped });
+                    }
+                }
+            }
+            Some(Compaction::Requested { .. }) | None => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The servers chosen among these, each given as MiB of history and of state.
+    fn chosen(sizes: &[(usize, usize)]) -> Vec<u64> {
+        let footprint = |&(history, state): &(usize, usize)| Footprint {
+            history_bytes: history << 20,
+            state_bytes: state << 20,
+            ..Footprint::default()
+        };
+        let footprints: Vec<_> = (0..)
+            .map(ServerId)
+            .zip(sizes.iter().map(footprint))
+            .collect();
+        over_budget(&footprints).iter().map(|id| id.0).collect()
+    }
+
+    #[test]
+    fn the_largest_histories_are_released_until_half_of_the_budget_is_free() {
+        assert_eq!(chosen(&[(16, 0); 4]), [] as [u64; 0]);
+        let sizes = [(10, 0), (20, 0), (5, 0), (24, 0), (15, 0)];
+        assert_eq!(chosen(&sizes), [3, 1]);
+    }
+
+    #[test]
+    fn a_history_that_is_smaller_than_its_state_is_kept() {
+        assert_eq!(chosen(&[(900, 1000), (20, 0)]), [] as [u64; 0]);
+    }
+}

@@ -1,0 +1,86 @@
+//! A blocking connection from an operator's command to one host.
+
+use crate::identity::{HostId, HostInfo};
+use crate::message::{FROM_CLIENT, TO_CLIENT, ToClient, ToKernel};
+use crate::transport::{Access, Identity, Listed, Role, Talk};
+use crate::wire::{Wire, frame_with};
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+/// Timeout for connecting.
+const CONNECT: Duration = Duration::from_secs(2);
+/// Timeout for an answer that the host can give at once.
+pub(super) const ANSWER: Duration = Duration::from_secs(10);
+
+/// A connection to a host. Errors are messages for the operator.
+pub(super) struct Link(Talk);
+
+impl Link {
+    /// Connects to a host as the command `name`.
+    pub(super) fn open(address: SocketAddr, access: &Access, name: &str) -> Result<Self, String> {
+        let identity = Identity::outside(Role::Status, name);
+        let talk = Talk::open(address, &identity, access, CONNECT);
+        talk.map(Self).map_err(|why| format!("{address}: {why}"))
+    }
+
+    /// Connects to the first of these addresses that answers. Returns that host's id and the hosts
+    /// that it knows, whose keys `access` accepts from then on.
+    pub(super) fn first(
+        addresses: &[SocketAddr],
+        access: &Access,
+        name: &str,
+    ) -> Result<(Self, HostId, Vec<HostInfo>), String> {
+        let mut why = "no address was given".to_owned();
+        for address in addresses {
+            let greeted = Self::open(*address, access, name).and_then(|mut link| {
+                let (me, hosts) = link.wait(ANSWER, |message| match message {
+                    ToClient::Hosts { me, hosts } => Some((me, hosts)),
+                    _ => None,
+                })?;
+                access.list(Listed::of(&hosts));
+                Ok((link, me, hosts))
+            });
+            match greeted {
+                Ok(greeted) => return Ok(greeted),
+                Err(error) => why = error,
+            }
+        }
+        Err(why)
+    }
+
+    /// The id of the host's cluster.
+    pub(super) fn cluster(&self) -> u128 {
+        self.0.peer.identity.cluster
+    }
+
+    /// Sends a question, and waits for the first message that `pick` accepts.
+    pub(super) fn ask<T>(
+        &mut self,
+        question: &ToKernel,
+        timeout: Duration,
+        pick: impl Fn(ToClient) -> Option<T>,
+    ) -> Result<T, String> {
+        let frame = frame_with(FROM_CLIENT, |to| question.write(to));
+        let frame = frame.map_err(|why| why.to_string())?;
+        self.0.send(&frame).map_err(|why| why.to_string())?;
+        self.wait(timeout, pick)
+    }
+
+    fn wait<T>(
+        &mut self,
+        timeout: Duration,
+        pick: impl Fn(ToClient) -> Option<T>,
+    ) -> Result<T, String> {
+        let deadline = Instant::now() + timeout;
+        loop {
+            let frame = self.0.next(deadline).map_err(|why| why.to_string())?;
+            if frame.kind != TO_CLIENT {
+                return Err("it is no kernel of ours".to_owned());
+            }
+            let message = ToClient::from_bytes(&frame.payload).map_err(|why| why.to_string())?;
+            if let Some(answer) = pick(message) {
+                return Ok(answer);
+            }
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! Explaining why the protocol refuses a call as too large.
+//!
+//! The protocol sees only bytes. It refuses in the same step in which it gets the request or the
+//! execution, so the replica notes the method and the size just before that step.
+
+use super::Replica;
+use crate::call::Call;
+use crate::message::{Refusal, ServerRequest, ToClient};
+use crate::object::{
+    ARGUMENT_BYTES_MAX, EFFECT_BYTES_MAX, arguments_too_large, effects_too_large, method_name,
+};
+use crate::protocol::Execution;
+
+/// A call that does not fit into a command.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Oversized {
+    Arguments { method: u64, bytes: usize },
+    Effects { method: u64, bytes: usize },
+}
+
+impl Oversized {
+    /// Describes a call if its arguments exceed the limit.
+    pub(super) fn arguments(call: &[u8]) -> Option<Self> {
+        let bytes = call.len();
+        (bytes > ARGUMENT_BYTES_MAX).then(|| Self::Arguments {
+            method: Call::decode(call).map_or(0, |call| call.method()),
+            bytes,
+        })
+    }
+
+    /// Describes an execution if its result and changes exceed the limit.
+    pub(super) fn effects(method: u64, execution: &Execution) -> Option<Self> {
+        let bytes = execution.delta.len() + execution.reply.len();
+        (bytes > EFFECT_BYTES_MAX).then_some(Self::Effects { method, bytes })
+    }
+}
+
+impl Replica {
+    /// The answer to a request that the protocol has refused as too large.
+    pub(super) fn too_large(&self, request: ServerRequest) -> ToClient {
+        let class = &self.entry.class;
+        let name = |method| method_name(self.calls, method);
+        let why = match self.oversized {
+            Some(Oversized::Arguments { method, bytes }) => {
+                arguments_too_large(class, name(method), bytes)
+            }
+            Some(Oversized::Effects { method, bytes }) => {
+                format!("{class}: {}", effects_too_large(name(method), bytes))
+            }
+            None => {
+                let why = Refusal::TooLarge;
+                return ToClient::Refused { request, why };
+            }
+        };
+        ToClient::TooLarge { request, why }
+    }
+}

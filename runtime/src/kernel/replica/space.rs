@@ -1,0 +1,200 @@
+//! Giving back the memory and disk space of a replica.
+//!
+//! The protocol takes a snapshot when the log has grown as large as the previous snapshot. That
+//! never happens for a state that was emptied and then left alone. So the replica measures its
+//! state from time to time, and compacts when its files are more than twice as large.
+//!
+//! A measurement encodes the whole state in the background. The pause after it therefore grows with
+//! the size of the state, and an unchanged state is not measured again.
+
+use super::{Replica, Surroundings};
+use crate::clock::Time;
+use crate::protocol::{Footprint, Input, Number};
+use std::time::Duration;
+
+/// Unused disk space below this size is not worth a snapshot.
+const WASTE_BYTES_MIN: usize = 1 << 20;
+/// A replica without a new command for this long is idle. Also the least pause between
+/// measurements.
+const IDLE: Duration = Duration::from_secs(2);
+/// Average rate at which a replica may encode its state in order to measure it.
+const MEASURED_BYTES_PER_SECOND: f64 = (2 << 20) as f64;
+/// Number of measurements that an idle replica may make ahead of that rate.
+const IDLE_CREDIT: u32 = 2;
+
+/// The compaction state of one replica.
+#[derive(Debug, Default)]
+pub(super) struct Space {
+    /// The log index that the snapshot of a pending compaction must reach.
+    compaction: Option<u64>,
+    /// The latest log index, and when it was first seen.
+    latest: Option<(u64, Time)>,
+    /// The log index of the last measurement, and whether the replica was idle then.
+    measured: Option<(u64, bool)>,
+    is_measuring: bool,
+    /// No measurement begins before this time.
+    paused_until: Time,
+    /// The time at which the past measurements have averaged out to the permitted rate.
+    paid_until: Time,
+    /// The share of the last measurement in that time.
+    cost: Duration,
+}
+
+impl Space {
+    /// Whether a snapshot at this index completes a pending compaction.
+    pub(super) fn is_compacted_by(&self, snapshot: Number) -> bool {
+        self.compaction.is_some_and(|index| snapshot.0 >= index)
+    }
+
+    pub(super) fn end_compaction(&mut self) {
+        self.compaction = None;
+    }
+
+    /// Notes the current log index; returns whether it has been unchanged for [`IDLE`].
+    fn is_idle(&mut self, index: u64, now: Time) -> bool {
+        self.latest.take_if(|(latest, _)| *latest != index);
+        let (_, since) = *self.latest.get_or_insert((index, now));
+        now.since(since) >= IDLE
+    }
+
+    fn may_measure(&self, index: u64, is_idle: bool, now: Time) -> bool {
+        let is_known = self
+            .measured
+            .is_some_and(|(at, was_idle)| at == index && (was_idle || !is_idle));
+        let credit = self.cost * if is_idle { IDLE_CREDIT } else { 0 };
+        !is_known
+            && !self.is_measuring
+            && now >= self.paused_until
+            && now + credit >= self.paid_until
+    }
+
+    fn pay_for(&mut self, state_bytes: usize, now: Time) {
+        self.cost = Duration::from_secs_f64(state_bytes as f64 / MEASURED_BYTES_PER_SECOND);
+        self.paid_until = self.paid_until.max(now) + self.cost;
+        self.paused_until = now + IDLE;
+        self.is_measuring = false;
+    }
+}
+
+/// The size of the files that a compaction could replace. The log of a busy replica is left out,
+/// because the protocol will soon replace it anyway.
+fn replaceable_bytes(footprint: Footprint, is_idle: bool) -> usize {
+    footprint.state_bytes + if is_idle { footprint.log_bytes } else { 0 }
+}
+
+impl Replica {
+    /// The memory and disk space that it takes beside its live state.
+    pub(in crate::kernel) fn footprint(&self) -> Footprint {
+        self.machine.footprint()
+    }
+
+    /// Advances a pending compaction, or measures the state if that is due. Called at each
+    /// heartbeat.
+    pub(in crate::kernel) fn tend_space(
+        &mut self,
+        around: &mut Surroundings<'_>,
+    ) -> Result<(), String> {
+        let (index, now) = (self.issued, around.now);
+        let is_idle = self.space.is_idle(index, now);
+        if self.versions.is_outdated() {
+            return Ok(());
+        }
+        if self.space.compaction.is_some_and(|wanted| index >= wanted) {
+            return self.step(Input::WantSnapshot, around);
+        }
+        if self.space.may_measure(index, is_idle, now)
+            && replaceable_bytes(self.footprint(), is_idle) > WASTE_BYTES_MIN
+            && let Some(service) = &self.service
+        {
+            self.measure_aside(service.as_ref(), around);
+            self.space.measured = Some((index, is_idle));
+            self.space.is_measuring = true;
+        }
+        Ok(())
+    }
+
+    /// Takes the result of a measurement, and compacts if the state has shrunk.
+    pub(super) fn measured(
+        &mut self,
+        state_bytes: usize,
+        around: &mut Surroundings<'_>,
+    ) -> Result<(), String> {
+        self.space.pay_for(state_bytes, around.now);
+        let was_idle = self.space.measured.is_some_and(|(_, was_idle)| was_idle);
+        if replaceable_bytes(self.footprint(), was_idle) <= 2 * state_bytes + WASTE_BYTES_MIN {
+            return Ok(());
+        }
+        if !self.volatile {
+            self.space.compaction.get_or_insert(self.issued);
+        }
+        self.want_snapshot(around)
+    }
+
+    /// Begins a compaction that covers every command known to be committed.
+    pub(in crate::kernel) fn begin_compaction(&mut self) {
+        let status = self.machine.status();
+        let index = status.issued.0 + status.behind;
+        if !self.volatile && index > 0 {
+            self.space.compaction = Some(index);
+        }
+    }
+
+    /// Whether a compaction still waits for its snapshot.
+    pub(in crate::kernel) fn is_compacting(&self) -> bool {
+        self.space.compaction.is_some()
+    }
+
+    /// Frees the memory of past commands: at once for those that the latest snapshot covers, and
+    /// through a new snapshot for the others if they are larger than the state.
+    pub(in crate::kernel) fn release_history(
+        &mut self,
+        around: &mut Surroundings<'_>,
+    ) -> Result<(), String> {
+        self.step(Input::TrimHistory, around)?;
+        let footprint = self.footprint();
+        if footprint.log_bytes > footprint.state_bytes {
+            self.want_snapshot(around)?;
+        }
+        Ok(())
+    }
+
+    fn want_snapshot(&mut self, around: &mut Surroundings<'_>) -> Result<(), String> {
+        if self.versions.is_outdated() {
+            return Ok(());
+        }
+        self.step(Input::WantSnapshot, around)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(seconds: u64) -> Time {
+        Time::ZERO + Duration::from_secs(seconds)
+    }
+
+    #[test]
+    fn a_replica_is_idle_after_a_pause_in_its_commands() {
+        let mut space = Space::default();
+        assert!(!space.is_idle(7, at(100)));
+        assert!(space.is_idle(7, at(102)));
+        assert!(!space.is_idle(8, at(103)));
+    }
+
+    #[test]
+    fn a_large_state_is_measured_rarely_and_an_unchanged_one_not_again() {
+        let mut space = Space::default();
+        assert!(space.may_measure(1, false, at(0)));
+        space.measured = Some((1, true));
+        space.pay_for(200 << 20, at(0));
+        assert!(!space.may_measure(2, false, at(99)));
+        assert!(space.may_measure(2, false, at(100)));
+        assert!(!space.may_measure(1, true, at(1000)));
+        for seconds in [2, 4] {
+            assert!(space.may_measure(2, true, at(seconds)));
+            space.pay_for(200 << 20, at(seconds));
+        }
+        assert!(!space.may_measure(2, true, at(99)), "the credit is used up");
+    }
+}

@@ -1,0 +1,137 @@
+//! Calls that stay within their limits, and calls that do not.
+
+use super::*;
+use crate::object::Ref;
+use crate::value::{Array, Bag, List, Map, Set, Text};
+
+const LIMIT: usize = 4 << 20;
+
+fn limited<R>(run: impl FnOnce() -> R) -> Result<R, Exceeded> {
+    let limits = CallLimits {
+        memory_bytes: LIMIT as u64,
+        ..CallLimits::default()
+    };
+    within(limits, run)
+}
+
+/// The number of values that a call can keep in a list before it is stopped.
+fn kept<T: crate::value::Value>(make: impl Fn() -> T) -> usize {
+    let mut count = 0;
+    let outcome = limited(|| {
+        let mut all = List::new();
+        while count < LIMIT {
+            all.append(make());
+            count += 1;
+        }
+    });
+    let is_held = matches!(outcome, Err(Exceeded::Held { bytes, limit: LIMIT }) if bytes > LIMIT);
+    assert!(is_held, "{outcome:?}");
+    count
+}
+
+#[test]
+fn a_counted_call_ends_at_the_same_value_whatever_its_thread_did_before() {
+    for before in [0, 5000, PORTION_BYTES - 1] {
+        take(before);
+        let mut made = 0;
+        let outcome = within(CallLimits::EVERYWHERE, || {
+            for _ in 0..1 << 21 {
+                made += 1;
+                take(1024);
+                release(1024);
+            }
+        });
+        assert_eq!((outcome, made), (Err(Exceeded::Memory(1 << 30)), 1 << 20));
+    }
+}
+
+/// These sizes go into the count of calls that are executed again from the logs of release 0.2.0.
+#[test]
+#[cfg(target_pointer_width = "64")]
+fn values_count_as_in_earlier_releases() {
+    let sizes = [
+        size_of::<Text>(),
+        size_of::<List<i64>>(),
+        size_of::<Array<u8>>(),
+        size_of::<Map<Text, i64>>(),
+        size_of::<Set<i32>>(),
+        size_of::<Bag<i32>>(),
+        size_of::<Ref<()>>(),
+    ];
+    assert_eq!(sizes, [16, 72, 72, 64, 64, 72, 24]);
+}
+
+#[test]
+fn every_repetition_of_a_call_that_keeps_too_much_ends_at_the_same_size() {
+    let text = "a".repeat(1000);
+    let counts = [(); 10].map(|()| kept(|| Text::from(text.as_str())));
+    assert!((3900..4200).contains(&counts[0]), "{counts:?}");
+    assert_eq!(counts, [counts[0]; 10]);
+    assert_eq!(limited(|| 7), Ok(7));
+}
+
+#[test]
+fn short_collections_count_with_the_unused_part_of_their_nodes() {
+    let lists = kept(|| (0..10).collect::<List<i64>>());
+    assert!((5000..8000).contains(&lists), "{lists}");
+    let maps = kept(|| (0..1).collect::<Set<i64>>());
+    assert!((8000..16_000).contains(&maps), "{maps}");
+}
+
+#[test]
+fn copies_count_only_when_they_are_changed() {
+    let original: List<i64> = (0..1000).collect();
+    assert_eq!(kept(|| original.clone()) / 1000, LIMIT / 72 / 1000);
+    let changed = kept(|| {
+        let mut copy = original.clone();
+        copy.put(500, 1).unwrap();
+        copy
+    });
+    assert!(changed < 5000, "{changed}");
+}
+
+#[test]
+fn what_a_call_gives_back_does_not_count() {
+    let text = "a".repeat(1 << 10);
+    let rounds = limited(|| {
+        let (mut queue, mut latest) = (List::new(), Map::new());
+        for round in 0..50_000 {
+            queue.append((0..10).collect::<List<i64>>());
+            latest.set(round % 100, Text::from(text.as_str()));
+            if round >= 100 {
+                queue.remove(0).unwrap();
+                latest.remove(&((round + 50) % 100));
+            }
+        }
+        METER.with(|meter| meter.held.get())
+    });
+    assert!(matches!(rounds, Ok(100_000..200_000)), "{rounds:?}");
+}
+
+#[test]
+fn memory_of_other_threads_does_not_count() {
+    let text = "a".repeat(1 << 10);
+    let make = || (0..LIMIT >> 9).for_each(|_| drop(Text::from(text.as_str())));
+    let outcome = limited(|| {
+        make();
+        let upload = std::thread::spawn(|| vec![1_u8; 8 * LIMIT]).join().unwrap();
+        make();
+        upload.len()
+    });
+    assert_eq!(outcome, Ok(8 * LIMIT));
+}
+
+#[test]
+fn a_call_that_loops_for_ever_ends_if_time_has_a_limit() {
+    let time = Duration::from_millis(5);
+    let limits = CallLimits {
+        time: Some(time),
+        ..CallLimits::default()
+    };
+    let ended: Result<(), Exceeded> = within(limits, || {
+        loop {
+            in_time();
+        }
+    });
+    assert_eq!(ended, Err(Exceeded::Time(time)));
+}

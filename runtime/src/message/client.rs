@@ -1,0 +1,215 @@
+//! The encoding of the messages between a client and a kernel.
+
+use super::{LOOKS, Refusal, ToClient, ToKernel};
+use crate::wire::{Reader, Wire, WireError, Writer};
+
+impl Wire for Refusal {
+    const BYTES_MIN: usize = 1;
+    fn write(&self, to: &mut Writer) {
+        to.u8(match self {
+            Self::Deleted => 0,
+            Self::StateLost => 1,
+            Self::Reentrant => 2,
+            Self::Forgotten => 3,
+            Self::TooLarge => 4,
+            Self::NeedsCommand => 5,
+            Self::Interrupted => 6,
+            Self::NotAllowed => 7,
+        });
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        match from.u8()? {
+            0 => Ok(Self::Deleted),
+            1 => Ok(Self::StateLost),
+            2 => Ok(Self::Reentrant),
+            3 => Ok(Self::Forgotten),
+            4 => Ok(Self::TooLarge),
+            5 => Ok(Self::NeedsCommand),
+            6 => Ok(Self::Interrupted),
+            7 => Ok(Self::NotAllowed),
+            _ => Err(WireError::BadTag("refusal")),
+        }
+    }
+}
+
+impl Wire for ToKernel {
+    const BYTES_MIN: usize = 1;
+    fn write(&self, to: &mut Writer) {
+        match self {
+            Self::Request {
+                request,
+                acknowledged,
+                call,
+            } => {
+                to.u8(0);
+                request.write(to);
+                to.u64(*acknowledged);
+                to.bytes(call);
+            }
+            Self::Probe { request } => {
+                to.u8(1);
+                request.write(to);
+            }
+            Self::Status => to.u8(LOOKS),
+            Self::ReplicaState {
+                server,
+                issued,
+                offset,
+            } => {
+                to.u8(3);
+                server.write(to);
+                to.u64(*issued);
+                to.u64(*offset);
+            }
+            Self::Backup {
+                server,
+                number,
+                offset,
+            } => {
+                to.u8(4);
+                server.write(to);
+                to.u64(*number);
+                to.u64(*offset);
+            }
+            Self::Compact => to.u8(5),
+        }
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        match from.u8()? {
+            0 => Ok(Self::Request {
+                request: from.value()?,
+                acknowledged: from.u64()?,
+                call: from.bytes()?.to_vec(),
+            }),
+            1 => Ok(Self::Probe {
+                request: from.value()?,
+            }),
+            2 => Ok(Self::Status),
+            3 => Ok(Self::ReplicaState {
+                server: from.value()?,
+                issued: from.u64()?,
+                offset: from.u64()?,
+            }),
+            4 => Ok(Self::Backup {
+                server: from.value()?,
+                number: from.u64()?,
+                offset: from.u64()?,
+            }),
+            5 => Ok(Self::Compact),
+            _ => Err(WireError::BadTag("client message")),
+        }
+    }
+}
+
+impl Wire for ToClient {
+    const BYTES_MIN: usize = 1;
+    fn write(&self, to: &mut Writer) {
+        match self {
+            Self::Hosts { me, hosts } => {
+                to.u8(0);
+                me.write(to);
+                hosts.write(to);
+            }
+            Self::Reply { request, reply } => {
+                to.u8(1);
+                request.write(to);
+                to.bytes(reply);
+            }
+            Self::Redirect {
+                request,
+                leader,
+                hosts,
+            } => {
+                to.u8(2);
+                request.write(to);
+                leader.write(to);
+                hosts.write(to);
+            }
+            Self::Refused { request, why } => {
+                to.u8(3);
+                request.write(to);
+                why.write(to);
+            }
+            Self::Working { request } => {
+                to.u8(4);
+                request.write(to);
+            }
+            Self::Unknown { request } => {
+                to.u8(5);
+                request.write(to);
+            }
+            Self::Status(status) => {
+                to.u8(6);
+                status.write(to);
+            }
+            Self::ReplicaState { server, state } => {
+                to.u8(7);
+                server.write(to);
+                state.write(to);
+            }
+            Self::Backup { server, piece } => {
+                to.u8(8);
+                server.write(to);
+                piece.write(to);
+            }
+            Self::TooLarge { request, why } => {
+                to.u8(9);
+                request.write(to);
+                to.str(why);
+            }
+            Self::Compacted {
+                data_bytes,
+                skipped,
+            } => {
+                to.u8(10);
+                to.u64(*data_bytes);
+                skipped.write(to);
+            }
+        }
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        match from.u8()? {
+            0 => Ok(Self::Hosts {
+                me: from.value()?,
+                hosts: from.value()?,
+            }),
+            1 => Ok(Self::Reply {
+                request: from.value()?,
+                reply: from.bytes()?.to_vec(),
+            }),
+            2 => Ok(Self::Redirect {
+                request: from.value()?,
+                leader: from.value()?,
+                hosts: from.value()?,
+            }),
+            3 => Ok(Self::Refused {
+                request: from.value()?,
+                why: from.value()?,
+            }),
+            4 => Ok(Self::Working {
+                request: from.value()?,
+            }),
+            5 => Ok(Self::Unknown {
+                request: from.value()?,
+            }),
+            6 => Ok(Self::Status(Box::new(from.value()?))),
+            7 => Ok(Self::ReplicaState {
+                server: from.value()?,
+                state: from.value()?,
+            }),
+            8 => Ok(Self::Backup {
+                server: from.value()?,
+                piece: from.value()?,
+            }),
+            9 => Ok(Self::TooLarge {
+                request: from.value()?,
+                why: from.value()?,
+            }),
+            10 => Ok(Self::Compacted {
+                data_bytes: from.u64()?,
+                skipped: from.value()?,
+            }),
+            _ => Err(WireError::BadTag("kernel message")),
+        }
+    }
+}

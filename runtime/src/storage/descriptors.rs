@@ -1,0 +1,175 @@
+//! The file descriptors of a data folder.
+//!
+//! A host may have more logs than its process may open files, and it shares that limit with its
+//! connections and with any service that embeds it. So files are closed while they are idle and
+//! opened again on demand, and a few descriptors are held in reserve. When the process is at its
+//! limit, an operation frees one of these and tries again. If none is left it waits, because a
+//! storage error would end the host.
+
+use rustix::io::Errno;
+use rustix::process::{Resource, getrlimit};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// Number of descriptors in reserve.
+const RESERVE: usize = 8;
+/// Idle files may take this fraction of the process's limit.
+const IDLE_SHARE: u64 = 8;
+/// Pause between attempts while there is no descriptor to free.
+const RETRY: Duration = Duration::from_millis(5);
+
+/// Identifies an idle file. Later ones are greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct IdleId(u64);
+
+/// The idle files and the reserve.
+#[derive(Debug)]
+pub(super) struct Descriptors {
+    idle_max: usize,
+    reserve_max: usize,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    idle: BTreeMap<IdleId, File>,
+    next: u64,
+    reserve: Vec<File>,
+}
+
+fn placeholder() -> io::Result<File> {
+    File::open("/dev/null")
+}
+
+fn is_shortage(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::MFILE | Errno::NFILE)
+    )
+}
+
+impl Descriptors {
+    /// Descriptors without a reserve, of which at most `idle_max` belong to idle files.
+    pub(super) fn new(idle_max: usize) -> Self {
+        Self {
+            idle_max,
+            reserve_max: 0,
+            state: Mutex::default(),
+        }
+    }
+
+    /// The descriptors of a host.
+    ///
+    /// # Errors
+    /// If the process cannot open enough files for the reserve.
+    pub(super) fn reserve() -> io::Result<Self> {
+        let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+        let descriptors = Self {
+            reserve_max: RESERVE,
+            ..Self::new(usize::try_from(limit / IDLE_SHARE).unwrap_or(usize::MAX))
+        };
+        match descriptors.refill() {
+            Err(error) if is_shortage(&error) => Err(error),
+            // Without /dev/null the idle files are the only reserve.
+            Ok(()) | Err(_) => Ok(descriptors),
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs an operation that opens files, and repeats it while descriptors are short.
+    ///
+    /// # Errors
+    /// Any other error of the operation.
+    pub(super) fn run<T>(&self, mut operation: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+        loop {
+            match operation() {
+                Err(error) if is_shortage(&error) => self.free_one(),
+                result => {
+                    // At the limit this fails, and the next operation tries again.
+                    let _ = self.refill();
+                    return result;
+                }
+            }
+        }
+    }
+
+    fn free_one(&self) {
+        let mut state = self.state();
+        let oldest = state.idle.pop_first().map(|(_, file)| file);
+        let freed = oldest.or_else(|| state.reserve.pop());
+        drop(state);
+        if freed.is_none() {
+            std::thread::sleep(RETRY);
+        }
+    }
+
+    fn refill(&self) -> io::Result<()> {
+        let mut state = self.state();
+        while state.reserve.len() < self.reserve_max {
+            state.reserve.push(placeholder()?);
+        }
+        Ok(())
+    }
+
+    /// Keeps a file open until its descriptor is needed for something else.
+    pub(super) fn keep(&self, file: File) -> IdleId {
+        let mut state = self.state();
+        let id = IdleId(state.next);
+        state.next += 1;
+        state.idle.insert(id, file);
+        let is_full = state.idle.len() > self.idle_max;
+        let oldest = is_full.then(|| state.idle.pop_first());
+        // Closing a removed file frees its blocks, which takes too long to hold the lock.
+        drop(state);
+        drop(oldest);
+        id
+    }
+
+    /// Takes an idle file back, unless it was closed.
+    pub(super) fn take(&self, id: IdleId) -> Option<File> {
+        self.state().idle.remove(&id)
+    }
+
+    /// Closes a file. Its descriptor goes to the reserve if that is not full.
+    pub(super) fn close(&self, file: File) {
+        drop(file);
+        // At the limit this fails, and the next operation tries again.
+        let _ = self.refill();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shortage_closes_the_oldest_idle_file_first_and_the_reserve_last() {
+        let descriptors = Descriptors::reserve().unwrap();
+        let [old, new] = [(); 2].map(|()| descriptors.keep(placeholder().unwrap()));
+        let mut seen = Vec::new();
+        let result = descriptors.run(|| {
+            let state = descriptors.state();
+            let open = [old, new].map(|id| state.idle.contains_key(&id));
+            seen.push((open, state.reserve.len()));
+            match seen.len() {
+                4 => Ok("opened"),
+                _ => Err(Errno::MFILE.into()),
+            }
+        });
+        assert_eq!(result.unwrap(), "opened");
+        let expected = [
+            ([true, true], RESERVE),
+            ([false, true], RESERVE),
+            ([false, false], RESERVE),
+            ([false, false], RESERVE - 1),
+        ];
+        assert_eq!(seen, expected);
+        assert_eq!(descriptors.state().reserve.len(), RESERVE);
+    }
+}

@@ -1,0 +1,229 @@
+//! A folder of the operating system, whose idle files need no [descriptor](Descriptors).
+//!
+//! A file stays open from a write until the sync that follows, because the system may report a
+//! failed write only to descriptors that were open at the time.
+
+use super::{Disk, DiskFile};
+use crate::storage::descriptors::{Descriptors, IdleId};
+use crate::storage::private;
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// A folder of the operating system.
+#[derive(Clone, Debug)]
+pub struct RealDisk {
+    folder: PathBuf,
+    descriptors: Arc<Descriptors>,
+}
+
+/// A file that is opened again if it was closed while it was idle.
+struct RealFile {
+    path: PathBuf,
+    inode: u64,
+    length: u64,
+    descriptors: Arc<Descriptors>,
+    /// The file, while it has changes that are not synced.
+    unsynced: Option<File>,
+    /// Its place among the idle files otherwise.
+    idle: Option<IdleId>,
+}
+
+impl RealDisk {
+    /// The folder, which must exist.
+    #[must_use]
+    pub fn new(folder: PathBuf) -> Self {
+        Self::sharing(folder, Arc::new(Descriptors::new(usize::MAX)))
+    }
+
+    /// A folder that shares its descriptors with others.
+    pub(in crate::storage) fn sharing(folder: PathBuf, descriptors: Arc<Descriptors>) -> Self {
+        Self {
+            folder,
+            descriptors,
+        }
+    }
+
+    fn file(&self, name: &str, options: &OpenOptions) -> io::Result<Box<dyn DiskFile>> {
+        let path = self.folder.join(name);
+        let file = self.descriptors.run(|| options.open(&path))?;
+        let about = file.metadata()?;
+        Ok(Box::new(RealFile {
+            path,
+            inode: about.ino(),
+            length: about.len(),
+            descriptors: Arc::clone(&self.descriptors),
+            unsynced: None,
+            idle: Some(self.descriptors.keep(file)),
+        }))
+    }
+}
+
+impl Disk for RealDisk {
+    fn describe(&self, name: &str) -> String {
+        self.folder.join(name).display().to_string()
+    }
+
+    fn list(&self) -> io::Result<Vec<String>> {
+        self.descriptors.run(|| {
+            let mut names = Vec::new();
+            for entry in fs::read_dir(&self.folder)? {
+                // A name that is not UTF-8 is none of ours.
+                if let Ok(name) = entry?.file_name().into_string() {
+                    names.push(name);
+                }
+            }
+            names.sort();
+            Ok(names)
+        })
+    }
+
+    fn read(&self, name: &str) -> io::Result<Vec<u8>> {
+        self.descriptors.run(|| fs::read(self.folder.join(name)))
+    }
+
+    fn create(&mut self, name: &str) -> io::Result<Box<dyn DiskFile>> {
+        self.file(name, private::file().create(true).truncate(true))
+    }
+
+    fn open(&mut self, name: &str) -> io::Result<Box<dyn DiskFile>> {
+        self.file(name, &private::file())
+    }
+
+    fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
+        fs::rename(self.folder.join(from), self.folder.join(to))
+    }
+
+    fn remove(&mut self, name: &str) -> io::Result<()> {
+        fs::remove_file(self.folder.join(name))
+    }
+
+    fn sync_folder(&mut self) -> io::Result<()> {
+        let sync = || File::open(&self.folder)?.sync_all();
+        self.descriptors.run(sync)
+    }
+}
+
+impl RealFile {
+    fn take_if_open(&mut self) -> Option<File> {
+        let unsynced = self.unsynced.take();
+        unsynced.or_else(|| self.descriptors.take(self.idle.take()?))
+    }
+
+    fn take(&mut self) -> io::Result<File> {
+        if let Some(file) = self.take_if_open() {
+            return Ok(file);
+        }
+        let file = self.descriptors.run(|| private::file().open(&self.path))?;
+        if file.metadata()?.ino() != self.inode {
+            return Err(io::Error::other("it was replaced by another file"));
+        }
+        Ok(file)
+    }
+
+    /// The file, for a change that a sync will follow.
+    fn unsynced(&mut self) -> io::Result<&File> {
+        let file = self.take()?;
+        Ok(self.unsynced.insert(file))
+    }
+}
+
+impl DiskFile for RealFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        let end = self.length;
+        self.unsynced()?.write_all_at(bytes, end)?;
+        self.length += bytes.len() as u64;
+        Ok(())
+    }
+
+    /// The file stays idle if it was: this is for the mark of a log, which is never synced.
+    fn replace(&mut self, bytes: &[u8]) -> io::Result<()> {
+        let is_idle = self.unsynced.is_none();
+        self.unsynced()?.write_all_at(bytes, 0)?;
+        self.length = self.length.max(bytes.len() as u64);
+        if let Some(file) = self.unsynced.take_if(|_| is_idle) {
+            self.idle = Some(self.descriptors.keep(file));
+        }
+        Ok(())
+    }
+
+    fn truncate(&mut self, bytes: u64) -> io::Result<()> {
+        self.unsynced()?.set_len(bytes)?;
+        self.length = bytes;
+        Ok(())
+    }
+
+    fn free(&mut self, pause: &mut dyn FnMut()) {
+        // If it was closed meanwhile, the system has freed it.
+        if let Some(mut file) = self.take_if_open() {
+            file.free(pause);
+            self.descriptors.close(file);
+        }
+    }
+
+    fn sync(&mut self) -> io::Result<()> {
+        let file = self.take()?;
+        file.sync_data()?;
+        self.idle = Some(self.descriptors.keep(file));
+        Ok(())
+    }
+}
+
+impl Drop for RealFile {
+    fn drop(&mut self) {
+        if let Some(file) = self.take_if_open() {
+            self.descriptors.close(file);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::{Log, Owner, Store};
+
+    const OWNER: Owner = Owner {
+        cluster: 1,
+        replica: 2,
+    };
+
+    /// A folder that closes every file as soon as it is idle.
+    fn closing(folder: &tempfile::TempDir) -> RealDisk {
+        RealDisk::sharing(folder.path().to_owned(), Arc::new(Descriptors::new(0)))
+    }
+
+    #[test]
+    fn a_log_goes_on_in_files_that_were_closed() {
+        let folder = tempfile::tempdir().unwrap();
+        let open = || Log::open(Box::new(closing(&folder)), OWNER).unwrap();
+        let add = |log: &mut Log, record: &str| {
+            log.append(record.as_bytes()).unwrap();
+            log.sync().unwrap();
+        };
+        let (mut log, _) = open();
+        add(&mut log, "covered");
+        log.save_snapshot(b"state").unwrap();
+        add(&mut log, "one");
+        add(&mut log, "two");
+        drop(log);
+        // Without the mark, the last records are written again into a file that is renamed.
+        fs::remove_file(folder.path().join("durable")).unwrap();
+        add(&mut open().0, "three");
+        let (_, found) = open();
+        assert_eq!(**found.snapshot.as_ref().unwrap(), *b"state");
+        assert_eq!(found.records.concat(), b"onetwothree");
+    }
+
+    #[test]
+    fn a_file_that_was_replaced_while_it_was_closed_is_not_written() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut disk = closing(&folder);
+        let mut file = disk.create("log").unwrap();
+        disk.create("other").unwrap();
+        disk.rename("other", "log").unwrap();
+        let error = file.write(b"record").unwrap_err();
+        assert_eq!(error.to_string(), "it was replaced by another file");
+    }
+}
