@@ -22,4 +22,4 @@ mod schedule;
 mod status;
 
 pub use commands::main;
-pub use front::{misfits, pages};
+pub use front::{misfits, pages, schema};

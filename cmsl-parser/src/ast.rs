@@ -21,7 +21,7 @@ pub use item::{
     BaseCall, Comment, CommentKind, Declarator, Doc, Enum, EnumValue, Extern, File, Function,
     Import, Item, ItemKind, Module, Parameter, Typedef, Using, Variables,
 };
-pub use name::{Name, Path};
+pub use name::{FormerName, Name, Path};
 pub use server::{FailureModel, New, Property, PropertyKind, Server};
 pub use stmt::{
     Block, Bound, Catch, For, ForEvery, ForIn, IfArm, Stmt, StmtKind, Switch, SwitchLabel,

@@ -47,6 +47,9 @@ pub fn analyse(sources: &Sources, files: &[ast::File], form: &[Diagnostic]) -> A
 
 fn analyse_with<'a>(mut checker: Checker<'a>, files: &'a [ast::File]) -> (Analysis, Bodies) {
     let diagnostics = run(&mut checker, files);
+    if checker.form.is_right() && !diagnostics.iter().any(Diagnostic::is_error) {
+        crate::fingerprint::compute_for_editor(&mut checker, files);
+    }
     let index = checker.index.take().unwrap_or_default();
     let bodies = checker.bodies.take().unwrap_or_default();
     let analysis = Analysis {

@@ -25,6 +25,7 @@ mod expr;
 mod external;
 pub(crate) mod external_names;
 mod in_place;
+mod info;
 mod interface;
 mod item;
 mod loops;
@@ -45,7 +46,7 @@ use item::Contents;
 use name::Names;
 
 pub use embed::embed;
-pub use service::{Derives, service};
+pub use service::{Derives, raised_by_servers, service};
 
 /// How many types may stand in one another where Rust is told nothing.
 const RUST_TYPES_MAX: usize = 6;

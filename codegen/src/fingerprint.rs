@@ -9,6 +9,7 @@ mod code;
 mod components;
 mod graph;
 mod hash;
+mod invariants;
 mod tokens;
 
 use std::sync::Arc;
@@ -41,5 +42,32 @@ pub(crate) fn compute(checker: &mut Checker<'_>) {
     let codes = code::of_classes(checker, &text);
     for (class, code) in checker.program.classes.iter_mut().zip(codes) {
         class.code = code;
+    }
+    store_invariants(checker, &text);
+}
+
+/// Stores only the fingerprints of invariants, which an editor needs to compare the program with
+/// the deployed schema.
+pub(crate) fn compute_for_editor(checker: &mut Checker<'_>, files: &[ast::File]) {
+    if has_invariants(checker)
+        && are_needed(files)
+        && let Some(index) = checker.index.clone()
+    {
+        store_invariants(checker, &Text::new(checker.sources, index.into_uses()));
+    }
+}
+
+fn has_invariants(checker: &Checker<'_>) -> bool {
+    let mut classes = checker.program.classes.iter();
+    classes.any(|class| !class.invariants.is_empty())
+}
+
+fn store_invariants(checker: &mut Checker<'_>, text: &Text<'_>) {
+    if !has_invariants(checker) {
+        return;
+    }
+    let hashes = invariants::of_classes(checker, text);
+    for (class, hashes) in checker.program.classes.iter_mut().zip(hashes) {
+        class.invariant_hashes = hashes;
     }
 }

@@ -5,6 +5,7 @@
 //! statements or expressions.
 
 mod declare;
+mod former;
 mod hierarchy;
 mod members;
 mod predefined;
@@ -190,6 +191,8 @@ pub(crate) struct Checker<'a> {
     pub field_sources: Vec<Option<(&'a ast::Field, &'a ast::Declarator, Scope)>>,
     /// What classes say that attributes were called.
     pub former_names: Vec<(ClassId, ast::Name)>,
+    /// The `was` of each module that has one.
+    pub former_modules: BTreeMap<ModuleId, &'a [ast::FormerName]>,
     pub enum_sources: Vec<(&'a ast::Enum, Scope)>,
     pub out_of_line: Vec<OutOfLine<'a>>,
     pub forward: Vec<(&'a ast::Name, Scope)>,
@@ -235,6 +238,7 @@ impl<'a> Checker<'a> {
             constructor_sources: Vec::new(),
             field_sources: Vec::new(),
             former_names: Vec::new(),
+            former_modules: BTreeMap::new(),
             enum_sources: Vec::new(),
             out_of_line: Vec::new(),
             forward: Vec::new(),
@@ -298,6 +302,7 @@ impl<'a> Checker<'a> {
         self.resolve_overrides();
         self.resolve_inverses();
         self.check_former_names();
+        self.resolve_former_names();
         self.resolve_main();
     }
 
@@ -308,9 +313,12 @@ impl<'a> Checker<'a> {
     pub fn add_module(&mut self, name: String, span: Span, parent: Option<ModuleId>) -> ModuleId {
         let id = ModuleId::at(self.modules.len());
         self.modules.push(ModuleScope::default());
-        self.program
-            .modules
-            .push(crate::ir::Module { name, span, parent });
+        self.program.modules.push(crate::ir::Module {
+            name,
+            span,
+            parent,
+            was: Vec::new(),
+        });
         id
     }
 

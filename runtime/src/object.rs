@@ -25,15 +25,18 @@ mod heap;
 mod host;
 mod ids;
 mod main;
+mod parameters;
 mod reference;
 mod refusal;
 mod relation;
 mod remote;
 mod replies;
+mod rules;
 mod server;
 mod stack;
 mod tracer;
 mod unknown;
+mod warnings;
 
 pub use call::{Answer, Arguments, Call, Many, Parameters, answer};
 pub(crate) use call::{decode_reply, decode_reply_with, is_refusal, raised};
@@ -53,6 +56,7 @@ pub use host::Host;
 pub use main::{
     Flow, assertion, attempt, invariant, postcondition, precondition, run_main, several,
 };
+pub(crate) use parameters::append_names;
 pub use reference::{Identity, Item, Ref};
 pub(crate) use refusal::{arguments_too_large, effects_too_large, method_name, too_large};
 pub use relation::{Related, Replace};
@@ -225,6 +229,21 @@ pub trait Service: Send {
     /// [`Damaged`] if the bytes are no delta of this state; the state is then as before and no
     /// undo record was pushed.
     fn apply(&mut self, delta: &[u8]) -> Result<(), Damaged>;
+
+    /// Checks the state as a whole against this program, if anything was applied or restored since
+    /// the last review. The driver calls this after loading a state and before each execution.
+    ///
+    /// # Errors
+    /// [`Damaged`], as unfit, if the state would have another meaning in this program.
+    fn review(&mut self) -> Result<(), Damaged> {
+        Ok(())
+    }
+
+    /// Lines for the host's log about data and calls of another version of the program. Each is
+    /// returned once.
+    fn take_warnings(&mut self) -> Vec<String> {
+        Vec::new()
+    }
 
     /// Takes back the newest unsettled record. Without one it does nothing.
     fn undo(&mut self);

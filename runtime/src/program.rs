@@ -35,6 +35,8 @@ pub struct Program {
 pub struct ServerClass {
     /// Its CMSL name, with its module path (`airspace::database`).
     pub name: &'static str,
+    /// Its former names, under which the directory may list its servers.
+    pub was: &'static [&'static str],
     /// Its methods may call, create or delete other servers: then they run on threads of their own,
     /// and keep a journal.
     pub calls_servers: bool,
@@ -58,6 +60,19 @@ pub struct ServerClass {
     pub first_calls: &'static [(u32, u64)],
 }
 
+impl ServerClass {
+    /// Its present name and its former ones.
+    pub fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
+        self.was.iter().copied().chain([self.name])
+    }
+
+    /// Whether this is its present name or a former one.
+    #[must_use]
+    pub fn is_called(&self, name: &str) -> bool {
+        self.names().any(|known| known == name)
+    }
+}
+
 impl fmt::Debug for Program {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.name, self.fingerprint)
@@ -68,7 +83,7 @@ impl Program {
     /// The class with this name.
     #[must_use]
     pub fn class(&self, name: &str) -> Option<&'static ServerClass> {
-        self.classes.iter().find(|class| class.name == name)
+        self.classes.iter().find(|class| class.is_called(name))
     }
 }
 

@@ -456,6 +456,8 @@ pub struct Status {
     pub round: u64,
     /// Number of the last command that it knows issued.
     pub issued: Number,
+    /// Number of the last command that it has voted for, or `issued` if that is higher.
+    pub voted: Number,
     /// How many commands others have said to be issued that it does not have.
     pub behind: u64,
     /// How often the leader changed, as far as it saw.

@@ -8,8 +8,8 @@ mod file;
 mod json;
 mod types;
 
-pub use file::{Attribute, Class, FORMAT, Method, Schema};
-pub use types::{Kind, Type};
+pub use file::{Attribute, Class, Enumeration, FORMAT, Invariant, Method, Schema};
+pub use types::{Kind, Type, with_class_names};
 #[cfg(feature = "host")]
 pub(crate) use types::{place_of, whole};
 
@@ -133,6 +133,14 @@ pub fn steps(class: &Present<'_>, stored: &[Declared<'_>]) -> Vec<Result<Step, M
     steps.map(|(was, found)| step(class, *was, found)).collect()
 }
 
+/// The position of the first parameter that had another position in the old list. A parameter that
+/// has a name which the old list lacks was merely renamed.
+#[must_use]
+pub fn moved_parameter<T: PartialEq>(old: &[T], new: &[T]) -> Option<usize> {
+    let mut pairs = new.iter().zip(old);
+    pairs.position(|(name, before)| name != before && old.contains(name))
+}
+
 /// Where the values of a stored attribute belong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
@@ -207,4 +215,15 @@ fn step(class: &Present<'_>, was: Declared<'_>, found: Place) -> Result<Step, Mi
         is: now.is.to_owned(),
     })?;
     Ok(Step::Converted(place, types))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_parameter_has_moved_if_its_name_stood_elsewhere() {
+        let moved = |new: &str| super::moved_parameter(b"abc", new.as_bytes());
+        let edits = ["abc", "xyz", "axc", "bac", "bca", "acx", "xya"];
+        let expected = [None, None, None, Some(0), Some(0), Some(1), Some(2)];
+        assert_eq!(edits.map(moved), expected);
+    }
 }

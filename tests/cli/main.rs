@@ -4,6 +4,7 @@ mod building;
 mod changing;
 mod check;
 mod deploy;
+mod edited;
 mod embedding;
 mod fmt;
 mod hostile;

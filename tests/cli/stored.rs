@@ -8,6 +8,7 @@ use std::path::Path;
 /// What `cmsl build` writes for the program `FORMER`.
 const SCHEMA: &str = r#"{
   "format": 1,
+  "complete": true,
   "classes": [
     {
       "name": "thing",
@@ -20,6 +21,8 @@ const SCHEMA: &str = r#"{
     {
       "name": "wallet",
       "stored": true,
+      "server": true,
+      "bases": ["thing"],
       "attributes": [
         { "name": "label", "type": "string", "class": "thing" },
         { "name": "pence", "type": "int" },
@@ -28,9 +31,12 @@ const SCHEMA: &str = r#"{
         { "name": "met", "type": "set<level {low, high}>" },
         { "name": "first", "type": "thing" }
       ],
+      "constructors": [
+        { "name": "wallet", "result": "void", "parameters": [], "names": [] }
+      ],
       "methods": [
-        { "name": "pay", "result": "void", "parameters": ["long"] },
-        { "name": "get", "result": "int", "parameters": [] }
+        { "name": "pay", "result": "void", "parameters": ["long"], "names": ["amount"] },
+        { "name": "get", "result": "int", "parameters": [], "names": [] }
       ]
     },
     {
@@ -39,6 +45,9 @@ const SCHEMA: &str = r#"{
       "attributes": [],
       "methods": []
     }
+  ],
+  "enums": [
+    { "name": "level", "values": ["low", "high"] }
   ]
 }
 "#;
@@ -164,7 +173,7 @@ fn a_class_with_another_name_is_an_error_where_it_stands_now() {
     for expected in [
         "error[E0803]: class `thing` was stored, and this program has none of this name",
         "wallet.cmsl:2:7",
-        "call `item` `thing` again",
+        "write `class item was thing`",
         "was stored with `thing first`, and now has `item first`",
     ] {
         assert!(said.contains(expected), "{expected}\n{said}");

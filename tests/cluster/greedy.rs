@@ -22,6 +22,7 @@ const SAY: u64 = method("void say(string)");
 /// The class.
 pub const CLASS: ServerClass = ServerClass {
     name: "greedy",
+    was: &[],
     calls_servers: false,
     calls_rust: false,
     code: 0,

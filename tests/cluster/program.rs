@@ -46,6 +46,7 @@ static PROGRAM: Program = Program {
     classes: &[
         ServerClass {
             name: "ledger",
+            was: &[],
             calls_servers: false,
             calls_rust: false,
             code: 0,
@@ -57,6 +58,7 @@ static PROGRAM: Program = Program {
         },
         ServerClass {
             name: "caller",
+            was: &[],
             calls_servers: true,
             calls_rust: false,
             code: 0,

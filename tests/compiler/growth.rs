@@ -291,6 +291,8 @@ const REPEATED: &[(&str, &str)] = &[
     ("function_head", "contracts"),
     ("parameters", "parameters"),
     ("was", "former names"),
+    ("renamed", ""),
+    ("former", ""),
     ("dropped", "former names"),
     ("base", ""),
     ("class_body", "methods"),

@@ -10,6 +10,7 @@ mod again;
 mod code;
 #[path = "../../codegen/benches/front_end/corpus.rs"]
 mod corpus;
+mod edits;
 mod fingerprint;
 mod format;
 mod growth;

@@ -1,7 +1,7 @@
 //! Classes and their members.
 
 use super::{Declarator, Doc, Expr, Function, Path, Type};
-use super::{Name, Variables};
+use super::{FormerName, Name, Variables};
 use crate::Span;
 
 /// `class track : public thing { … }`
@@ -11,6 +11,8 @@ pub struct Class {
     pub server: Option<Span>,
     /// Its name.
     pub name: Name,
+    /// `was plot`: its former names, the oldest last.
+    pub was: Vec<FormerName>,
     /// The class that it inherits from.
     pub base: Option<Path>,
     /// Its members, in order; `None` for a class that is only declared, `class track;`.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Block, Class, Contract, Expr, Name, Path, Type};
+use super::{Block, Class, Contract, Expr, FormerName, Name, Path, Type};
 use crate::{FileId, Span};
 
 /// One source file.
@@ -103,6 +103,8 @@ pub struct Using {
 pub struct Module {
     /// Its name.
     pub name: Name,
+    /// `was sky`: its former names, the oldest last.
+    pub was: Vec<FormerName>,
     /// What it contains.
     pub items: Vec<Arc<Item>>,
 }

@@ -60,3 +60,12 @@ impl fmt::Display for Path {
         self.name.fmt(f)
     }
 }
+
+/// A name behind the `was` of a class or module.
+#[derive(Debug, Clone)]
+pub struct FormerName {
+    /// Whether the path starts outside all modules: it begins with `::` or has a qualifier.
+    pub is_absolute: bool,
+    /// The name, without a leading `::`.
+    pub path: Path,
+}

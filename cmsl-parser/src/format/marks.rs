@@ -59,7 +59,7 @@ impl Marks {
                 Rule::assign_op => {
                     marks.insert(start, Mark::Assign);
                 }
-                Rule::prefix_op => {
+                Rule::prefix_op | Rule::root_mark => {
                     marks.insert(start, Mark::Prefix);
                 }
                 Rule::postfix_op => {

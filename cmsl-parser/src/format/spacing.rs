@@ -54,7 +54,7 @@ fn wants_space(before: &Piece<'_>, next: &Piece<'_>) -> bool {
     if before.is(&["(", "[", ".", "->", "::"]) || before.mark == Some(Mark::Prefix) {
         return false;
     }
-    if next.is(&[";", ",", ")", "]", "[", ".", "->", "::"]) {
+    if next.is(&[";", ",", ")", "]", "[", ".", "->", "::"]) && next.mark != Some(Mark::Prefix) {
         return before.is_comment && !next.is(&[";", ",", ")", "]"]);
     }
     if before.is(&["{"]) && next.is(&["}"]) {

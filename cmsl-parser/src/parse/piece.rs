@@ -236,6 +236,7 @@ impl Assembly {
         };
         let kind = ItemKind::Module(Module {
             name: module.name.clone(),
+            was: module.was.clone(),
             items,
         });
         let mut span = head.span;

@@ -59,6 +59,8 @@ enum Met {
     Nothing,
     Module,
     Name,
+    /// `module name was …`
+    Former,
     Other,
 }
 
@@ -181,7 +183,9 @@ impl<'a> Splitter<'a> {
         if self.met == Met::Nothing {
             self.column = self.lines.column().unwrap_or(usize::MAX);
             self.met = Met::Other;
-        } else if self.brackets.is_empty() && !matches!(byte, b'{') {
+        } else if self.brackets.is_empty()
+            && !matches!((self.met, byte), (_, b'{') | (Met::Former, b':' | b','))
+        {
             self.met = Met::Other;
         }
         self.lines.token(byte);
@@ -197,6 +201,7 @@ impl<'a> Splitter<'a> {
         let met = match (self.met, word) {
             (Met::Nothing, "module") => Met::Module,
             (Met::Module, _) => Met::Name,
+            (Met::Name, "was") | (Met::Former, _) => Met::Former,
             _ => Met::Other,
         };
         self.token(b'a');
@@ -221,7 +226,8 @@ impl<'a> Splitter<'a> {
     }
 
     fn open(&mut self, byte: u8, of_for: bool) {
-        let is_module = byte == b'{' && self.met == Met::Name && self.brackets.is_empty();
+        let has_head = matches!(self.met, Met::Name | Met::Former);
+        let is_module = byte == b'{' && has_head && self.brackets.is_empty();
         let start = self.at;
         self.at += 1;
         if byte == b'{' {

@@ -58,4 +58,17 @@ rules! {
     /// side of Rust. In other classes a method says its result, or `void`; only a constructor,
     /// which has the name of its class, goes without.
     BAD_MEMBER = "E0410" Error "the member is wrong here";
+
+    /// `was` behind the name of a class or module gives the names that it had before. Stored data
+    /// finds its class by these names, so a former name cannot be the present or former name of
+    /// another class, or the name of a predefined type.
+    ///
+    /// ```text
+    /// class article was item { }
+    /// class item { }               // wrong: stored objects of `item` are articles
+    /// ```
+    ///
+    /// Forward declarations and extern classes take no `was`. If several parts of a module have
+    /// one, they must list the same names.
+    BAD_FORMER_NAME = "E0412" Error "the former name cannot be used";
 }

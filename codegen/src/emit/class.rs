@@ -38,7 +38,7 @@ impl Emitter<'_> {
                 rust!(#docs pub #name: #ty,)
             })
             .collect();
-        let description = self.description(class, name);
+        let description = self.description(id);
         let constants = self.constants(class, name);
         let initial = self.initial(id, here);
         let constructors: Tokens = class
@@ -73,8 +73,8 @@ impl Emitter<'_> {
     }
 
     /// What the heap must know.
-    fn description(&self, class: &Class, name: &Name) -> Tokens {
-        let source = string(&self.source_name(&class.name, class.module));
+    fn description(&self, id: ClassId) -> Tokens {
+        let class = self.program.class(id);
         let base = class.base.map(|_| {
             rust! {
                 fn base(&self) -> Option<&dyn Object> { Some(&self.base) }
@@ -98,20 +98,9 @@ impl Emitter<'_> {
                 }
             }
         });
-        let known = self.program.stored_attributes(class);
-        let known = (!known.is_empty()).then(|| {
-            let pairs = known.iter().map(|[_, name, ty]| (string(name), string(ty)));
-            let known = commas(pairs.map(|(name, ty)| rust!((#name, #ty))));
-            rust!(.with(&[#known]))
-        });
-        let former = self.program.former_attributes(class);
-        let former = (!former.is_empty()).then(|| {
-            let pairs = former.iter().map(|[_, was, is]| (string(was), string(is)));
-            let former = commas(pairs.map(|(was, is)| rust!((#was, #is))));
-            rust!(.formerly(&[#former]))
-        });
+        let info = self.info(id);
         rust! {
-            const INFO: ClassInfo = ClassInfo::of::<#name>(#source)#known #former;
+            const INFO: ClassInfo = #info;
             #base
             #attributes
         }
@@ -181,7 +170,8 @@ impl Emitter<'_> {
     /// What stands for a constructor in calls.
     pub(super) fn constructor_signature(&self, id: ConstructorId) -> String {
         let constructor = self.program.constructor(id);
-        let name = &self.program.class(constructor.class).name;
+        let class = self.program.stored_class_name(constructor.class);
+        let name = class.rsplit("::").next().unwrap_or_default();
         format!("{name}({})", self.parameter_types(&constructor.body))
     }
 

@@ -100,7 +100,7 @@ impl Emitter<'_> {
                 .any(|&field| self.holds_external(self.program.field(field).ty, 0))
         });
         let calls_rust = class.calls_rust;
-        let code = class.code;
+        let (code, was) = (class.code, commas(self.former_names(id)));
         let queries = self
             .program
             .public_methods(id)
@@ -136,6 +136,7 @@ impl Emitter<'_> {
         rust! {
             ServerClass {
                 name: #source,
+                was: &[#was],
                 calls_servers: #calls_servers,
                 calls_rust: #calls_rust,
                 code: #code,

@@ -21,6 +21,7 @@ use super::name::{Names, ident};
 use crate::format::{Name, Tokens, documentation, rust};
 use crate::ir::{ClassId, EnumId, Program};
 use raises::Raises;
+pub use raises::raised_by_servers;
 
 /// Which traits the structs and enums of a module have.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

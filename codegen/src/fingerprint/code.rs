@@ -46,7 +46,7 @@ pub(super) fn of_classes(checker: &Checker<'_>, text: &Text<'_>) -> Vec<u64> {
     hashes
 }
 
-/// The builder of the nodes. Classes come first; the fields give the first index of each other kind.
+/// The builder of the nodes. Classes come first; each field is the first index of another kind.
 struct Graph<'a> {
     checker: &'a Checker<'a>,
     program: &'a Program,
@@ -96,6 +96,7 @@ impl<'a> Graph<'a> {
             // A release may add or rearrange predefined classes, so only the name counts.
             ClassKind::Predefined(_) => return node,
         });
+        class.was.iter().for_each(|name| node.hash.text(name));
         if let Some(base) = class.base {
             node.uses.push(base.index());
             let base = self.program.class(base);
@@ -103,7 +104,7 @@ impl<'a> Graph<'a> {
         }
         let source = self.checker.class_sources.get(id.index());
         let members = source.and_then(|source| source.class?.members.as_ref());
-        // Attributes are initialised and invariants checked in order; that of methods is irrelevant.
+        // The order of attributes and invariants matters; that of methods does not.
         let mut functions = Vec::new();
         for member in members.into_iter().flatten() {
             let mut hash = Hash::default();

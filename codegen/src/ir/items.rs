@@ -20,6 +20,8 @@ pub struct Module {
     pub span: Span,
     /// The enclosing module; none for the root.
     pub parent: Option<ModuleId>,
+    /// Its former names, with their modules, the oldest last.
+    pub was: Vec<String>,
 }
 
 /// What a class is.
@@ -153,6 +155,8 @@ pub struct Class {
     pub base: Option<ClassId>,
     /// Own state variables, in the order of declaration; those of the base are the base's.
     pub fields: Vec<FieldId>,
+    /// Its former names, with their modules. The last one identifies it in states and messages.
+    pub was: Vec<String>,
     /// Names that own state variables had in stored states, each with its present one; none for a
     /// variable that is gone.
     pub former: Vec<(String, Option<FieldId>)>,
@@ -162,6 +166,9 @@ pub struct Class {
     pub constructors: Vec<ConstructorId>,
     /// Own invariants; those of the bases hold too. They see `this` alone.
     pub invariants: Vec<Condition>,
+    /// The fingerprints of its own invariants and then of those of its bases; empty in a program
+    /// without server classes.
+    pub invariant_hashes: Vec<u64>,
     /// Classes that derive from it directly, in the order of declaration.
     pub derived: Vec<ClassId>,
     /// A reference of this type may name a server: it, or a class derived from it, is a server

@@ -2,11 +2,91 @@
 
 use std::collections::BTreeSet;
 
-use super::items::{Class, ClassKind};
+use super::expr::{Expr, ExprKind, Literal};
+use super::items::{Class, ClassKind, Condition, Enumeration};
 use super::program::Program;
 use super::types::{ClassId, FieldId, MethodId, Type};
 
 impl Program {
+    /// The name of a class in the source, with its modules.
+    #[must_use]
+    pub fn class_name(&self, id: ClassId) -> String {
+        let class = self.class(id);
+        self.qualified(&class.name, class.module)
+    }
+
+    /// The name of a class in states and messages: the oldest one that it has had.
+    #[must_use]
+    pub fn stored_class_name(&self, id: ClassId) -> String {
+        self.stored_name(self.class(id))
+    }
+
+    fn stored_name(&self, class: &Class) -> String {
+        let oldest = class.was.last().cloned();
+        oldest.unwrap_or_else(|| self.qualified(&class.name, class.module))
+    }
+
+    /// The name of an enumeration in states and messages, with the oldest name of its module.
+    #[must_use]
+    pub fn stored_enum_name(&self, enumeration: &Enumeration) -> String {
+        match self.module(enumeration.module).was.last() {
+            Some(module) => format!("{module}::{}", enumeration.name),
+            None => self.qualified(&enumeration.name, enumeration.module),
+        }
+    }
+
+    /// The last name behind the `was` of an attribute, or else its own.
+    #[must_use]
+    pub fn oldest_field_name(&self, id: FieldId) -> &str {
+        let field = self.field(id);
+        let mut former = self.class(field.class).former.iter();
+        let oldest = former.rfind(|(_, present)| *present == Some(id));
+        oldest.map_or(&field.name, |(name, _)| name)
+    }
+
+    /// A name of a relation that stays the same when it or its class is renamed with `was`.
+    #[must_use]
+    pub fn relation_name(&self, id: FieldId) -> String {
+        let class = self.stored_class_name(self.field(id).class);
+        format!("{class}::{}", self.oldest_field_name(id))
+    }
+
+    /// Whether an attribute has an initial value that may differ from the zero of its type.
+    #[must_use]
+    pub fn has_initial_value(&self, id: FieldId) -> bool {
+        let init = self.field(id).init.as_ref();
+        init.is_some_and(|value| !self.is_zero(value))
+    }
+
+    fn is_zero(&self, value: &Expr) -> bool {
+        let literal = match &value.kind {
+            ExprKind::Literal(literal) => Some(literal),
+            ExprKind::Global(id) => self.global(*id).value.as_ref(),
+            ExprKind::Convert(_, value) => return self.is_zero(value),
+            _ => None,
+        };
+        literal.is_some_and(|literal| match literal {
+            Literal::Boolean(value) => !value,
+            Literal::Char(value) => *value == '\0',
+            Literal::Integer(value) => *value == 0,
+            Literal::Float(value) => value.to_bits() == 0,
+            Literal::String(value) => value.is_empty(),
+            Literal::Enum(_, place) => *place == 0,
+            Literal::Null | Literal::Ok => true,
+        })
+    }
+
+    /// The invariants of a class and of its bases, each with the class that declares it and its
+    /// fingerprint. Empty in a program without server classes.
+    pub fn invariants(&self, id: ClassId) -> impl Iterator<Item = (ClassId, &Condition, u64)> {
+        let declared = self.ancestry(id).flat_map(|owner| {
+            let conditions = self.class(owner).invariants.iter();
+            conditions.map(move |condition| (owner, condition))
+        });
+        let all = declared.zip(&self.class(id).invariant_hashes);
+        all.map(|((owner, condition), hash)| (owner, condition, *hash))
+    }
+
     /// A type as stored states name it: with the values of enumerations, and the length of an
     /// array.
     #[must_use]
@@ -25,7 +105,7 @@ impl Program {
         match ty {
             Type::Enum(id) => {
                 let enumeration = self.enumeration(id);
-                let name = self.qualified(&enumeration.name, enumeration.module);
+                let name = self.stored_enum_name(enumeration);
                 if !has_values {
                     return name;
                 }
@@ -35,7 +115,7 @@ impl Program {
             }
             Type::Class(id) => {
                 let class = self.class(id);
-                let name = self.qualified(&class.name, class.module);
+                let name = self.stored_name(class);
                 match class.kind {
                     ClassKind::External => format!("extern {name}"),
                     _ => name,
@@ -67,8 +147,7 @@ impl Program {
     pub fn stored_attributes(&self, class: &Class) -> Vec<[String; 3]> {
         let fields = self.stored_fields(class).into_iter().map(|id| {
             let field = self.field(id);
-            let owner = self.class(field.class);
-            let owner = self.qualified(&owner.name, owner.module);
+            let owner = self.stored_class_name(field.class);
             let ty = self.stored_type(field.ty, field.length);
             [owner, field.name.clone(), ty]
         });
@@ -81,7 +160,7 @@ impl Program {
     pub fn former_attributes(&self, class: &Class) -> Vec<[String; 3]> {
         let base = class.base.map(|base| self.class(base));
         let mut former = base.map_or(Vec::new(), |base| self.former_attributes(base));
-        let owner = self.qualified(&class.name, class.module);
+        let owner = self.stored_name(class);
         former.extend(class.former.iter().map(|(was, is)| {
             let is = is.map_or(String::new(), |id| self.field(id).name.clone());
             [owner.clone(), was.clone(), is]

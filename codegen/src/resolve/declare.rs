@@ -79,6 +79,7 @@ impl<'a> Checker<'a> {
             }
         };
         self.note(module.name.span, Entity::Module(id));
+        self.declare_former_module(id, &module.was);
         let inner = Scope {
             module: id,
             file: scope.file,
@@ -93,6 +94,9 @@ impl<'a> Checker<'a> {
         scope: Scope,
         external: bool,
     ) {
+        if class.members.is_none() || external {
+            self.refuse_former_names(class);
+        }
         if class.members.is_none() && !external {
             self.forward.push((&class.name, scope));
             return;
@@ -136,10 +140,12 @@ impl<'a> Checker<'a> {
             kind,
             base: None,
             fields: Vec::new(),
+            was: Vec::new(),
             former: Vec::new(),
             methods: Vec::new(),
             constructors: Vec::new(),
             invariants: Vec::new(),
+            invariant_hashes: Vec::new(),
             derived: Vec::new(),
             may_be_server: kind == ClassKind::Server,
             is_created_as_server: false,

@@ -25,6 +25,7 @@ pub static PROGRAM: Program = Program {
     fingerprint: "figures",
     classes: &[ServerClass {
         name: CLASS,
+        was: &[],
         calls_servers: false,
         calls_rust: false,
         code: 0,

@@ -57,7 +57,12 @@ impl<C: Client> Creation<C> {
         constructor: u64,
         write: impl FnOnce(&mut Arguments<'_>) -> Outcome<()>,
     ) -> Self {
-        let arguments = Arguments::encode(cluster, write);
+        let arguments = Arguments::encode(
+            cluster,
+            |_| Some(<C::Class as Class>::INFO),
+            constructor,
+            write,
+        );
         let finds = to_find.is_some();
         let mut creation = Self::new(cluster, move |options, cx| {
             let call = (constructor, &*arguments?);

@@ -7,8 +7,8 @@ use super::failure::Failure;
 use super::sessions::Request;
 use crate::client::Reply;
 use crate::object::{
-    ARGUMENT_BYTES_MAX, Class, Context, Encoder, Outcome, Predefined, Raised, Ref,
-    arguments_too_large, decode_reply_with, delete, is_refusal,
+    ARGUMENT_BYTES_MAX, Class, ClassInfo, Context, Encoder, Outcome, Predefined, Raised, Ref,
+    append_names, arguments_too_large, decode_reply_with, delete, is_refusal,
 };
 use crate::value::Value;
 use std::fmt;
@@ -38,8 +38,11 @@ pub struct Arguments<'a> {
 }
 
 impl Arguments<'_> {
+    /// The arguments of the call with this number, to a server of this class.
     pub(super) fn encode(
         cluster: &Cluster,
+        class: impl FnOnce(&Context) -> Option<ClassInfo>,
+        number: u64,
         write: impl FnOnce(&mut Arguments<'_>) -> Outcome<()>,
     ) -> Outcome<Vec<u8>> {
         let encoded = cluster.with_context(|cx| {
@@ -47,7 +50,9 @@ impl Arguments<'_> {
             let mut arguments = Arguments { out, cx };
             write(&mut arguments)?;
             let Arguments { out, cx } = arguments;
-            cx.heap().encode(out).map_err(Raised::resource_exhausted)
+            let mut bytes = cx.heap().encode(out).map_err(Raised::resource_exhausted)?;
+            append_names(&mut bytes, class(cx).as_ref(), number);
+            Ok(bytes)
         });
         encoded.map_err(Raised::of_the_runtime)
     }
@@ -85,20 +90,26 @@ impl<C: Class> Remote<C> {
         method: u64,
         write: impl FnOnce(&mut Arguments<'_>) -> Outcome<()>,
     ) -> Call<T, E> {
-        let request = Arguments::encode(&self.cluster, write).and_then(|arguments| {
-            if arguments.len() > ARGUMENT_BYTES_MAX {
-                let why = arguments_too_large(C::INFO.name, name, arguments.len());
-                return Err(Raised::resource_exhausted(why));
-            }
-            let server = self.server.server()?.ok_or_else(Raised::null)?;
-            Ok(Request {
-                server,
-                method,
-                arguments,
-                id: None,
-                timeout: None,
-            })
-        });
+        let class = |cx: &Context| {
+            cx.heap()
+                .class_at(self.server.server().ok()??.class)
+                .copied()
+        };
+        let request =
+            Arguments::encode(&self.cluster, class, method, write).and_then(|arguments| {
+                if arguments.len() > ARGUMENT_BYTES_MAX {
+                    let why = arguments_too_large(C::INFO.name, name, arguments.len());
+                    return Err(Raised::resource_exhausted(why));
+                }
+                let server = self.server.server()?.ok_or_else(Raised::null)?.id;
+                Ok(Request {
+                    server,
+                    method,
+                    arguments,
+                    id: None,
+                    timeout: None,
+                })
+            });
         Call::new(
             self.cluster.clone(),
             (C::INFO.name, name),

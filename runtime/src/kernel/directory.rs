@@ -205,7 +205,7 @@ impl Directory {
     fn check(&self, spec: &ServerSpec) -> Result<u32, DirectoryReply> {
         let invalid = |why: String| Err(DirectoryReply::Invalid(why));
         let class = &spec.class;
-        let Some(about) = self.classes.iter().find(|known| known.name == class) else {
+        let Some(about) = self.classes.iter().find(|known| known.is_called(class)) else {
             return invalid(format!("the kernels know no server class {class}"));
         };
         if spec.model == Model::Byzantine {
@@ -234,7 +234,7 @@ impl Directory {
                     "server {class}: several servers cannot share a name"
                 ));
             }
-            if self.live.named(class, name).is_some() {
+            if (about.names()).any(|class| self.live.named(class, name).is_some()) {
                 return invalid(format!(
                     "a server {class} with the name \"{name}\" runs already"
                 ));
@@ -359,6 +359,7 @@ mod tests {
 
     const CLASSES: &[ServerClass] = &[ServerClass {
         name: "c",
+        was: &[],
         calls_servers: false,
         calls_rust: false,
         code: 0,

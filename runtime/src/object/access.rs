@@ -6,8 +6,7 @@
 use super::class::{Class, Field, Object};
 use super::context::Context;
 use super::exception::{Outcome, Predefined, Raised};
-use super::reference::{Handle, Item, Ref, Target};
-use crate::identity::ServerId;
+use super::reference::{Handle, Item, Ref, Server, Target};
 use crate::value::{Edit, SET, Value};
 use std::any::TypeId;
 
@@ -175,9 +174,9 @@ impl<T> Ref<T> {
     /// # Errors
     /// `null_reference`
     #[track_caller]
-    pub fn server(&self) -> Outcome<Option<ServerId>> {
+    pub fn server(&self) -> Outcome<Option<Server>> {
         match self.first() {
-            Item::Server(server) => Ok(Some(server.id)),
+            Item::Server(server) => Ok(Some(*server)),
             Item::Local(_) => Ok(None),
             Item::Null => Err(Raised::null()),
         }

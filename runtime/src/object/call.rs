@@ -111,11 +111,6 @@ impl<'a> Call<'a> {
         })
     }
 
-    /// Whether no method was begun for it: this program has none, or cannot read its arguments.
-    pub(crate) fn is_refused(&self) -> bool {
-        self.is_unknown.get() || self.is_unreadable.get()
-    }
-
     /// The arguments, copied into the objects of `cx`.
     ///
     /// # Errors
@@ -132,6 +127,15 @@ impl<'a> Call<'a> {
         }
     }
 
+    /// The reason why no method was begun, for the host's log.
+    pub(super) fn refusal(&self) -> Option<&'static str> {
+        let unreadable = self
+            .is_unreadable
+            .get()
+            .then_some("its arguments cannot be read");
+        unreadable.or(self.is_unknown.get().then_some(UNKNOWN))
+    }
+
     /// The exception for a number that the class does not have.
     #[must_use]
     pub fn unknown(&self) -> Raised {
@@ -142,6 +146,11 @@ impl<'a> Call<'a> {
 
 const UNREADABLE: &str = "a call cannot be read";
 const UNKNOWN: &str = "the program that the hosts run has no such method, or one with other types";
+
+/// The exception for a call that is refused because its arguments would be misread.
+pub(super) fn misread(why: &str) -> Raised {
+    Raised::server_failed(format!("{UNREADABLE}: {why}")).of_the_runtime()
+}
 
 /// Whether a server says by this message that it has not begun the method.
 pub(crate) fn is_refusal(message: &str) -> bool {
@@ -273,7 +282,7 @@ fn parse_reply<T>(decoder: &mut Decoder<'_>, read: Read<T>) -> Result<Outcome<T>
                         .ok_or_else(|| Damaged::new("an unknown exception"))?;
                     Cause::Predefined(*kind, decoder.reader().str()?.to_owned())
                 }
-                1 => Cause::Object(decoder.reference()?),
+                1 => Cause::Object(decoder.reference_to()?),
                 _ => return Err(Damaged::new("an exception of an unknown kind")),
             };
             Ok(Err(Raised::at(cause, position)))

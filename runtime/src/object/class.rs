@@ -100,6 +100,17 @@ pub struct ClassInfo {
     pub attributes: &'static [(&'static str, &'static str)],
     /// What they were called, and are now; nothing for those that are gone.
     pub former: &'static [(&'static str, &'static str)],
+    /// Its former names, with their modules, the oldest last.
+    pub was: &'static [&'static str],
+    /// The places of the state variables whose initial value is not zero.
+    pub initialised: &'static [usize],
+    /// Its relations that have an inverse: the place and the oldest name of each, and the oldest
+    /// name of the inverse.
+    pub inverses: &'static [(usize, &'static str, &'static str)],
+    /// The fingerprints and texts of its invariants, including those of the bases.
+    pub invariants: &'static [(u64, &'static str)],
+    /// For a server class, the parameter names of each call that has at least two.
+    pub parameters: &'static [(u64, &'static [&'static str])],
 }
 
 impl ClassInfo {
@@ -111,6 +122,11 @@ impl ClassInfo {
             blank: || Arc::new(T::default()),
             attributes: &[],
             former: &[],
+            was: &[],
+            initialised: &[],
+            inverses: &[],
+            invariants: &[],
+            parameters: &[],
         }
     }
 
@@ -125,9 +141,60 @@ impl ClassInfo {
     pub const fn formerly(self, former: &'static [(&'static str, &'static str)]) -> ClassInfo {
         ClassInfo { former, ..self }
     }
+
+    /// The same, with these former names of the class.
+    #[must_use]
+    pub const fn renamed(self, was: &'static [&'static str]) -> ClassInfo {
+        ClassInfo { was, ..self }
+    }
+
+    /// The same, with initial values at these places.
+    #[must_use]
+    pub const fn initialised(self, initialised: &'static [usize]) -> ClassInfo {
+        ClassInfo {
+            initialised,
+            ..self
+        }
+    }
+
+    /// The same, with these inverses.
+    #[must_use]
+    pub const fn with_inverses(
+        self,
+        inverses: &'static [(usize, &'static str, &'static str)],
+    ) -> ClassInfo {
+        ClassInfo { inverses, ..self }
+    }
+
+    /// The same, with these invariants.
+    #[must_use]
+    pub const fn with_invariants(self, invariants: &'static [(u64, &'static str)]) -> ClassInfo {
+        ClassInfo { invariants, ..self }
+    }
+
+    /// The same, with these parameter names.
+    #[must_use]
+    pub const fn with_parameters(
+        self,
+        parameters: &'static [(u64, &'static [&'static str])],
+    ) -> ClassInfo {
+        ClassInfo { parameters, ..self }
+    }
 }
 
 impl ClassInfo {
+    /// Its name in states, messages and the directory: the oldest one, which all versions of the
+    /// program know.
+    #[must_use]
+    pub fn stored_name(&self) -> &'static str {
+        self.was.last().copied().unwrap_or(self.name)
+    }
+
+    /// All names under which it may have been stored, the oldest first.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
+        self.was.iter().rev().copied().chain([self.name])
+    }
+
     /// Whether its objects are also of class `D`.
     #[must_use]
     pub fn derives_from<D: Class>(&self) -> bool {

@@ -47,6 +47,8 @@ pub struct Context {
     arguments: List<Text>,
     globals: Option<super::reference::Handle>,
     stack: Stack,
+    /// The running call was stored by a release that sent no [parameter names](super::parameters).
+    pub(super) is_legacy_call: bool,
 }
 
 impl Context {
@@ -82,6 +84,7 @@ impl Context {
             stack: Stack::begin(),
             arguments: List::new(),
             globals: None,
+            is_legacy_call: false,
         }
     }
 

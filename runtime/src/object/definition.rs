@@ -28,11 +28,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 pub(super) use types::{convert, convert_edit, pass};
 
+/// The first line of a definition that holds the [rules](super::rules) of a program in place of a
+/// class. No object refers to it.
+pub(super) const RULES_MARK: &str = "=";
+
 /// A class as some program had it.
 #[derive(Debug)]
 pub(super) struct Definition {
     /// Its name, and a line for each attribute, with its name and type.
     text: String,
+    /// The text with the names that this program has for its classes, if they differ.
+    translated: Option<String>,
     /// Its number in this program, or why it has none.
     number: Result<u32, String>,
     /// How its objects are read, or why they cannot be; none if the class is as it was.
@@ -46,6 +52,8 @@ pub(super) struct Reading {
     pub steps: Vec<Step>,
     /// The attributes that are new.
     pub new: Vec<Begun>,
+    /// The differences that the host logs if it meets such an object.
+    pub warnings: Vec<String>,
 }
 
 /// Where objects come from.
@@ -67,31 +75,35 @@ pub(super) struct Definitions {
     own: BTreeMap<u32, usize>,
     /// The last one of each class.
     last: BTreeMap<u32, usize>,
+    /// The place of the rules that were recorded last.
+    rules: Option<usize>,
 }
 
 /// The texts of all classes of the program with this schema, in the order of their numbers.
 pub(crate) fn texts_of(schema: &Schema) -> Vec<String> {
     let own = schema.classes.iter().map(|class| {
         let attributes = class.attributes.iter();
-        text(&class.name, attributes.map(Attribute::declared))
+        text(class.stored_name(), attributes.map(Attribute::declared))
     });
     Classes::of(&[]).texts().into_iter().chain(own).collect()
 }
 
 fn text_of(class: &ClassInfo) -> String {
-    text(class.name, present(class).attributes.into_iter())
+    text(class.stored_name(), present(class).attributes.into_iter())
 }
 
 impl Definition {
     pub fn new(text: &str, classes: &Classes, source: Source) -> Self {
-        let mut lines = text.split('\n');
+        let translated = classes.translated(text);
+        let mut lines = translated.split('\n');
         let name = lines.next().unwrap_or_default();
         let number = classes.number(name);
         let class = number.and_then(|number| classes.at(number));
         let reading = class.map(|class| Reading::new(class, lines, source));
         let missing = || match source {
             Source::State => format!(
-                "class `{name}` was stored, and this program has none of this name: declare it again"
+                "class `{name}` was stored, and this program has none of this name: declare it again, \
+                 or write `was {name}` behind its new name"
             ),
             Source::Message => format!("this program has no class `{name}`"),
         };
@@ -99,7 +111,12 @@ impl Definition {
             text: text.to_owned(),
             number: number.ok_or_else(missing),
             reading: reading.transpose(),
+            translated: (translated != text).then_some(translated),
         }
+    }
+
+    fn translated(&self) -> &str {
+        self.translated.as_deref().unwrap_or(&self.text)
     }
 
     /// How its objects are read; none if the class is as it was.
@@ -121,8 +138,15 @@ impl Reading {
         lines: impl Iterator<Item = &'a str>,
         source: Source,
     ) -> Result<Self, String> {
-        let steps = steps(&present(class), &stored(class.name, lines)).into_iter();
-        let steps = steps.map(|step| match source {
+        let steps = steps(&present(class), &stored(class.stored_name(), lines));
+        let ignored = steps.iter().filter_map(|step| match step {
+            Err(Misfit::Gone { class, name, .. }) => Some(format!(
+                "a message has the attribute `{name}` of class `{class}`, which this program lacks and ignores"
+            )),
+            _ => None,
+        });
+        let mut warnings: Vec<String> = ignored.collect();
+        let steps = steps.into_iter().map(|step| match source {
             Source::State => {
                 step.map_err(|misfit| format!("{}: {}", misfit.what(), misfit.advice()))
             }
@@ -131,10 +155,25 @@ impl Reading {
         let steps: Vec<Step> = steps.collect::<Result<_, String>>()?;
         let new = (0..).zip(class.attributes);
         let new = new.filter(|(place, _)| steps.iter().all(|step| step.place() != Some(*place)));
+        let objects = match source {
+            Source::State => "stored objects",
+            Source::Message => "objects from another version of the program",
+        };
+        let initialised = new
+            .clone()
+            .filter(|(place, _)| class.initialised.contains(place));
+        warnings.extend(initialised.map(|(_, (name, _))| {
+            format!(
+                "the new attribute `{name}` of class `{}` is 0, empty or null in {objects}: they do not \
+                 get its initial value",
+                class.name
+            )
+        }));
         let new = new.filter_map(|(place, (_, ty))| Some((place, types::start(ty, ty)?)));
         Ok(Self {
             new: new.collect(),
             steps,
+            warnings,
         })
     }
 }
@@ -198,6 +237,7 @@ impl Definitions {
             all: Vec::new(),
             own: BTreeMap::new(),
             last: BTreeMap::new(),
+            rules: None,
         }
     }
 
@@ -221,7 +261,7 @@ impl Definitions {
         }
         let mut all = std::mem::take(&mut self.all);
         all.truncate(count);
-        (self.own, self.last) = Default::default();
+        (self.own, self.last, self.rules) = Default::default();
         all.into_iter().for_each(|definition| self.push(definition));
     }
 
@@ -237,7 +277,7 @@ impl Definitions {
     pub fn unwritten(&self) -> Vec<(u32, Vec<Begun>)> {
         let changed = self.changed().filter_map(|(number, last)| {
             let (class, own) = (self.classes.at(number)?, self.classes.definition(number)?);
-            Some((number, begun(class, &last.text, &own.text)))
+            Some((number, begun(class, last.translated(), &own.text)))
         });
         changed.collect()
     }
@@ -255,14 +295,41 @@ impl Definitions {
         }
     }
 
+    /// The warnings about the classes of the state that are others in this program.
+    pub fn warnings(&self) -> BTreeMap<u32, Vec<String>> {
+        let changed = self.changed().filter_map(|(number, last)| {
+            let warnings = &last.reading().ok()??.warnings;
+            (!warnings.is_empty()).then(|| (number, warnings.clone()))
+        });
+        changed.collect()
+    }
+
+    /// The rules under which the state was last changed; none if release 0.2.0 wrote all of it.
+    pub fn rules(&self) -> Option<&str> {
+        Some(&self.all.get(self.rules?)?.text)
+    }
+
+    /// Records these rules, unless they are the last ones recorded.
+    pub fn write_rules(&mut self, mark: u8, rules: &str, to: &mut Writer) {
+        if self.rules() != Some(rules) {
+            to.u8(mark);
+            to.str(rules);
+            self.define(rules);
+        }
+    }
+
     /// Takes such a definition: the class, and what begins anew in its objects. What cannot be read
     /// of it matters once there is an object.
     pub fn read_changed(&mut self, text: &str) -> Option<(u32, Vec<Begun>)> {
-        let number = self.define(text).number().ok()?;
+        let definition = self.define(text);
+        let number = definition.number().ok()?;
         let class = self.classes.at(number)?;
         let mut before = self.all.iter().rev().skip(1);
         let before = before.find(|one| one.number().ok() == Some(number))?;
-        Some((number, begun(class, &before.text, text)))
+        Some((
+            number,
+            begun(class, before.translated(), definition.translated()),
+        ))
     }
 
     /// Says which class of this program an object has.
@@ -315,6 +382,9 @@ impl Definitions {
                 self.own.insert(*number, place);
             }
             self.last.insert(*number, place);
+        }
+        if definition.text.starts_with(RULES_MARK) {
+            self.rules = Some(self.all.len());
         }
         self.all.push(definition);
     }

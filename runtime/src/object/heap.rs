@@ -18,6 +18,7 @@ use super::graph::{Decoder, END_OF_VALUES, Encoder, MESSAGE_BYTES_MAX};
 use super::ids::Ids;
 use super::reference::{Cell, Handle, Item, Ref, Server, Target};
 use super::unknown::{self, OutcomeUnknown};
+use super::warnings::Warnings;
 use crate::identity::ServerId;
 use crate::limits::{self, Exceeded};
 use crate::wire::Reader;
@@ -69,6 +70,7 @@ pub struct Heap {
     pub(crate) made: usize,
     /// A collection is worth its time when `made` reaches this.
     pub(crate) collect_at: usize,
+    pub(super) warnings: Warnings,
 }
 
 impl Heap {
@@ -96,6 +98,7 @@ impl Heap {
             undo: VecDeque::new(),
             made: 0,
             collect_at: super::collect::OBJECTS_MIN,
+            warnings: Warnings::default(),
         }
     }
 
@@ -271,8 +274,8 @@ impl Heap {
         }
     }
 
-    /// Starts a command: changes are recorded from here on.
-    pub(crate) fn start(&mut self) {
+    /// Starts a command: changes are recorded from here on, under these rules if they are given.
+    pub(crate) fn start(&mut self, rules: Option<&str>) {
         let undo = self.unchanged();
         let none = Definitions::none(&self.classes);
         let definitions = std::mem::replace(&mut self.definitions, none);
@@ -280,6 +283,9 @@ impl Heap {
         edits.out().u8(DEFINED);
         edits.out().varint(undo.first_new);
         edits.changed_classes(CLASS);
+        if let Some(rules) = rules {
+            edits.changed_rules(CLASS, rules);
+        }
         self.recording = Some(Recording {
             undo,
             edits,

@@ -5,10 +5,11 @@
 //! line.
 
 use super::call::{Arguments, decode_reply, encode_arguments};
-use super::class::Class;
+use super::class::{Class, ClassInfo};
 use super::context::Context;
 use super::exception::{Outcome, Predefined, Raised};
 use super::graph::Encoder;
+use super::parameters::append_names;
 use super::reference::{Item, Ref, Server};
 use super::{Damaged, Decoder, Host};
 use crate::call::directory::Replication;
@@ -39,21 +40,36 @@ pub(crate) fn raising<T>(result: Result<T, CallError>) -> Outcome<T> {
     }
 }
 
+/// The arguments of a call to a server of this class, followed by the parameter names.
+#[track_caller]
+fn encode_call(
+    class: Option<&ClassInfo>,
+    number: u64,
+    arguments: &impl Arguments,
+    cx: &Context,
+) -> Outcome<Vec<u8>> {
+    let mut bytes = encode_arguments(arguments, cx)?;
+    if !cx.is_legacy_call {
+        append_names(&mut bytes, class, number);
+    }
+    Ok(bytes)
+}
+
 /// Calls method `number` of a server and waits for the reply.
 ///
 /// # Errors
 /// What the method raised, or `server_failed`, `reentrant_call`.
 #[track_caller]
 pub fn call<T: Value>(
-    server: ServerId,
+    server: Server,
     number: u64,
     arguments: impl Arguments,
     cx: &mut Context,
 ) -> Outcome<T> {
-    let arguments = encode_arguments(&arguments, cx)?;
+    let arguments = encode_call(cx.heap().class_at(server.class), number, &arguments, cx)?;
     let connector = cx.connector()?.clone();
     let reply = raising(connector.with(|client| {
-        let ticket = client.invoke(server, number, &arguments)?;
+        let ticket = client.invoke(server.id, number, &arguments)?;
         let reply = client.reply(ticket);
         client.forget(ticket);
         reply
@@ -77,10 +93,10 @@ pub fn invoke<C, A: Arguments, T: Value>(
     let Some(server) = object.server()? else {
         return Ok(Future::done(locally(object, arguments, cx)));
     };
-    let arguments = encode_arguments(&arguments, cx)?;
+    let arguments = encode_call(cx.heap().class_at(server.class), number, &arguments, cx)?;
     let ticket = raising(
         cx.connector()?
-            .with(|client| client.invoke(server, number, &arguments)),
+            .with(|client| client.invoke(server.id, number, &arguments)),
     )?;
     Ok(Future::with(State::Sent(ticket)))
 }
@@ -369,7 +385,7 @@ pub fn start_server<T: Class, A: Arguments>(
     options: ServerOptions,
     cx: &mut Context,
 ) -> Outcome<Ref<T>> {
-    let arguments = encode_arguments(&arguments, cx)?;
+    let arguments = encode_call(Some(&T::INFO), constructor, &arguments, cx)?;
     start_encoded((constructor, &arguments), options, Client::create, cx)
 }
 
@@ -388,7 +404,7 @@ pub(crate) fn start_encoded<T: Class>(
     let hosts = options.hosts.iter().flat_map(List::iter);
     let durable_by_model = options.model != Model::Correct;
     let spec = ServerSpec {
-        class: T::INFO.name.to_owned(),
+        class: T::INFO.stored_name().to_owned(),
         args,
         count: size(options.size)?,
         replicas: property("replicas", options.replicas, 1)?,
@@ -476,9 +492,10 @@ pub(crate) fn running_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome
         .classes()
         .iter()
         .filter(|class| class.derives_from::<T>());
-    let mut classes: Vec<&str> = derived.map(|class| class.name).collect();
+    let mut classes: Vec<&ClassInfo> = derived.collect();
     // One of the class itself comes before those of derived classes.
-    classes.sort_by_key(|class| *class != T::INFO.name);
+    classes.sort_by_key(|class| class.name != T::INFO.name);
+    let classes: Vec<&str> = classes.into_iter().flat_map(ClassInfo::names).collect();
     let found = raising(cx.connector()?.with(|client| client.find(&classes, name)))?;
     let Some((class, id)) = found else {
         return Ok(None);

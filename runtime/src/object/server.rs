@@ -4,15 +4,18 @@
 //! call runs as one transaction: it completes and its delta is logged, or it raises and nothing has
 //! changed.
 
-use super::call::{Answer, Call, encode_raised};
+use super::call::{Answer, Call, encode_raised, misread};
 use super::class::Class;
 use super::context::{Code, Context};
 use super::exception::{Cause, Outcome, Predefined, Raised};
+use super::parameters::{self, Names};
 use super::reference::Ref;
 use super::refusal::{named, nowhere, stopped, too_large};
 use super::replies::{Replies, Reply};
+use super::rules;
 use super::unknown::leaving;
 use super::{Damaged, EFFECT_BYTES_MAX, Environment, Execution, Frozen, Service, Summary, Verdict};
+use crate::call::read_only;
 use crate::limits;
 use std::sync::Arc;
 
@@ -37,6 +40,10 @@ pub struct ServerObject<T> {
     replies: Replies,
     /// No method was begun for the latest call.
     has_refused: bool,
+    /// The inverses and invariants of the classes that the state can hold.
+    rules: String,
+    /// Nothing was applied or restored since the last review.
+    is_reviewed: bool,
     root: std::marker::PhantomData<fn() -> T>,
 }
 
@@ -48,6 +55,8 @@ impl<T: Served> ServerObject<T> {
             context: Context::of_replica(code),
             replies: Replies::default(),
             has_refused: false,
+            rules: rules::of(&T::INFO, code.classes),
+            is_reviewed: true,
             root: std::marker::PhantomData,
         }
     }
@@ -59,10 +68,16 @@ impl<T: Served> ServerObject<T> {
     }
 
     /// Runs a call as one transaction.
-    fn transaction(&mut self, call: &[u8], environment: &Environment) -> Execution {
+    fn transaction(
+        &mut self,
+        call: &[u8],
+        names: Option<Names<'_>>,
+        environment: &Environment,
+    ) -> Execution {
         self.context.enter(environment);
-        self.context.heap_mut().start();
-        let outcome = limits::within(environment.limits, || self.run(call));
+        self.context.is_legacy_call = names.is_none();
+        self.context.heap_mut().start(names.map(|_| &*self.rules));
+        let outcome = limits::within(environment.limits, || self.run(call, names, environment));
         let outcome = outcome
             .unwrap_or_else(|exceeded| Err(stopped(T::INFO.name, exceeded, call, environment)))
             .and_then(|answer| {
@@ -96,31 +111,64 @@ impl<T: Served> ServerObject<T> {
         }
     }
 
-    fn run(&mut self, call: &[u8]) -> Outcome<Answer> {
+    fn run(
+        &mut self,
+        call: &[u8],
+        names: Option<Names<'_>>,
+        environment: &Environment,
+    ) -> Outcome<Answer> {
         self.has_refused = false;
-        let cx = &mut self.context;
         let Some(call) = Call::parse(call) else {
             return Err(Raised::server_failed("an empty call"));
         };
-        match cx.heap().root().map(Arc::clone) {
+        if let Some(parameter) = names.and_then(|names| names.moved(&T::INFO, call.number)) {
+            let why = format!(
+                "parameter `{parameter}` of `{}` has another position in the caller's program",
+                name_of::<T>(&call, environment)
+            );
+            self.refuse(&why);
+            return Err(misread(&why));
+        }
+        let cx = &mut self.context;
+        let (answer, call) = match cx.heap().root().map(Arc::clone) {
             Some(root) => {
                 let this = Ref::local(root);
                 let answer = T::serve(&this, &call, cx);
-                let (answer, call) = match call.otherwise() {
+                match call.otherwise() {
                     Some(call) => (T::serve(&this, &call, cx), call),
                     None => (answer, call),
-                };
-                self.has_refused = call.is_refused();
-                answer
+                }
             }
-            None => {
-                cx.heap_mut().expect_root(T::INFO.name);
-                let this = T::construct_served(&call, cx)?;
-                let root = Arc::clone(this.handle()?);
-                cx.heap_mut().set_root(root);
-                super::call::answer(&(), cx)
-            }
+            None => (Self::construct(&call, cx), call),
+        };
+        if let Some(why) = call.refusal() {
+            self.refuse(&format!("`{}`: {why}", name_of::<T>(&call, environment)));
         }
+        answer
+    }
+
+    fn construct(call: &Call<'_>, cx: &mut Context) -> Outcome<Answer> {
+        cx.heap_mut().expect_root(T::INFO.name);
+        let this = T::construct_served(call, cx)?;
+        let root = Arc::clone(this.handle()?);
+        cx.heap_mut().set_root(root);
+        super::call::answer(&(), cx)
+    }
+
+    /// Notes that no method was begun for the running call.
+    fn refuse(&mut self, why: &str) {
+        self.has_refused = true;
+        let warnings = &mut self.context.heap_mut().warnings;
+        warnings.add(&format!("a call was refused: {why}"));
+    }
+}
+
+/// The method of a call as `class::method`, or the class alone if it has no such method.
+fn name_of<T: Class>(call: &Call<'_>, environment: &Environment) -> String {
+    let mut calls = environment.calls.iter();
+    match calls.find(|(_, known)| read_only(*known) == read_only(call.number)) {
+        Some((method, _)) => format!("{}::{method}", T::INFO.name),
+        None => T::INFO.name.to_owned(),
     }
 }
 
@@ -134,13 +182,14 @@ impl<T: Served> Service for ServerObject<T> {
     }
 
     fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution {
+        let (call, names) = parameters::split(call);
         let id = environment.request_id;
         if let Some(repeated) = id.and_then(|id| self.replies.repeated(id, call)) {
             self.context.heap_mut().push_empty_record();
             self.replies.push(None);
             return repeated;
         }
-        let mut execution = self.transaction(call, environment);
+        let mut execution = self.transaction(call, names, environment);
         // What this program cannot begin, a later one may.
         let id = id.filter(|_| !self.has_refused);
         let mut reply = id.map(|id| Reply::add_to(&mut execution, id, call));
@@ -165,9 +214,22 @@ impl<T: Served> Service for ServerObject<T> {
     fn apply(&mut self, delta: &[u8]) -> Result<(), Damaged> {
         let (reply, delta) = Reply::in_delta(delta)?;
         self.context.heap_mut().apply(delta)?;
+        self.is_reviewed &= delta.is_empty();
         self.replies.push(reply);
         self.context.heap_mut().collect_if_due();
         Ok(())
+    }
+
+    fn review(&mut self) -> Result<(), Damaged> {
+        if !self.is_reviewed {
+            self.context.heap_mut().review(&self.rules)?;
+            self.is_reviewed = true;
+        }
+        Ok(())
+    }
+
+    fn take_warnings(&mut self) -> Vec<String> {
+        self.context.heap_mut().warnings.take()
     }
 
     fn undo(&mut self) {
@@ -195,6 +257,7 @@ impl<T: Served> Service for ServerObject<T> {
         let heap = self.context.heap().with_snapshot(snapshot)?;
         *self.context.heap_mut() = heap;
         self.replies = replies;
+        self.is_reviewed = false;
         Ok(())
     }
 

@@ -464,6 +464,7 @@ impl Protocol for Executive {
             leader: self.leader_hint(),
             round: self.next_ballot.round,
             issued: self.log.last().number,
+            voted: (self.prev_vote.keys().copied()).fold(self.log.last().number, Number::max),
             behind: self.catch_up.behind(self.log.last().number),
             leader_changes: self.election.leader_changes(),
             stood_for: matches!(self.role, RoleState::Leading(_))

@@ -378,6 +378,7 @@ impl Protocol for Logical {
                 .or_else(|| self.other_member()),
             round: active.number,
             issued: self.store.length(),
+            voted: self.store.length(),
             behind: furthest.map_or(0, |number| number.0.saturating_sub(self.vote.number().0)),
             leader_changes: 0,
             stood_for: None,

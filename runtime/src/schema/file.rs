@@ -3,7 +3,6 @@
 use super::json::Value;
 use super::{Declared, Type};
 use crate::status::quoted;
-use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{ErrorKind, Read as _};
 use std::path::Path;
@@ -18,6 +17,29 @@ const BYTES_MAX: u64 = 64 << 20;
 pub struct Schema {
     /// Its classes, in the order of their numbers.
     pub classes: Vec<Class>,
+    /// Its enumerations.
+    pub enums: Vec<Enumeration>,
+    /// False for a schema of release 0.2.0, which has only the names, attributes and method types
+    /// of classes. In such a schema an empty list does not mean that the program had none.
+    pub is_complete: bool,
+}
+
+/// An enumeration of the program.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Enumeration {
+    /// Its name in types.
+    pub name: String,
+    /// The names of its values.
+    pub values: Vec<String>,
+}
+
+/// An invariant of a class.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Invariant {
+    /// The condition as it is written, for people.
+    pub text: String,
+    /// The fingerprint of the condition and of the code that it uses.
+    pub hash: u64,
 }
 
 /// A class of the program.
@@ -25,10 +47,20 @@ pub struct Schema {
 pub struct Class {
     /// Its name, with its modules.
     pub name: String,
+    /// Its former names, the oldest last.
+    pub was: Vec<String>,
     /// Whether the state of a server can hold objects of it.
     pub is_stored: bool,
+    /// Whether it is a `server class`.
+    pub is_server: bool,
+    /// The classes that it derives from, the direct base first.
+    pub bases: Vec<String>,
     /// Its attributes, those of the bases first.
     pub attributes: Vec<Attribute>,
+    /// Its invariants, including those of the bases.
+    pub invariants: Vec<Invariant>,
+    /// Its public constructors, if it is a server class.
+    pub constructors: Vec<Method>,
     /// What others can call, if it is a class of servers.
     pub methods: Vec<Method>,
 }
@@ -42,9 +74,11 @@ pub struct Attribute {
     pub name: String,
     /// Its type.
     pub ty: String,
+    /// Its inverse relation, as `class::attribute`.
+    pub inverse: Option<String>,
 }
 
-/// A public method.
+/// A public method or constructor.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Method {
     /// Its name.
@@ -53,6 +87,8 @@ pub struct Method {
     pub result: String,
     /// The types of its parameters.
     pub parameters: Vec<String>,
+    /// The names of its parameters.
+    pub names: Vec<String>,
 }
 
 impl Schema {
@@ -92,28 +128,31 @@ impl Schema {
         }
         let classes = value.at("classes").and_then(Value::list).ok_or_else(none)?;
         let classes: Option<Vec<Class>> = classes.iter().map(Class::read).collect();
-        classes.map(|classes| Self { classes }).ok_or_else(none)
+        let enumeration = |value: &Value| {
+            let (name, values) = (word(value, "name")?, words(value, "values")?);
+            Some(Enumeration { name, values })
+        };
+        Ok(Self {
+            classes: classes.ok_or_else(none)?,
+            enums: items(&value, "enums", enumeration).ok_or_else(none)?,
+            is_complete: is_true(&value, "complete"),
+        })
     }
 
     /// The text of the file: an attribute a line, so that two versions are easily compared.
     #[must_use]
     pub fn text(&self) -> String {
-        let mut text = format!("{{\n  \"format\": {FORMAT},\n  \"classes\": [");
-        for (index, class) in self.classes.iter().enumerate() {
-            text.push_str(if index == 0 { "\n" } else { ",\n" });
-            let (name, is_stored) = (quoted(&class.name), class.is_stored);
-            let _ = write!(
-                text,
-                "    {{\n      \"name\": {name},\n      \"stored\": {is_stored},\n      \"attributes\": "
-            );
-            let attributes = class.attributes.iter();
-            lines(&mut text, attributes.map(|one| one.text(&class.name)));
-            text.push_str(",\n      \"methods\": ");
-            lines(&mut text, class.methods.iter().map(Method::text));
-            text.push_str("\n    }");
-        }
-        text.push_str("\n  ]\n}\n");
-        text
+        let classes: Vec<String> = self.classes.iter().map(Class::text).collect();
+        let enums = self.enums.iter().map(|one| {
+            let (name, values) = (quoted(&one.name), list(&one.values));
+            format!("{{ \"name\": {name}, \"values\": {values} }}")
+        });
+        format!(
+            "{{\n  \"format\": {FORMAT},\n  \"complete\": {},\n  \"classes\": {},\n  \"enums\": {}\n}}\n",
+            self.is_complete,
+            lines(classes.into_iter(), "  "),
+            lines(enums, "  "),
+        )
     }
 }
 
@@ -138,6 +177,7 @@ impl Attribute {
             class: owner,
             name: word(value, "name")?,
             ty: ty(value, "type")?,
+            inverse: word(value, "inverse"),
         })
     }
 
@@ -147,20 +187,49 @@ impl Attribute {
             false => format!(", \"class\": {}", quoted(&self.class)),
         };
         let (name, ty) = (quoted(&self.name), quoted(&self.ty));
-        format!("{{ \"name\": {name}, \"type\": {ty}{owner} }}")
+        let inverse = self.inverse.as_deref().map(quoted);
+        let inverse = inverse.map_or(String::new(), |other| format!(", \"inverse\": {other}"));
+        format!("{{ \"name\": {name}, \"type\": {ty}{owner}{inverse} }}")
     }
 }
 
-fn lines(text: &mut String, items: impl Iterator<Item = String>) {
-    let items: Vec<String> = items.map(|item| format!("\n        {item}")).collect();
-    text.push('[');
-    text.push_str(&items.join(","));
-    text.push_str(if items.is_empty() { "]" } else { "\n      ]" });
+/// A list with one item a line, for a key with this indentation.
+fn lines(items: impl Iterator<Item = String>, indent: &str) -> String {
+    let items: Vec<String> = items.map(|item| format!("\n{indent}  {item}")).collect();
+    match items.is_empty() {
+        true => "[]".to_owned(),
+        false => format!("[{}\n{indent}]", items.join(",")),
+    }
+}
+
+fn list(texts: &[String]) -> String {
+    let texts: Vec<String> = texts.iter().map(|text| quoted(text)).collect();
+    format!("[{}]", texts.join(", "))
+}
+
+/// The list under a key that may be missing; none if an item cannot be read.
+fn items<T>(value: &Value, key: &str, read: impl Fn(&Value) -> Option<T>) -> Option<Vec<T>> {
+    match value.at(key) {
+        Some(items) => items.list()?.iter().map(read).collect(),
+        None => Some(Vec::new()),
+    }
+}
+
+fn words(value: &Value, key: &str) -> Option<Vec<String>> {
+    items(value, key, as_word)
+}
+
+fn is_true(value: &Value, key: &str) -> bool {
+    value.at(key) == Some(&Value::Boolean(true))
 }
 
 /// A name that can stand in a line of its own.
 fn word(value: &Value, key: &str) -> Option<String> {
-    let text = value.at(key)?.text()?;
+    as_word(value.at(key)?)
+}
+
+fn as_word(value: &Value) -> Option<String> {
+    let text = value.text()?;
     let is_word = !text.is_empty() && !text.contains(char::is_control);
     is_word.then(|| text.to_owned())
 }
@@ -170,17 +239,61 @@ fn ty(value: &Value, key: &str) -> Option<String> {
 }
 
 impl Class {
+    /// Its name in states and messages, and in the other keys of the schema.
+    #[must_use]
+    pub fn stored_name(&self) -> &str {
+        self.was.last().unwrap_or(&self.name)
+    }
+
     fn read(value: &Value) -> Option<Self> {
         let attributes = value.at("attributes")?.list()?.iter();
         let methods = value.at("methods")?.list()?.iter();
-        let name = word(value, "name")?;
-        let attributes = attributes.map(|value| Attribute::read(value, &name));
+        let (name, was) = (word(value, "name")?, words(value, "was")?);
+        let stored_name = was.last().unwrap_or(&name);
+        let attributes = attributes.map(|value| Attribute::read(value, stored_name));
+        let invariant = |value: &Value| {
+            let text = value.at("text")?.text()?.to_owned();
+            let hash = u64::from_str_radix(value.at("hash")?.text()?, 16).ok()?;
+            Some(Invariant { text, hash })
+        };
         Some(Self {
             is_stored: value.at("stored")? == &Value::Boolean(true),
+            is_server: is_true(value, "server"),
+            bases: words(value, "bases")?,
             attributes: attributes.collect::<Option<_>>()?,
+            invariants: items(value, "invariants", invariant)?,
+            constructors: items(value, "constructors", Method::read)?,
             methods: methods.map(Method::read).collect::<Option<_>>()?,
             name,
+            was,
         })
+    }
+
+    /// Its JSON object. The keys that release 0.2.0 did not write are left out if they are empty.
+    fn text(&self) -> String {
+        const INDENT: &str = "      ";
+        let attributes = self.attributes.iter();
+        let attributes = attributes.map(|one| one.text(self.stored_name()));
+        let invariants = self.invariants.iter().map(|Invariant { text, hash }| {
+            let text = quoted(text);
+            format!("{{ \"text\": {text}, \"hash\": \"{hash:016x}\" }}")
+        });
+        let calls = |calls: &[Method]| lines(calls.iter().map(Method::text), INDENT);
+        let optional = |text: String| (text != "[]").then_some(text);
+        let keys = [
+            ("name", Some(quoted(&self.name))),
+            ("was", optional(list(&self.was))),
+            ("stored", Some(self.is_stored.to_string())),
+            ("server", self.is_server.then(|| true.to_string())),
+            ("bases", optional(list(&self.bases))),
+            ("attributes", Some(lines(attributes, INDENT))),
+            ("invariants", optional(lines(invariants, INDENT))),
+            ("constructors", optional(calls(&self.constructors))),
+            ("methods", Some(calls(&self.methods))),
+        ];
+        let keys = keys.into_iter();
+        let keys = keys.filter_map(|(key, value)| Some(format!("{INDENT}\"{key}\": {}", value?)));
+        format!("{{\n{}\n    }}", keys.collect::<Vec<_>>().join(",\n"))
     }
 }
 
@@ -192,16 +305,17 @@ impl Method {
             name: word(value, "name")?,
             result: word(value, "result")?,
             parameters: parameters.collect::<Option<_>>()?,
+            names: words(value, "names")?,
         })
     }
 
     fn text(&self) -> String {
-        let parameters: Vec<String> = self.parameters.iter().map(|ty| quoted(ty)).collect();
         format!(
-            "{{ \"name\": {}, \"result\": {}, \"parameters\": [{}] }}",
+            "{{ \"name\": {}, \"result\": {}, \"parameters\": {}, \"names\": {} }}",
             quoted(&self.name),
             quoted(&self.result),
-            parameters.join(", "),
+            list(&self.parameters),
+            list(&self.names),
         )
     }
 }
@@ -216,11 +330,13 @@ mod tests {
             class: own(class),
             name: own(name),
             ty: own(ty),
+            inverse: (name == "total").then(|| own("a::note::of")),
         };
         let method = Method {
             name: own("put"),
             result: own("void"),
             parameters: vec![own("string"), own("list<int>")],
+            names: vec![own("key"), own("values")],
         };
         let note = Class {
             name: own("a::note"),
@@ -228,15 +344,28 @@ mod tests {
         };
         let store = Class {
             name: own("store"),
+            was: vec![own("shop")],
             is_stored: true,
+            is_server: true,
+            bases: vec![own("base")],
+            invariants: vec![Invariant {
+                text: own("name != \"\t\""),
+                hash: u64::MAX,
+            }],
+            constructors: vec![method.clone()],
             attributes: vec![
                 attribute("base", "total", "int"),
-                attribute("store", "met", "level {low}"),
+                attribute("shop", "met", "level {low}"),
             ],
             methods: vec![method],
         };
         Schema {
             classes: vec![note, store],
+            enums: vec![Enumeration {
+                name: own("level"),
+                values: vec![own("low")],
+            }],
+            is_complete: true,
         }
     }
 

@@ -170,6 +170,16 @@ impl Type {
         }
     }
 
+    /// The names of the classes to which values of this type refer.
+    #[must_use]
+    pub fn classes(&self) -> Vec<&str> {
+        match self {
+            Type::Reference(class) => vec![class],
+            Type::Collection(_, of) => of.iter().flat_map(Type::classes).collect(),
+            Type::Plain(_) | Type::Enumeration(_) | Type::Nothing => Vec::new(),
+        }
+    }
+
     /// The values of enumerations in it that the other type, which it becomes, has no more: a state
     /// that holds one is refused.
     #[must_use]
@@ -186,6 +196,24 @@ impl Type {
             _ => Vec::new(),
         }
     }
+}
+
+/// The text of a type in which each class has the name that `rename` gives it, if it gives one.
+#[must_use]
+pub fn with_class_names<'a>(ty: &str, rename: impl Fn(&str) -> Option<&'a str>) -> String {
+    const DELIMITERS: [char; 7] = ['<', '>', '{', '}', '[', ']', ','];
+    let mut text = String::new();
+    let mut is_in_enumeration = false;
+    for part in ty.split_inclusive(DELIMITERS) {
+        let name = part.trim_end_matches(DELIMITERS).trim();
+        let is_class = !is_in_enumeration && !part.ends_with(['{', '<']) && !PLAIN.contains(&name);
+        match rename(name).filter(|_| is_class) {
+            Some(renamed) => text.push_str(&part.replacen(name, renamed, 1)),
+            None => text.push_str(part),
+        }
+        is_in_enumeration = (is_in_enumeration || part.ends_with('{')) && !part.ends_with('}');
+    }
+    text
 }
 
 /// Where an enumeration has a value that another one had: it belongs to its name.
@@ -223,6 +251,16 @@ mod tests {
             assert_eq!(Type::parse(wrong), None, "{wrong}");
         }
         assert_eq!(Type::parse(&"list<".repeat(10_000)), None);
+    }
+
+    #[test]
+    fn only_the_names_of_classes_are_replaced() {
+        let renamed = |ty| with_class_names(ty, |name| (name == "item").then_some("a::b"));
+        assert_eq!(renamed("item[3]"), "a::b[3]");
+        assert_eq!(
+            renamed("map<item {item, items}, list<item>>"),
+            "map<item {item, items}, list<a::b>>"
+        );
     }
 
     #[test]

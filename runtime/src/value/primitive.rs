@@ -92,7 +92,7 @@ impl<T: 'static> Value for Ref<T> {
     }
 
     fn read(from: &mut Decoder<'_>) -> Result<Ref<T>, Damaged> {
-        from.reference()
+        from.reference_to()
     }
 
     fn trace(&self, tracer: &mut Tracer<'_>) {

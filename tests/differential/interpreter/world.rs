@@ -148,7 +148,7 @@ impl<'a> World<'a> {
     fn declare(&mut self, items: &'a [Arc<Item>], module: &str) {
         for item in items {
             match &item.kind {
-                ItemKind::Module(Module { name, items }) => {
+                ItemKind::Module(Module { name, items, .. }) => {
                     self.declare(items, &inside(module, name.as_str()));
                 }
                 ItemKind::Using(using) => self.opened.push(using.module.to_string()),
@@ -265,7 +265,7 @@ impl<'a> World<'a> {
     fn define(&mut self, items: &'a [Arc<Item>], module: &str) {
         for item in items {
             match &item.kind {
-                ItemKind::Module(Module { name, items }) => {
+                ItemKind::Module(Module { name, items, .. }) => {
                     self.define(items, &inside(module, name.as_str()));
                 }
                 ItemKind::Function(function) => self.function(function, module),

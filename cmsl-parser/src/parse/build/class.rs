@@ -1,7 +1,7 @@
 //! Classes.
 
 use super::{Builder, Pair};
-use crate::ast::{Access, Class, Field, FieldKeyword, Member, MemberKind, Name, Path};
+use crate::ast::{Access, Class, Field, FieldKeyword, FormerName, Member, MemberKind, Name, Path};
 use crate::diagnostic::{DECLARATION_FORM, FIELD_KEYWORD};
 use crate::parse::grammar::Rule;
 
@@ -15,6 +15,7 @@ impl<'a> Builder<'a> {
         parts.optional(Rule::class_word);
         let name = parts.required();
         let name = self.name(name);
+        let was = self.former_names(parts.optional(Rule::renamed));
         let base = parts.optional(Rule::base);
         let base = base.and_then(|base| self.base(base));
         let body = parts.optional(Rule::class_body);
@@ -22,9 +23,29 @@ impl<'a> Builder<'a> {
         Class {
             server,
             name,
+            was,
             base,
             members,
         }
+    }
+
+    /// The names behind the `was` of a class or module.
+    pub(super) fn former_names(&mut self, was: Option<Pair<'a>>) -> Vec<FormerName> {
+        let names = was.into_iter().flat_map(Pair::parts);
+        let names = names.filter(|part| part.rule() == Rule::former);
+        let names = names.filter_map(|former| {
+            let mut qualifiers = self.names(former);
+            let name = qualifiers.pop()?;
+            let is_absolute = !qualifiers.is_empty() || former.text().starts_with("::");
+            let span = self.span(former);
+            let path = Path {
+                qualifiers,
+                name,
+                span,
+            };
+            Some(FormerName { is_absolute, path })
+        });
+        names.collect()
     }
 
     fn base(&mut self, pair: Pair<'a>) -> Option<Path> {

@@ -90,6 +90,7 @@ impl<'a> Builder<'a> {
         let name = parts.required();
         ItemKind::Module(Module {
             name: self.name(name),
+            was: self.former_names(parts.optional(Rule::renamed)),
             items: self.items(parts),
         })
     }

@@ -32,6 +32,21 @@ struct Walk<'a> {
     caught: Classes,
 }
 
+/// The program's own exception classes that a caller of a server can receive.
+#[must_use]
+pub fn raised_by_servers(program: &Program) -> BTreeSet<ClassId> {
+    let raises = Raises::of(program);
+    let servers = program.own_classes();
+    let servers = servers.filter(|&id| program.class(id).kind == ClassKind::Server);
+    let calls = servers.flat_map(|id| {
+        let constructors = program.class(id).constructors.iter().copied();
+        let methods = program.public_methods(id).into_iter();
+        (constructors.map(CallTarget::Constructor)).chain(methods.map(CallTarget::Method))
+    });
+    let raised = calls.filter_map(|call| raises.classes.get(&Some(call)));
+    raised.flatten().copied().collect()
+}
+
 impl Raises {
     pub(super) fn of(program: &Program) -> Self {
         let functions = (0..program.functions.len()).map(FunctionId::at);

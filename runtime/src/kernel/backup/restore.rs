@@ -121,7 +121,8 @@ fn check(program: &Program, entry: &Entry, state: &Part) -> Result<(), Failed> {
         ))
     };
     let known = program.class(class).ok_or_else(missing)?;
-    let read = (known.blank)().restore(state);
+    let mut service = (known.blank)();
+    let read = service.restore(state).and_then(|()| service.review());
     read.map_err(|why| Failed::new(format_args!("{server} ({class}): {why}")))
 }
 

@@ -163,7 +163,7 @@ impl Host {
         }
         let coming = catalogue.coming(entry.id);
         let mut classes = self.options.classes.iter();
-        let class = classes.find(|class| class.name == entry.class);
+        let class = classes.find(|class| class.is_called(&entry.class));
         let is_bound = !entry.durable || class.is_none_or(|class| class.unreplicable);
         let comes = |coming: &Coming| !coming.hosts.iter().any(is_gone);
         if is_bound || coming.is_some_and(comes) {

@@ -200,7 +200,7 @@ impl Host {
         effects: &mut Vec<Effect>,
     ) -> Result<Option<&'static ServerClass>, String> {
         let mut classes = self.options.classes.iter();
-        if let Some(class) = classes.find(|class| class.name == entry.class) {
+        if let Some(class) = classes.find(|class| class.is_called(&entry.class)) {
             return Ok(Some(class));
         }
         let (server, class) = (entry.id, &entry.class);

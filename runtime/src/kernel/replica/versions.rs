@@ -22,6 +22,9 @@ pub(super) struct Versions {
     waits_after: Option<u64>,
     /// This host is about to stop.
     hands_over: bool,
+    /// The last command that was stored when the replica started. The state is reviewed once that
+    /// is applied, because an earlier state may lack the very repair that the program needs.
+    pub(super) reviews_at: Option<u64>,
     told: MayLead,
 }
 
@@ -68,6 +71,41 @@ impl Replica {
         self.drain(inner, around)
     }
 
+    /// Checks that a state which another program may have written means the same in this one.
+    pub(super) fn review(
+        &mut self,
+        around: &mut Surroundings<'_>,
+        inner: &mut VecDeque<Inner>,
+    ) -> Result<(), String> {
+        let Some(service) = self.service.as_mut().filter(|_| !self.versions.is_outdated) else {
+            return Ok(());
+        };
+        let result = service.review();
+        self.log_warnings(around);
+        self.reads(result, around, inner)
+    }
+
+    /// Reviews the state if that is due since the start, and logs the warnings of the service.
+    pub(super) fn after_work(
+        &mut self,
+        around: &mut Surroundings<'_>,
+        inner: &mut VecDeque<Inner>,
+    ) -> Result<(), String> {
+        let is_due = |at: &mut u64| *at <= self.issued && self.service.is_some();
+        if self.versions.reviews_at.take_if(is_due).is_some() {
+            return self.review(around, inner);
+        }
+        self.log_warnings(around);
+        Ok(())
+    }
+
+    fn log_warnings(&mut self, around: &mut Surroundings<'_>) {
+        let (id, class) = (self.entry.id, &self.entry.class);
+        let warnings = self.service.iter_mut().flat_map(|it| it.take_warnings());
+        let notes = warnings.map(|warning| Effect::Note(format!("{id} ({class}): {warning}")));
+        around.effects.extend(notes);
+    }
+
     /// What another replica wrote was read, or could not be: then it is damaged, or of a program
     /// that has other classes.
     pub(super) fn reads(
@@ -79,7 +117,7 @@ impl Replica {
         match result {
             Ok(()) => Ok(()),
             Err(what) if what.is_unfit && !self.begins => {
-                self.becomes_outdated(around, inner);
+                self.becomes_outdated(&what, around, inner);
                 Ok(())
             }
             Err(what) if what.is_unfit => Err(format!(
@@ -90,11 +128,16 @@ impl Replica {
         }
     }
 
-    fn becomes_outdated(&mut self, around: &mut Surroundings<'_>, inner: &mut VecDeque<Inner>) {
+    fn becomes_outdated(
+        &mut self,
+        why: &Damaged,
+        around: &mut Surroundings<'_>,
+        inner: &mut VecDeque<Inner>,
+    ) {
         self.versions.is_outdated = true;
         around.effects.push(Effect::Note(format!(
             "{} ({}): another program executes it by now, and has changed its state so that this one \
-             cannot read it. This host stores it, and can take over when it is started with that program",
+             cannot read it ({why}). This host stores it, and can take over when it is started with that program",
             self.entry.id, self.entry.class
         )));
         self.tell_whether_it_may_lead(inner);

@@ -101,13 +101,11 @@ impl Replica {
         inner: &mut VecDeque<Inner>,
     ) -> Result<(), String> {
         if self.begins {
+            self.versions.reviews_at = Some(self.machine.status().voted.0);
             self.read_aside(around);
         }
-        while let Some(next) = self.work.front() {
-            if let Work::Install { .. } = next {
-                self.hashes.forget();
-                self.read_aside(around);
-            }
+        while !self.work.is_empty() {
+            self.prepare(around, inner)?;
             let Some(mut service) = self.service.take() else {
                 return Ok(());
             };
@@ -161,7 +159,24 @@ impl Replica {
             }
             self.service = Some(service);
         }
-        Ok(())
+        self.after_work(around, inner)
+    }
+
+    /// Does what must precede the next piece of work.
+    fn prepare(
+        &mut self,
+        around: &mut Surroundings<'_>,
+        inner: &mut VecDeque<Inner>,
+    ) -> Result<(), String> {
+        match self.work.front() {
+            Some(Work::Install { .. }) => {
+                self.hashes.forget();
+                self.read_aside(around);
+                Ok(())
+            }
+            Some(Work::Execute { .. }) => self.review(around, inner),
+            _ => Ok(()),
+        }
     }
 
     fn job(

@@ -6,6 +6,8 @@ use super::{Definition, text_of};
 use crate::object::class::{Class as _, ClassInfo};
 use crate::object::exception::PREDEFINED;
 use crate::object::unknown::{self, OutcomeUnknown};
+use crate::schema::with_class_names;
+use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
@@ -24,7 +26,8 @@ impl Classes {
         let definitions = all.clone().map(|_| OnceLock::new()).collect();
         // A program's own class of a predefined name comes later, and counts.
         let numbers = std::iter::once((OutcomeUnknown::INFO.name, unknown::NUMBER));
-        let numbers = numbers.chain(all.zip(0..).map(|(info, number)| (info.name, number)));
+        let names = |(info, number): (&ClassInfo, u32)| info.names().map(move |it| (it, number));
+        let numbers = numbers.chain(all.zip(0..).flat_map(names));
         Arc::new(Self {
             own,
             numbers: numbers.collect(),
@@ -42,7 +45,28 @@ impl Classes {
         PREDEFINED.iter().chain(self.own).nth(number)
     }
 
-    /// The number of the class with this name.
+    /// The name of the class that is this Rust type, for messages.
+    pub fn name_of(&self, class: TypeId) -> &'static str {
+        let all = PREDEFINED
+            .iter()
+            .chain([&OutcomeUnknown::INFO])
+            .chain(self.own);
+        let derived = all.filter(|info| (info.blank)().part(class).is_some());
+        let topmost = derived.min_by_key(|info| (info.blank)().line().len());
+        topmost.map_or("", |info| info.name)
+    }
+
+    /// The text of a definition with each class under the name that this program stores it by.
+    pub fn translated(&self, text: &str) -> String {
+        let rename = |name: &str| Some(self.at(self.number(name)?)?.stored_name());
+        let lines = text.split('\n').map(|line| match line.split_once(' ') {
+            Some((name, ty)) => format!("{name} {}", with_class_names(ty, rename)),
+            None => rename(line).unwrap_or(line).to_owned(),
+        });
+        lines.collect::<Vec<_>>().join("\n")
+    }
+
+    /// The number of the class with this present or former name.
     pub fn number(&self, name: &str) -> Option<u32> {
         self.numbers.get(name).copied()
     }
@@ -57,6 +81,7 @@ impl Classes {
         let definition = place.get_or_init(|| {
             Arc::new(Definition {
                 text: text_of(class),
+                translated: None,
                 number: Ok(number),
                 reading: Ok(None),
             })

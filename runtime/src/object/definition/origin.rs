@@ -15,7 +15,7 @@ pub(super) fn present(class: &ClassInfo) -> Present<'static> {
         for (all, pairs) in [(attributes, info.attributes), (former, info.former)] {
             let own = pairs.get(all.len()..).unwrap_or_default();
             all.extend(own.iter().map(|&(name, is)| Declared {
-                class: info.name,
+                class: info.stored_name(),
                 name,
                 is,
             }));

@@ -230,29 +230,37 @@ pub struct Store {
 }
 
 impl Class for Store {
-    const INFO: ClassInfo = ClassInfo::of::<Store>("store").with(&[
-        ("title", "string"),
-        ("limit", "int"),
-        ("parts", "list<part>"),
-        ("names", "set<string>"),
-        ("last", "part"),
-        ("k", "kind {small, large, huge}"),
-        ("counts", "map<string, int>"),
-        ("letters", "set<char>"),
-        ("numbers", "bag<short>"),
-        ("day", "date"),
-        ("hour", "time"),
-        ("moment", "timestamp"),
-        ("pause", "interval"),
-        ("truth", "boolean"),
-        ("bits", "octet"),
-        ("positive", "unsigned int"),
-        ("most", "unsigned long"),
-        ("real", "float"),
-        ("reason", "error"),
-        ("grid", "int[4]"),
-        ("other", "store"),
-    ]);
+    const INFO: ClassInfo = ClassInfo::of::<Store>("store")
+        .with(&[
+            ("title", "string"),
+            ("limit", "int"),
+            ("parts", "list<part>"),
+            ("names", "set<string>"),
+            ("last", "part"),
+            ("k", "kind {small, large, huge}"),
+            ("counts", "map<string, int>"),
+            ("letters", "set<char>"),
+            ("numbers", "bag<short>"),
+            ("day", "date"),
+            ("hour", "time"),
+            ("moment", "timestamp"),
+            ("pause", "interval"),
+            ("truth", "boolean"),
+            ("bits", "octet"),
+            ("positive", "unsigned int"),
+            ("most", "unsigned long"),
+            ("real", "float"),
+            ("reason", "error"),
+            ("grid", "int[4]"),
+            ("other", "store"),
+        ])
+        .with_parameters(&[
+            (Store::CALL_NEW, &["title", "limit"]),
+            (Store::CALL_ADD, &["name", "radius"]),
+            (Store::CALL_NOTE, &["k", "counts", "letters", "numbers"]),
+            (Store::CALL_TIMES, &["d", "t", "at", "length"]),
+            (Store::CALL_VALUES, &["b", "o", "u", "v", "w", "f", "e"]),
+        ]);
 
     fn attributes<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute)) {
         each(&self.title);
@@ -649,6 +657,7 @@ static PROGRAM: Program = Program {
     fingerprint: "f887a70389c9e3d7",
     classes: &[ServerClass {
         name: "store",
+        was: &[],
         calls_servers: false,
         calls_rust: false,
         code: 1003539441856229276,

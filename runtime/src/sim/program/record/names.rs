@@ -38,7 +38,7 @@ impl Names {
     /// The method, or the constructor, of that number.
     pub(in crate::sim::program) fn method(&self, server: ServerId, number: u64) -> Option<&str> {
         let class = self.servers.get(&server)?;
-        let class = self.classes.iter().find(|known| known.name == class)?;
+        let class = self.classes.iter().find(|known| known.is_called(class))?;
         let known = class.calls.iter().find(|(_, known)| *known == number);
         known.map(|(name, _)| *name)
     }

@@ -1,0 +1,115 @@
+//! Changes to what running programs call: methods, constructors and their parameters.
+
+use super::deployed::{Compared, Deployed};
+use super::{Call, constructors, methods};
+use cmsl_codegen::check::stored::{MESSAGE_CHANGED, METHOD_CHANGED, PARAMETERS_MOVED};
+use cmsl_codegen::ir::{ClassId, ClassKind};
+use cmsl_parser::Diagnostic;
+use cmsl_runtime::schema::{Method, moved_parameter};
+
+impl Compared<'_> {
+    /// The diagnostics for the calls of a deployed class that has become `id`.
+    pub(super) fn calls(&self, old: &Deployed<'_>, id: ClassId) -> Vec<Diagnostic> {
+        let mut found = self.compare(id, &old.class.methods, methods(self.program, id), signature);
+        if self.program.class(id).kind == ClassKind::Server {
+            let present = constructors(self.program, id);
+            let show = |made: &Method| format!("{} ({})", made.name, made.parameters.join(", "));
+            found.extend(self.compare(id, &old.class.constructors, present, show));
+        }
+        found
+    }
+
+    fn compare(
+        &self,
+        id: ClassId,
+        deployed: &[Method],
+        mut present: Vec<Call>,
+        show: fn(&Method) -> String,
+    ) -> Vec<Diagnostic> {
+        let (mut found, mut lost) = (Vec::new(), Vec::new());
+        for was in deployed {
+            match present.iter().position(|is| is_same_call(&is.method, was)) {
+                Some(place) => found.extend(self.moved(id, was, &present.remove(place))),
+                None => lost.push(was),
+            }
+        }
+        for was in lost {
+            let place = present.iter().position(|is| is.method.name == was.name);
+            let origin = self.origin(id, was);
+            let class = self.program.class_name(origin);
+            let had = format!("class `{class}` had `{}`", show(was));
+            let (span, what) = match place.map(|place| present.remove(place)) {
+                Some(is) => (
+                    is.span,
+                    format!("{had}, and now has `{}`", show(&is.method)),
+                ),
+                None => {
+                    let what = format!("{had}, which it has no more");
+                    (self.program.class(origin).span, what)
+                }
+            };
+            let help = "keep it as long as programs run that may call it";
+            found.push(Diagnostic::new(METHOD_CHANGED, span, what).help(help));
+        }
+        found
+    }
+
+    /// The outermost base that has lost this method too, so that it is reported once.
+    fn origin(&self, id: ClassId, was: &Method) -> ClassId {
+        let has_lost = |base: &ClassId| {
+            let old = self.deployed.get(base).and_then(|at| self.classes.get(*at));
+            let had =
+                old.is_some_and(|old| old.class.methods.iter().any(|it| is_same_call(it, was)));
+            let present = methods(self.program, *base);
+            had && !present.iter().any(|is| is_same_call(&is.method, was))
+        };
+        let bases = self.program.ancestry(id).filter(has_lost);
+        bases.last().unwrap_or(id)
+    }
+
+    /// The warning for a call of a server class whose parameters have changed places.
+    fn moved(&self, id: ClassId, was: &Method, is: &Call) -> Option<Diagnostic> {
+        if self.program.class(id).kind != ClassKind::Server {
+            return None;
+        }
+        let Method { name, names, .. } = &is.method;
+        let moved = names.get(moved_parameter(&was.names, names)?)?;
+        let what = format!(
+            "parameter `{moved}` has moved: class `{}` had `{name} ({})`, and now has `{name} ({})`",
+            self.program.class_name(is.class),
+            was.names.join(", "),
+            names.join(", "),
+        );
+        let help = "servers refuse this call from programs built before the change: keep the order while these run";
+        Some(Diagnostic::new(PARAMETERS_MOVED, is.span, what).help(help))
+    }
+
+    /// The warnings for values that are gone from enumerations which are the types of parameters.
+    pub(super) fn enumerations(&self) -> Vec<Diagnostic> {
+        let enums = self.program.enums.iter();
+        let lost = enums.filter_map(|is| {
+            let name = self.program.stored_enum_name(is);
+            self.passed_as.get(&name)?;
+            let was = self.schema.enums.iter().find(|was| was.name == name)?;
+            let is_gone = |value: &&String| is.variants.iter().all(|one| one.name != **value);
+            let value = was.values.iter().find(is_gone)?;
+            let what = format!(
+                "running programs may pass the value `{value}`, which is gone from `{}`",
+                is.name
+            );
+            let help = format!("keep `{value}` while such programs run");
+            Some(Diagnostic::new(MESSAGE_CHANGED, is.span, what).help(help))
+        });
+        lost.collect()
+    }
+}
+
+/// Whether two declarations have the same method number.
+pub(super) fn is_same_call(one: &Method, other: &Method) -> bool {
+    one.name == other.name && one.result == other.result && one.parameters == other.parameters
+}
+
+fn signature(method: &Method) -> String {
+    let (result, name) = (&method.result, &method.name);
+    format!("{result} {name} ({})", method.parameters.join(", "))
+}

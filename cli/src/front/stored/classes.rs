@@ -1,0 +1,124 @@
+//! Changes to a class as a whole: its name, its kind, its bases and its invariants.
+
+use super::deployed::{Compared, Deployed};
+use cmsl_codegen::check::stored::{
+    BASE_GONE, CLASS_GONE, INVARIANT_NEW, MESSAGE_CHANGED, SERVER_GONE,
+};
+use cmsl_codegen::ir::{ClassId, ClassKind};
+use cmsl_parser::Diagnostic;
+
+impl Compared<'_> {
+    /// The diagnostics for a deployed class that has become `id`.
+    pub(super) fn class(&self, old: &Deployed<'_>, id: ClassId) -> Vec<Diagnostic> {
+        let mut found = self.lost_bases(old, id);
+        found.extend(self.new_invariants(old, id));
+        let (class, name) = (self.program.class(id), self.program.class_name(id));
+        if class.kind != ClassKind::Server && self.was_server(old) {
+            let what = format!("`{name}` was a server class, and servers of it may exist");
+            let help = format!("write `server class {}` again", class.name);
+            found.push(Diagnostic::new(SERVER_GONE, class.span, what).help(help));
+        }
+        let sent_as = self.program.stored_class_name(id);
+        let is_known = sent_as == old.class.name || old.class.was.contains(&sent_as);
+        if !is_known && (old.is_result || self.was_server(old)) {
+            let before = old.class.stored_name();
+            let what = format!(
+                "running programs know class `{name}` as `{before}`, and it is now sent as `{sent_as}`"
+            );
+            let help = format!("end the `was` of the class with `::{before}`");
+            found.push(Diagnostic::new(MESSAGE_CHANGED, class.span, what).help(help));
+        }
+        found
+    }
+
+    fn lost_bases(&self, old: &Deployed<'_>, id: ClassId) -> Vec<Diagnostic> {
+        let lost = old.bases.iter().filter_map(|&stored| {
+            let base = *self.present.get(stored)?;
+            if self.program.derives_from(id, base) {
+                return None;
+            }
+            let (code, how) = if old.class.is_stored && self.stored_as.contains(stored) {
+                (BASE_GONE, "its objects may be stored")
+            } else if old.is_argument && self.passed_as.contains(stored) {
+                (MESSAGE_CHANGED, "running programs may send its objects")
+            } else {
+                return None;
+            };
+            let (name, base) = (self.program.class_name(id), self.program.class_name(base));
+            let what =
+                format!("class `{name}` no longer derives from `{base}`, and {how} as `{base}`");
+            let said = Diagnostic::new(code, self.program.class(id).span, what);
+            Some(said.help(format!("derive it from `{base}` again")))
+        });
+        lost.collect()
+    }
+
+    fn new_invariants(&self, old: &Deployed<'_>, id: ClassId) -> Vec<Diagnostic> {
+        if !self.schema.is_complete || !old.has_objects() {
+            return Vec::new();
+        }
+        let known = &old.class.invariants;
+        let all = self.program.invariants(id);
+        let new = all.filter(|(.., hash)| known.iter().all(|known| known.hash != *hash));
+        let new = new.map(|(owner, condition, _)| {
+            let what = format!(
+                "the invariant `{}` of class `{}` is new or changed, and existing objects may violate it",
+                condition.text,
+                self.program.class_name(owner),
+            );
+            let help = "make sure that they satisfy it: otherwise methods that change them raise `invariant_failed`";
+            Diagnostic::new(INVARIANT_NEW, condition.span, what).help(help)
+        });
+        new.collect()
+    }
+
+    /// The diagnostic for a class that is gone. It points to a new class with the same attributes,
+    /// which may be the same class under another name, or else to the start of the program.
+    pub(super) fn class_gone(&self, old: &Deployed<'_>) -> Option<Diagnostic> {
+        let name = old.class.stored_name();
+        let successor = self.successor(old);
+        let is_raised = old.bases.contains("exception")
+            && successor.is_some_and(|id| self.raised.contains(&id));
+        let (code, how) = if old.class.is_stored {
+            (CLASS_GONE, "was stored")
+        } else if successor.is_some() && (old.is_argument || old.is_result || is_raised) {
+            (MESSAGE_CHANGED, "is exchanged with running programs")
+        } else if old.is_argument && old.bases.iter().any(|it| self.passed_as.contains(*it)) {
+            (MESSAGE_CHANGED, "may be sent by running programs")
+        } else {
+            return None;
+        };
+        let what = format!("class `{name}` {how}, and this program has none of this name");
+        let Some(id) = successor else {
+            let help = format!("declare it again, or write `was {name}` behind its new name");
+            return Some(Diagnostic::new(code, self.start_of_program()?, what).help(help));
+        };
+        let class = self.program.class(id);
+        let short = name.rsplit("::").next().unwrap_or(name);
+        let former = match self.program.qualified(short, class.module) == name {
+            true => short.to_owned(),
+            false => format!("::{name}"),
+        };
+        let mut help = format!("write `class {} was {former}`", class.name);
+        if short == class.name && short != name {
+            help.push_str(", or `was` behind the name of its module");
+        }
+        Some(Diagnostic::new(code, class.span, what).help(help))
+    }
+
+    /// A class that was not deployed and has the name or the attributes of this one.
+    fn successor(&self, old: &Deployed<'_>) -> Option<ClassId> {
+        let new = || {
+            let own = self.program.own_classes();
+            own.filter(|id| !self.deployed.contains_key(id))
+        };
+        let short = old.class.name.rsplit("::").next();
+        let has_attributes = |id: &ClassId| {
+            let fields = self.fields_of(*id).into_iter();
+            let names = fields.map(|id| &self.program.field(id).name);
+            names.eq(old.class.attributes.iter().map(|one| &one.name))
+        };
+        let namesake = new().find(|id| Some(self.program.class(*id).name.as_str()) == short);
+        namesake.or_else(|| new().find(has_attributes))
+    }
+}

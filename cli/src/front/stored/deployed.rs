@@ -1,0 +1,222 @@
+//! The classes of the deployed program, matched with those of the edited one.
+
+use cmsl_codegen::ir::{ClassId, ClassKind, FieldId, Program};
+use cmsl_parser::Span;
+use cmsl_runtime::schema::{
+    self, Attribute, Class, Declared, Misfit, Present, Schema, Step, Type, with_class_names,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A program beside the schema of the deployed one.
+pub(super) struct Compared<'a> {
+    pub program: &'a Program,
+    pub schema: &'a Schema,
+    pub classes: Vec<Deployed<'a>>,
+    /// The classes of the program by their present and former names.
+    pub present: BTreeMap<String, ClassId>,
+    /// The index in `classes` of each class of the program that was deployed.
+    pub deployed: BTreeMap<ClassId, usize>,
+    /// The attribute that each stored one has become, by its `class::name` in the schema.
+    pub fields: BTreeMap<String, FieldId>,
+    /// The exception classes that callers of the program's servers can receive.
+    pub raised: BTreeSet<ClassId>,
+    /// The classes that the types of stored attributes name, unless these are dropped.
+    pub stored_as: BTreeSet<String>,
+    /// The names in the types of parameters, and of the attributes of arguments.
+    pub passed_as: BTreeSet<String>,
+}
+
+/// A class of the deployed program.
+pub(super) struct Deployed<'a> {
+    pub class: &'a Class,
+    /// The class that it has become.
+    pub id: Option<ClassId>,
+    /// The bases that the schema shows. That of release 0.2.0 shows those that declare attributes.
+    pub bases: BTreeSet<&'a str>,
+    /// The outcome for each of its attributes; empty if the class is gone.
+    pub steps: Vec<Result<Step, Misfit>>,
+    /// Whether callers can send its objects to servers.
+    pub is_argument: bool,
+    /// Whether callers can receive its objects from servers.
+    pub is_result: bool,
+}
+
+impl Deployed<'_> {
+    /// Whether objects that the deployed program has made can reach the edited one.
+    pub fn has_objects(&self) -> bool {
+        self.class.is_stored || self.is_argument
+    }
+
+    /// The deployed attribute whose values belong to this place of the present class.
+    pub fn attribute_at(&self, place: usize) -> Option<&Attribute> {
+        let position = self.steps.iter().position(|step| match step {
+            Ok(step) => step.place() == Some(place),
+            Err(Misfit::Changed { place: known, .. }) => *known == place,
+            Err(Misfit::Gone { .. } | Misfit::Unknown { .. }) => false,
+        });
+        self.class.attributes.get(position?)
+    }
+}
+
+impl<'a> Compared<'a> {
+    pub fn new(program: &'a Program, schema: &'a Schema) -> Self {
+        let all = (0..program.classes.len()).map(ClassId::at);
+        let all = all.filter(|&id| program.class(id).kind != ClassKind::External);
+        // A class of the program comes after a predefined one of the same name, and replaces it.
+        let names = all.flat_map(|id| {
+            let former = program.class(id).was.iter().cloned();
+            let names = former.chain([program.class_name(id)]);
+            names.map(move |name| (name, id))
+        });
+        let mut compared = Self {
+            program,
+            schema,
+            classes: Vec::new(),
+            present: names.collect(),
+            deployed: BTreeMap::new(),
+            fields: BTreeMap::new(),
+            raised: cmsl_codegen::emit::raised_by_servers(program),
+            stored_as: BTreeSet::new(),
+            passed_as: BTreeSet::new(),
+        };
+        let stored_names = compared.present.iter();
+        let stored_names =
+            stored_names.map(|(name, id)| (name.clone(), program.stored_class_name(*id)));
+        let stored_names = stored_names.collect();
+        for class in &schema.classes {
+            compared.add(class, &stored_names);
+        }
+        compared.follow_calls();
+        compared
+    }
+
+    fn add(&mut self, class: &'a Class, stored_names: &BTreeMap<String, String>) {
+        let id = self.present.get(class.stored_name()).copied();
+        let steps = id.map_or(Vec::new(), |id| self.steps(class, id, stored_names));
+        let fields = id.map_or(Vec::new(), |id| self.fields_of(id));
+        for (attribute, step) in class.attributes.iter().zip(&steps) {
+            let place = step.as_ref().ok().and_then(Step::place);
+            let Some(field) = place.and_then(|place| fields.get(place)) else {
+                continue;
+            };
+            let name = format!("{}::{}", attribute.class, attribute.name);
+            self.fields.insert(name, *field);
+            if class.is_stored {
+                self.stored_as.extend(names_in(&attribute.ty));
+            }
+        }
+        let owners = class.attributes.iter().map(|one| one.class.as_str());
+        let bases = owners.chain(class.bases.iter().map(String::as_str));
+        self.deployed.extend(id.map(|id| (id, self.classes.len())));
+        self.classes.push(Deployed {
+            class,
+            id,
+            bases: bases.filter(|base| *base != class.stored_name()).collect(),
+            steps,
+            is_argument: false,
+            is_result: false,
+        });
+    }
+
+    /// The outcome for each attribute of a deployed class, by the rule that hosts follow.
+    fn steps(
+        &self,
+        class: &Class,
+        id: ClassId,
+        stored_names: &BTreeMap<String, String>,
+    ) -> Vec<Result<Step, Misfit>> {
+        let rename = |name: &str| stored_names.get(name).map(String::as_str);
+        let stored = class.attributes.iter().map(|one| {
+            let owner = rename(&one.class).unwrap_or(&one.class).to_owned();
+            [owner, one.name.clone(), with_class_names(&one.ty, rename)]
+        });
+        let stored: Vec<[String; 3]> = stored.collect();
+        let attributes = self.program.stored_attributes(self.program.class(id));
+        let former = self.program.former_attributes(self.program.class(id));
+        let present = Present {
+            attributes: declared(&attributes),
+            former: declared(&former),
+        };
+        schema::steps(&present, &declared(&stored))
+    }
+
+    /// Marks the classes whose objects are copied in arguments, results and exceptions.
+    fn follow_calls(&mut self) {
+        let classes = self.schema.classes.iter();
+        let calls = classes.flat_map(|class| class.methods.iter().chain(&class.constructors));
+        let parameters = calls.clone().flat_map(|call| &call.parameters);
+        let (passed_as, arguments) = self.reached(parameters.flat_map(|ty| names_in(ty)));
+        let raised = self.raised.iter();
+        let raised = raised.filter_map(|id| self.classes.get(*self.deployed.get(id)?));
+        let raised = raised.map(|old| old.class.stored_name().to_owned());
+        let (_, results) =
+            self.reached(calls.flat_map(|call| names_in(&call.result)).chain(raised));
+        self.passed_as = passed_as;
+        for (index, class) in self.classes.iter_mut().enumerate() {
+            class.is_argument = arguments.contains(&index);
+            class.is_result = results.contains(&index);
+        }
+    }
+
+    /// The type names that these lead to through attributes, and the indexes of the classes whose
+    /// objects are copied with such values. Servers are passed by reference.
+    fn reached(&self, names: impl Iterator<Item = String>) -> (BTreeSet<String>, BTreeSet<usize>) {
+        let mut families: BTreeMap<&str, Vec<(usize, &Class)>> = BTreeMap::new();
+        for (index, old) in self.classes.iter().enumerate() {
+            if !self.was_server(old) {
+                for name in old.bases.iter().copied().chain([old.class.stored_name()]) {
+                    families.entry(name).or_default().push((index, old.class));
+                }
+            }
+        }
+        let mut open: Vec<String> = names.collect();
+        let (mut names, mut classes) = (BTreeSet::new(), BTreeSet::new());
+        while let Some(name) = open.pop() {
+            for (index, class) in families.remove(name.as_str()).into_iter().flatten() {
+                if classes.insert(index) {
+                    open.extend(class.attributes.iter().flat_map(|one| names_in(&one.ty)));
+                }
+            }
+            names.insert(name);
+        }
+        (names, classes)
+    }
+
+    /// Whether a class was certainly a server class. A schema of release 0.2.0 lists methods for
+    /// server classes and their bases, and a base's methods are also those of another class.
+    pub fn was_server(&self, old: &Deployed<'_>) -> bool {
+        let class = old.class;
+        if self.schema.is_complete || class.methods.is_empty() {
+            return class.is_server;
+        }
+        let may_derive = |other: &Class| {
+            other.name != class.name && class.methods.iter().all(|one| other.methods.contains(one))
+        };
+        !self.schema.classes.iter().any(may_derive)
+    }
+
+    /// The attributes of a class of the program, those of the bases first.
+    pub fn fields_of(&self, id: ClassId) -> Vec<FieldId> {
+        self.program.stored_fields(self.program.class(id))
+    }
+
+    /// The position for a diagnostic that concerns no particular declaration.
+    pub fn start_of_program(&self) -> Option<Span> {
+        let main = self.program.main.map(|id| self.program.function(id).span);
+        let mut own = self.program.own_classes();
+        main.or_else(|| own.next().map(|id| self.program.class(id).span))
+    }
+}
+
+fn declared(attributes: &[[String; 3]]) -> Vec<Declared<'_>> {
+    let attributes = attributes.iter();
+    let declared = attributes.map(|[class, name, is]| Declared { class, name, is });
+    declared.collect()
+}
+
+/// The classes that a type names. Types of calls do not list the values of an enumeration, so for
+/// them this includes enumerations.
+fn names_in(ty: &str) -> Vec<String> {
+    let names = |ty: Type| ty.classes().into_iter().map(str::to_owned).collect();
+    Type::parse(ty).map_or(Vec::new(), names)
+}

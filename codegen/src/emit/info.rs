@@ -1,0 +1,83 @@
+//! The `ClassInfo` of a class: the parts of its declaration that the runtime compares with stored
+//! data and with the calls of other programs.
+
+use super::Emitter;
+use crate::format::{Tokens, commas, rust, string};
+use crate::ir::{Body, ClassId, ClassKind};
+
+impl Emitter<'_> {
+    /// The expression that builds the `ClassInfo`; empty lists are left out.
+    pub(super) fn info(&self, id: ClassId) -> Tokens {
+        let program = self.program;
+        let class = program.class(id);
+        let pair = |first: &str, second: &str| {
+            let (first, second) = (string(first), string(second));
+            rust!((#first, #second))
+        };
+        let attributes = program.stored_attributes(class);
+        let attributes = attributes.iter().map(|[_, name, ty]| pair(name, ty));
+        let former = program.former_attributes(class);
+        let former = former.iter().map(|[_, was, is]| pair(was, is));
+        let fields = program.stored_fields(class);
+        let fields = || fields.iter().copied().zip(0_usize..);
+        let initial = fields().filter(|&(id, _)| program.has_initial_value(id));
+        let inverses = fields().filter_map(|(id, place)| {
+            let other = string(&program.relation_name(program.field(id).inverse?));
+            let own = string(&program.relation_name(id));
+            Some(rust!((#place, #own, #other)))
+        });
+        let invariants = program.invariants(id).map(|(_, condition, hash)| {
+            let text = string(&condition.text);
+            rust!((#hash, #text))
+        });
+        let lists: [(&str, Vec<Tokens>); 7] = [
+            ("with", attributes.collect()),
+            ("formerly", former.collect()),
+            ("renamed", self.former_names(id)),
+            ("initialised", initial.map(|(_, at)| rust!(#at)).collect()),
+            ("with_inverses", inverses.collect()),
+            ("with_invariants", invariants.collect()),
+            ("with_parameters", self.parameter_names(id)),
+        ];
+        let lists = lists.into_iter().filter(|(_, items)| !items.is_empty());
+        let lists = lists.map(|(method, items)| {
+            let (method, items) = (super::name::ident(method), commas(items));
+            rust!(.#method(&[#items]))
+        });
+        let lists: Tokens = lists.collect();
+        let (name, source) = (self.names.class(id), string(&program.class_name(id)));
+        rust!(ClassInfo::of::<#name>(#source)#lists)
+    }
+
+    /// The former names of a class as string literals.
+    pub(super) fn former_names(&self, id: ClassId) -> Vec<Tokens> {
+        let names = self.program.class(id).was.iter().map(|name| string(name));
+        names.map(|name| rust!(#name)).collect()
+    }
+
+    /// The parameter names of each call of a server class that has at least two. They are those of
+    /// the method that runs, which may differ from those of the method that it overrides.
+    fn parameter_names(&self, id: ClassId) -> Vec<Tokens> {
+        let program = self.program;
+        let class = program.class(id);
+        if class.kind != ClassKind::Server {
+            return Vec::new();
+        }
+        let entry = |owner: ClassId, call, body: &Body| {
+            let path = self.class_path(owner, class.module);
+            let names = body.locals.iter().take(body.parameters);
+            let names = names.map(|local| string(&local.name));
+            let names = commas(names.map(|name| rust!(#name)));
+            (body.parameters > 1).then(|| rust!((#path::#call, &[#names])))
+        };
+        let constructors = class.constructors.iter().filter_map(|&made| {
+            let body = &program.constructor(made).body;
+            entry(id, self.constructor_call(made), body)
+        });
+        let methods = program.public_methods(id).into_iter().filter_map(|method| {
+            let body = &program.method(program.implementation(method, id)).body;
+            entry(program.method(method).class, self.method_call(method), body)
+        });
+        constructors.chain(methods).collect()
+    }
+}

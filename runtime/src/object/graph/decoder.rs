@@ -1,0 +1,442 @@
+//! Reads values and object graphs, and makes their objects in a heap.
+//!
+//! The writer may have had other classes. Attributes are matched through the definition that comes
+//! with each object, and every reference is checked against the class that this program declares
+//! for it, because a class may have lost a base.
+
+use crate::identity::ServerId;
+use crate::object::Damaged;
+use crate::object::arena::own;
+use crate::object::class::{Attribute, Object};
+use crate::object::definition::{Begun, Definition, Definitions, Reading, Step, converted, pass};
+use crate::object::heap::Heap;
+use crate::object::reference::{Handle, Item, Ref, Server, Target};
+use crate::wire::{Reader, WireError, Writer};
+use std::any::TypeId;
+use std::sync::Arc;
+
+impl From<WireError> for Damaged {
+    fn from(error: WireError) -> Damaged {
+        Damaged::new(error.to_string())
+    }
+}
+
+/// Takes values from an encoding and makes the objects in a heap.
+pub struct Decoder<'h> {
+    reader: Reader<'h>,
+    heap: &'h mut Heap,
+    copies: Option<Copies>,
+    /// So many objects were named and are not read yet (state encoding).
+    promised: usize,
+    /// Whether classes are named by definitions: else by their numbers, as in what the first
+    /// release stored.
+    is_defined: bool,
+    /// The slots of objects that were named before they were read, each with the class that it
+    /// must have or derive from.
+    expected: Vec<(u32, TypeId)>,
+}
+
+/// The objects of a copy.
+struct Copies {
+    named: Vec<Handle>,
+    /// How many of them have been read, or begun.
+    begun: usize,
+    definitions: Definitions,
+}
+
+impl<'h> Decoder<'h> {
+    /// Reads copies from another heap.
+    pub(crate) fn copy(bytes: &'h [u8], has_names: bool, heap: &'h mut Heap) -> Decoder<'h> {
+        let copies = Copies {
+            named: Vec::new(),
+            begun: 0,
+            definitions: heap.definitions.of_message(),
+        };
+        Decoder {
+            reader: Reader::new(bytes),
+            heap,
+            copies: Some(copies),
+            promised: 0,
+            is_defined: has_names,
+            expected: Vec::new(),
+        }
+    }
+
+    /// Reads state of the same server.
+    pub(crate) fn state(bytes: &'h [u8], is_defined: bool, heap: &'h mut Heap) -> Decoder<'h> {
+        Decoder {
+            reader: Reader::new(bytes),
+            heap,
+            copies: None,
+            promised: 0,
+            is_defined,
+            expected: Vec::new(),
+        }
+    }
+
+    /// The bytes that are left, to take plain values.
+    pub fn reader(&mut self) -> &mut Reader<'h> {
+        &mut self.reader
+    }
+
+    pub(crate) fn heap(&mut self) -> &mut Heap {
+        self.heap
+    }
+
+    /// Takes a reference to objects of class `T` or of classes derived from it.
+    pub(crate) fn reference_to<T: 'static>(&mut self) -> Result<Ref<T>, Damaged> {
+        let reference = self.reference()?;
+        let class = TypeId::of::<T>();
+        for item in reference.items() {
+            match item {
+                Item::Null => {}
+                Item::Local(handle) => match self.heap.object(handle) {
+                    Some(object) => self.check_class(object, class)?,
+                    None => self.expected.push((handle.slot, class)),
+                },
+                Item::Server(server) => {
+                    if let Some(info) = self.heap.class_at(server.class) {
+                        self.check_class(&*(info.blank)(), class)?;
+                    }
+                }
+            }
+        }
+        Ok(reference)
+    }
+
+    fn check_class(&self, object: &dyn Object, class: TypeId) -> Result<(), Damaged> {
+        if object.part(class).is_some() {
+            return Ok(());
+        }
+        let (name, base) = (object.class_name(), self.heap.classes.name_of(class));
+        Err(Damaged::unfit(format!(
+            "an object of class `{name}` was written as `{base}`, from which it does not derive in \
+             this program: declare the base again"
+        )))
+    }
+
+    /// Takes a reference, whatever the classes of its objects are.
+    ///
+    /// # Errors
+    /// [`Damaged`] if the bytes are none.
+    pub fn reference<T>(&mut self) -> Result<Ref<T>, Damaged> {
+        let tag = self.reader.u8()?;
+        if tag != 3 {
+            return Ok(Ref::of(Target::One(self.item(tag)?)));
+        }
+        let count = self.reader.count(1)?;
+        let mut items = Vec::new();
+        for _ in 0..count {
+            let tag = self.reader.u8()?;
+            items.push(self.item(tag)?);
+        }
+        Ok(Ref::of(Target::Many(items.into())))
+    }
+
+    fn item(&mut self, tag: u8) -> Result<Item, Damaged> {
+        match tag {
+            0 => Ok(Item::Null),
+            1 => {
+                let name = self.reader.varint()?;
+                self.object_called(name).map(Item::Local)
+            }
+            2 => {
+                let id = ServerId(self.reader.u64()?);
+                let class = match self.definition()? {
+                    Some(definition) => definition.number()?,
+                    None => u32::try_from(self.reader.varint()?).unwrap_or(u32::MAX),
+                };
+                if self.heap.class_at(class).is_none() {
+                    return Err(Damaged::new("a server of an unknown class"));
+                }
+                Ok(match self.heap.served() {
+                    Some((root, own)) if own.id == id => Item::Local(Arc::clone(root)),
+                    Some(_) | None => Item::Server(Server { id, class }),
+                })
+            }
+            _ => Err(Damaged::new("a reference of an unknown kind")),
+        }
+    }
+
+    fn object_called(&mut self, name: u64) -> Result<Handle, Damaged> {
+        let Some(copies) = &mut self.copies else {
+            if let Some(handle) = self.heap.object_with_id(name) {
+                return Ok(handle);
+            }
+            self.promised += 1;
+            return Ok(self.heap.promise(Some(name)));
+        };
+        let position = usize::try_from(name).unwrap_or(usize::MAX);
+        if let Some(handle) = copies.named.get(position) {
+            return Ok(Arc::clone(handle));
+        }
+        // Each object that was not begun takes at least a byte of its own further on.
+        let waiting = copies.named.len().saturating_sub(copies.begun);
+        if position != copies.named.len() || waiting > self.reader.remaining() {
+            return Err(Damaged::new("objects are not numbered in order"));
+        }
+        let handle = self.heap.promise(None);
+        copies.named.push(Arc::clone(&handle));
+        Ok(handle)
+    }
+
+    /// Takes the objects that the values named, and ends the reading.
+    ///
+    /// # Errors
+    /// [`Damaged`] if they are not all there, or something follows.
+    pub(crate) fn finish(mut self) -> Result<(), Damaged> {
+        if self.copies.is_some() {
+            while let Some(handle) = self.next_copy() {
+                self.object(&handle)?;
+            }
+        } else {
+            while self.reader.remaining() > 0 {
+                let id = self.reader.varint()?;
+                let named = self.heap.object_with_id(id);
+                let handle = named
+                    .filter(|handle| self.promised > 0 && self.heap.object(handle).is_none())
+                    .ok_or_else(|| Damaged::new("an object that nothing names"))?;
+                self.promised -= 1;
+                self.object(&handle)?;
+            }
+            if self.promised > 0 {
+                return Err(Damaged::new("an object is named and not there"));
+            }
+        }
+        for &(slot, class) in &self.expected {
+            if let Some(object) = self.heap.objects.at(slot) {
+                self.check_class(&**object, class)?;
+            }
+        }
+        Ok(self.reader.finish()?)
+    }
+
+    /// Begins the first copy that was named and is not begun.
+    fn next_copy(&mut self) -> Option<Handle> {
+        let copies = self.copies.as_mut()?;
+        let next = copies.named.get(copies.begun).cloned()?;
+        copies.begun += 1;
+        Some(next)
+    }
+
+    /// What was said of classes so far.
+    fn definitions(&mut self) -> &mut Definitions {
+        match &mut self.copies {
+            Some(copies) => &mut copies.definitions,
+            None => &mut self.heap.definitions,
+        }
+    }
+
+    /// Takes a class that is another one from here on.
+    pub(in crate::object) fn changed_class(&mut self) -> Result<(), Damaged> {
+        let text = self.reader.str()?;
+        let changed = self.definitions().read_changed(text);
+        changed.map_or(Ok(()), |changed| self.begin_class_anew(&changed))
+    }
+
+    /// Gives attributes of all objects of a class the values with which they begin.
+    pub(in crate::object) fn begin_class_anew(
+        &mut self,
+        (class, begun): &(u32, Vec<Begun>),
+    ) -> Result<(), Damaged> {
+        if begun.is_empty() {
+            return Ok(());
+        }
+        for handle in self.heap.objects_of(*class) {
+            let copy = self.heap.change(&handle).map(|object| object.copied());
+            let Some(mut copy) = copy else { continue };
+            if let Some(object) = own(&mut copy) {
+                self.begin_anew(begun, object)?;
+            }
+            self.heap.keep_promise(&handle, copy);
+        }
+        Ok(())
+    }
+
+    /// Gives attributes the values with which they begin.
+    fn begin_anew(&mut self, begun: &[Begun], object: &mut dyn Object) -> Result<(), Damaged> {
+        let mut attributes: Vec<&mut dyn Attribute> = Vec::new();
+        object.all_mut(&mut |attribute| attributes.push(attribute));
+        for (place, bytes) in begun {
+            if let Some(attribute) = attributes.get_mut(*place) {
+                self.instead(bytes, |from| attribute.decode(from))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes a value of an enumeration with these names: its place.
+    pub(crate) fn enumerator<'n>(
+        &mut self,
+        mut names: impl Iterator<Item = &'n str>,
+    ) -> Result<usize, Damaged> {
+        let is_bare = self.copies.as_ref().is_some_and(|copies| copies.begun == 0);
+        if !is_bare || !self.is_defined {
+            return Ok(usize::try_from(self.reader.varint()?).unwrap_or(usize::MAX));
+        }
+        let name = self.reader.str()?;
+        let place = names.position(|known| known == name);
+        place.ok_or_else(|| Damaged::unfit(format!("`{name}` is no value of its enumeration here")))
+    }
+
+    /// Which class follows, if a definition says what it was.
+    fn definition(&mut self) -> Result<Option<Arc<Definition>>, Damaged> {
+        if self.is_defined {
+            let definitions = match &mut self.copies {
+                Some(copies) => &mut copies.definitions,
+                None => &mut self.heap.definitions,
+            };
+            return definitions.read(&mut self.reader).map(Some);
+        }
+        if self.heap.first.is_empty() {
+            return Ok(None);
+        }
+        let number = usize::try_from(self.reader.varint()?).unwrap_or(usize::MAX);
+        let first = self.heap.first.get(number).cloned();
+        first
+            .map(Some)
+            .ok_or_else(|| Damaged::new("an unknown class"))
+    }
+
+    /// What the class was of an object that is edited, if a definition says it.
+    pub(in crate::object) fn edited_class(
+        &mut self,
+        id: u64,
+    ) -> Result<Option<Arc<Definition>>, Damaged> {
+        if self.is_defined {
+            return self.definition();
+        }
+        let object = self.heap.object_with_id(id);
+        let class = object.and_then(|object| Some(self.heap.object(&object)?.class_name()));
+        let number = class.and_then(|class| self.heap.class_number(class));
+        let mut first = self.heap.first.iter();
+        Ok(first.find(|first| first.number().ok() == number).cloned())
+    }
+
+    /// Takes a reference and appends it as it is.
+    pub(in crate::object) fn copy_reference(&mut self, to: &mut Writer) -> Result<(), Damaged> {
+        let tag = self.reader.u8()?;
+        to.u8(tag);
+        match tag {
+            0 => {}
+            1 => to.varint(self.reader.varint()?),
+            2 => {
+                to.u64(self.reader.u64()?);
+                let place = self.reader.varint()?;
+                if place > 0 {
+                    to.varint(place);
+                } else {
+                    let text = self.reader.str()?;
+                    let place = self.definitions().define_next(text);
+                    to.length(place);
+                }
+            }
+            3 => {
+                let count = self.reader.count(1)?;
+                to.length(count);
+                for _ in 0..count {
+                    self.copy_reference(to)?;
+                }
+            }
+            _ => return Err(Damaged::new("a reference of an unknown kind")),
+        }
+        Ok(())
+    }
+
+    /// Reads something from other bytes, which stand in the place of those here.
+    fn instead<T>(
+        &mut self,
+        bytes: &[u8],
+        read: impl FnOnce(&mut Decoder<'_>) -> Result<T, Damaged>,
+    ) -> Result<T, Damaged> {
+        let mut inner = Decoder {
+            reader: Reader::new(bytes),
+            heap: &mut *self.heap,
+            copies: self.copies.take(),
+            promised: std::mem::take(&mut self.promised),
+            is_defined: self.is_defined,
+            expected: std::mem::take(&mut self.expected),
+        };
+        let result = read(&mut inner);
+        (self.copies, self.promised) = (inner.copies, inner.promised);
+        self.expected = inner.expected;
+        result
+    }
+
+    /// Reads one attribute, or a logged change of it, of a class that was another one.
+    pub(in crate::object) fn take_step(
+        &mut self,
+        reading: &Reading,
+        place: usize,
+        attributes: &mut [&mut dyn Attribute],
+        is_edit: bool,
+    ) -> Result<(), Damaged> {
+        let missing = || Damaged::new("an attribute that was not defined");
+        let (place, types) = match reading.steps.get(place).ok_or_else(missing)? {
+            Step::Dropped(ty) => return pass(ty, is_edit, self),
+            Step::Taken(place) => (*place, None),
+            Step::Converted(place, types) => (*place, Some(types)),
+        };
+        let attribute = attributes.get_mut(place).ok_or_else(missing)?;
+        let mut take = |from: &mut Decoder<'_>| {
+            if is_edit {
+                attribute.edit(from)
+            } else {
+                attribute.decode(from)
+            }
+        };
+        match types {
+            None => take(self),
+            Some(types) => {
+                let bytes = converted(types, is_edit, self)?;
+                self.instead(&bytes, take)
+            }
+        }
+    }
+
+    /// Reads an object of a class that was another one.
+    fn converted_object(
+        &mut self,
+        reading: &Reading,
+        object: &mut dyn Object,
+    ) -> Result<(), Damaged> {
+        let mut attributes: Vec<&mut dyn Attribute> = Vec::new();
+        object.all_mut(&mut |attribute| attributes.push(attribute));
+        for place in 0..reading.steps.len() {
+            self.take_step(reading, place, &mut attributes, false)?;
+        }
+        // A state is reviewed once it is complete: its log may have changed these objects since.
+        if self.copies.is_some() {
+            let warnings = reading.warnings.iter();
+            warnings.for_each(|warning| self.heap.warnings.add(warning));
+        }
+        self.begin_anew(&reading.new, object)
+    }
+
+    fn object(&mut self, handle: &Handle) -> Result<(), Damaged> {
+        let definition = self.definition()?;
+        let class = match &definition {
+            Some(definition) => u64::from(definition.number()?),
+            None => self.reader.varint()?,
+        };
+        let unknown = || Damaged::new("an object of an unknown class");
+        let mut made = self.heap.blank(class).ok_or_else(unknown)?;
+        let object = own(&mut made).ok_or_else(unknown)?;
+        if let Some(definition) = &definition
+            && let Some(reading) = definition.reading()?
+        {
+            self.converted_object(reading, object)?;
+            self.heap.keep_promise(handle, made);
+            return Ok(());
+        }
+        let mut result = Ok(());
+        object.all_mut(&mut |attribute| {
+            if result.is_ok() {
+                result = attribute.decode(self);
+            }
+        });
+        result?;
+        self.heap.keep_promise(handle, made);
+        Ok(())
+    }
+}

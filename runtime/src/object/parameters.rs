@@ -1,0 +1,154 @@
+//! The parameter names that a caller appends to its arguments.
+//!
+//! A method's number covers the types of its parameters but not their names, so that parameters can
+//! be renamed. To notice that two of them have changed places, a call ends with a trailer:
+//!
+//! | bytes | content |
+//! | --- | --- |
+//! | 4 each | the checksums of the names in the caller's program; none for a single parameter |
+//! | 2 | their number |
+//! | 8 | [`MARK`] |
+//!
+//! Calls that releases 0.1.0 and 0.2.0 stored have no trailer. They must replay with the same
+//! bytes, so their execution appends none to nested calls and does not record the
+//! [rules](super::rules) of the program in the state.
+
+use super::class::ClassInfo;
+use crate::call::read_only;
+use crate::schema::moved_parameter;
+use crate::wire::checksum;
+
+/// The end of the trailer. It is arbitrary, so that the arguments of a stored call do not end so.
+const MARK: [u8; 8] = [0xe7, 0x4a, 0x91, 0xd3, 0x0c, 0xb8, 0x5f, 0xa6];
+
+/// The checksums in a trailer.
+#[derive(Clone, Copy)]
+pub(super) struct Names<'a>(&'a [u8]);
+
+/// The parameter names of a call of this class; empty if there are fewer than two.
+fn declared(class: &ClassInfo, number: u64) -> &'static [&'static str] {
+    // The programs may disagree on whether the method only reads.
+    let mut calls = class.parameters.iter();
+    let call = calls.find(|(known, _)| read_only(*known) == read_only(number));
+    call.map_or(&[], |(_, names)| names)
+}
+
+fn hashed(name: &str) -> [u8; 4] {
+    checksum(&[name.as_bytes()]).to_le_bytes()
+}
+
+/// Appends the trailer to the arguments of a call to a server of this class.
+pub(crate) fn append_names(arguments: &mut Vec<u8>, class: Option<&ClassInfo>, number: u64) {
+    let names = class.map_or(&[][..], |class| declared(class, number));
+    let count = u16::try_from(names.len()).unwrap_or(u16::MAX);
+    let names = names.iter().take(count.into());
+    arguments.extend(names.flat_map(|name| hashed(name)));
+    arguments.extend(count.to_le_bytes());
+    arguments.extend(MARK);
+}
+
+/// Splits a call into the bytes that release 0.2.0 would have sent and the trailer, if it has one.
+pub(super) fn split(call: &[u8]) -> (&[u8], Option<Names<'_>>) {
+    let parts = call.strip_suffix(&MARK).and_then(|rest| {
+        let (rest, count) = rest.split_last_chunk()?;
+        let bytes = 4 * usize::from(u16::from_le_bytes(*count));
+        rest.split_at_checked(rest.len().checked_sub(bytes)?)
+    });
+    parts.map_or((call, None), |(call, names)| (call, Some(Names(names))))
+}
+
+impl Names<'_> {
+    /// A parameter that this program has at another position than the caller's program.
+    pub(super) fn moved(self, class: &ClassInfo, number: u64) -> Option<&'static str> {
+        let names = declared(class, number);
+        let own: Vec<[u8; 4]> = names.iter().map(|name| hashed(name)).collect();
+        let (sent, _) = self.0.as_chunks();
+        names.get(moved_parameter(sent, &own)?).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::object::{
+        Answer, Call, Class, Code, Context, Environment, Outcome, Ref, Served, ServerObject,
+        Service, Verdict, answer,
+    };
+
+    /// A server with one method, which returns its two numbers.
+    #[derive(Clone, Default)]
+    struct Bank;
+
+    const TRANSFER: u64 = crate::call::method("int transfer(octet, octet)");
+
+    impl Class for Bank {
+        const INFO: ClassInfo =
+            ClassInfo::of::<Bank>("bank").with_parameters(&[(TRANSFER, &["from", "to"])]);
+    }
+
+    impl Served for Bank {
+        fn construct_served(_: &Call<'_>, cx: &mut Context) -> Outcome<Ref<Self>> {
+            Ok(cx.create(Bank))
+        }
+
+        fn serve(_: &Ref<Self>, call: &Call<'_>, cx: &mut Context) -> Outcome<Answer> {
+            let (from, to): (u8, u8) = call.arguments(cx)?;
+            answer(&(10 * from + to), cx)
+        }
+    }
+
+    fn bank() -> ServerObject<Bank> {
+        static CODE: Code = Code {
+            classes: &[Bank::INFO],
+            positions: &[],
+        };
+        ServerObject::blank(&CODE)
+    }
+
+    /// The call of a program that declares the class so, or of release 0.2.0.
+    fn call(caller: Option<&ClassInfo>) -> Vec<u8> {
+        let mut call = [&TRANSFER.to_le_bytes()[..], &[1, 2]].concat();
+        if caller.is_some() {
+            append_names(&mut call, caller, TRANSFER);
+        }
+        call
+    }
+
+    #[test]
+    fn a_call_of_release_0_2_0_has_the_delta_that_it_had_then() {
+        let delta = |caller| {
+            bank()
+                .execute(&call(caller), &Environment::isolated(0, 0))
+                .delta
+        };
+        let released = b"\x00\x01\x02\x01\x01\x02\xff\x01\x00\x04bank";
+        assert_eq!(delta(None), released);
+        assert_ne!(delta(Some(&Bank::INFO)), released);
+    }
+
+    #[test]
+    fn a_request_id_is_used_up_by_an_execution_whatever_the_trailer_and_not_by_a_refusal() {
+        let mut bank = bank();
+        let mut environment = Environment::isolated(0, 0);
+        bank.execute(&call(None), &environment);
+        environment.request_id = Some(7);
+        let swapped = Bank::INFO.with_parameters(&[(TRANSFER, &["to", "from"])]);
+        let refused = bank.execute(&call(Some(&swapped)), &environment);
+        assert_eq!((refused.verdict, refused.delta), (Verdict::Raised, vec![]));
+        let first = bank.execute(&call(None), &environment);
+        assert!(first.verdict == Verdict::Completed && !first.delta.is_empty());
+        let repeated = bank.execute(&call(Some(&Bank::INFO)), &environment);
+        assert_eq!((repeated.reply, repeated.delta), (first.reply, vec![]));
+    }
+
+    #[test]
+    fn a_call_without_a_whole_trailer_is_left_as_it_is() {
+        let too_many = [&[1, 2, 3, 9, 0][..], &MARK].concat();
+        for call in [&[][..], &MARK, &too_many, &[7; 30]] {
+            assert!(matches!(split(call), (rest, None) if rest == call));
+        }
+        let mut call = vec![7; 30];
+        append_names(&mut call, None, 0);
+        assert!(matches!(split(&call), (rest, Some(_)) if rest == [7; 30]));
+    }
+}

@@ -1,0 +1,190 @@
+//! The inverses and invariants under which a state was written, and the review of a state by a
+//! program that has others.
+//!
+//! The *rules* of a server class are a text with a line for each inverse and each invariant of the
+//! classes that its state can hold. A command that changes the state records them among the
+//! [definitions](super::definition) if they differ from the last ones recorded. States of release
+//! 0.2.0 have no such record, so nothing is refused in them.
+//!
+//! Replicas under `protocol logical` must produce equal deltas. The rules therefore cover only
+//! classes on which the fingerprint of the server's code depends.
+
+use super::Damaged;
+use super::class::{ClassInfo, Object};
+use super::definition::RULES_MARK;
+use super::heap::Heap;
+use super::reference::Handle;
+use super::tracer::{Met, Tracer};
+use crate::schema::Type;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The rules of a server class, in a program with these classes.
+pub(super) fn of(server: &ClassInfo, classes: &[ClassInfo]) -> String {
+    let mut lines = BTreeSet::new();
+    let has_rules = |class: &ClassInfo| !class.inverses.is_empty() || !class.invariants.is_empty();
+    if classes.iter().any(has_rules) {
+        for class in storable(server, classes) {
+            let inverses = class.inverses.iter();
+            lines.extend(inverses.map(|(_, own, other)| inverse_line(class, own, other)));
+            let invariants = class.invariants.iter();
+            lines.extend(invariants.map(|(hash, _)| invariant_line(class, *hash)));
+        }
+    }
+    let lines = lines.iter().map(|line| format!("\n{line}"));
+    lines.fold(RULES_MARK.to_owned(), |text, line| text + &line)
+}
+
+fn inverse_line(class: &ClassInfo, own: &str, other: &str) -> String {
+    format!("{} inverse {own} {other}", class.stored_name())
+}
+
+fn invariant_line(class: &ClassInfo, hash: u64) -> String {
+    format!("{} invariant {hash:016x}", class.stored_name())
+}
+
+/// The classes whose objects the state of a server can hold, each at least once.
+fn storable<'a>(server: &'a ClassInfo, classes: &'a [ClassInfo]) -> Vec<&'a ClassInfo> {
+    let mut families: BTreeMap<&str, Vec<&ClassInfo>> = BTreeMap::new();
+    for class in classes {
+        for base in (class.blank)().line() {
+            families.entry(base.stored_name()).or_default().push(class);
+        }
+    }
+    let (mut found, mut open) = (Vec::new(), vec![server]);
+    while let Some(class) = open.pop() {
+        found.push(class);
+        for ty in class
+            .attributes
+            .iter()
+            .filter_map(|(_, ty)| Type::parse(ty))
+        {
+            let named = ty.classes().into_iter();
+            open.extend(named.filter_map(|name| families.remove(name)).flatten());
+        }
+    }
+    found
+}
+
+/// The handles in one attribute of an object, or in all of them.
+fn references(object: &dyn Object, place: Option<usize>) -> Vec<Handle> {
+    let mut handles = Vec::new();
+    let mut visit = |met: Met<'_>| {
+        if let Met::Handle { handle, .. } = met {
+            handles.push(Arc::clone(handle));
+        }
+    };
+    let mut tracer = Tracer::new(&mut visit);
+    let mut number = 0;
+    object.all(&mut |attribute| {
+        if place.is_none_or(|place| place == number) {
+            attribute.trace(&mut tracer);
+        }
+        number += 1;
+    });
+    handles
+}
+
+/// The objects of a state, by the numbers of their classes.
+type Objects = BTreeMap<u32, Vec<Handle>>;
+
+impl Heap {
+    /// Compares the state with the rules of this program, and adds a warning for each invariant
+    /// and initial value that its objects predate.
+    ///
+    /// # Errors
+    /// The state has relations that contradict an inverse which is new in this program.
+    pub(super) fn review(&mut self, rules: &str) -> Result<(), Damaged> {
+        let recorded = self.definitions.rules().map(str::to_owned);
+        let known: BTreeSet<&str> = recorded.iter().flat_map(|text| text.lines()).collect();
+        let outdated = self.definitions.warnings();
+        let mut new = rules.lines().skip(1).filter(|line| !known.contains(line));
+        let has_new = new.any(|line| recorded.is_some() || line.contains(" inverse "));
+        if !has_new && outdated.is_empty() {
+            return Ok(());
+        }
+        let objects = self.reachable();
+        let mut inverses = BTreeSet::new();
+        for &number in objects.keys() {
+            let Some(class) = self.class_at(number) else {
+                continue;
+            };
+            for warning in outdated.get(&number).into_iter().flatten() {
+                self.warnings.add(warning);
+            }
+            for (hash, text) in class.invariants {
+                if recorded.is_some() && !known.contains(&*invariant_line(class, *hash)) {
+                    self.warnings.add(&format!(
+                        "the invariant `{text}` of class `{}` is new or changed. Methods that change \
+                         a stored object which violates it raise invariant_failed",
+                        class.name
+                    ));
+                }
+            }
+            for &(_, own, other) in class.inverses {
+                if !known.contains(&*inverse_line(class, own, other)) {
+                    inverses.extend([own, other]);
+                }
+            }
+        }
+        let Some((own, other)) = self.one_sided(&objects, &inverses) else {
+            return Ok(());
+        };
+        let what = format!("`{own}` and `{other}` are inverses, but disagree in stored objects");
+        if recorded.is_none() {
+            self.warnings.add(&what);
+            return Ok(());
+        }
+        Err(Damaged::unfit(format!(
+            "{what}: remove `inverse`, or first make both sides agree with the previous program"
+        )))
+    }
+
+    /// The objects that the root leads to. Garbage may contradict any rule.
+    fn reachable(&self) -> Objects {
+        let mut is_met = vec![false; self.handles.len()];
+        let mut objects = Objects::new();
+        let mut open: Vec<Handle> = self.root().cloned().into_iter().collect();
+        while let Some(handle) = open.pop() {
+            let is_met = is_met.get_mut(handle.slot as usize);
+            if is_met.is_some_and(|is_met| !std::mem::replace(is_met, true))
+                && let Some(object) = self.object(&handle)
+                && let Some(class) = self.class_number(object.class_name())
+            {
+                open.extend(references(object, None));
+                objects.entry(class).or_default().push(handle);
+            }
+        }
+        objects
+    }
+
+    /// One of these relations, with its inverse, in which some object has a member that does not
+    /// refer back to it.
+    fn one_sided(
+        &self,
+        objects: &Objects,
+        relations: &BTreeSet<&str>,
+    ) -> Option<(&'static str, &'static str)> {
+        let mut links: BTreeMap<(&str, &str), BTreeSet<(u64, u64)>> = BTreeMap::new();
+        for (class, handles) in objects {
+            let inverses = self
+                .class_at(*class)
+                .map_or(&[][..], |class| class.inverses);
+            for &(place, own, other) in inverses.iter().filter(|it| relations.contains(it.1)) {
+                let pairs = links.entry((own, other)).or_default();
+                for handle in handles {
+                    let members = self.object(handle).map(|it| references(it, Some(place)));
+                    let members = members.into_iter().flatten();
+                    pairs.extend(members.map(|member| (handle.id, member.id)));
+                }
+            }
+        }
+        let broken = links.iter().find(|((own, other), pairs)| {
+            let back = links.get(&(*other, *own));
+            let refers_back =
+                |(from, to): &(u64, u64)| back.is_some_and(|it| it.contains(&(*to, *from)));
+            !pairs.iter().all(refers_back)
+        });
+        broken.map(|(relation, _)| *relation)
+    }
+}

@@ -1,0 +1,103 @@
+//! Hosts with an edited program meet the data and the calls of the previous one. Both programs are
+//! in the folder `edited`; `tests/compiler/edits.rs` has what `cmsl check` says of such edits.
+
+use cmsl_tests::programs::Hosts;
+use cmsl_tests::{Cmsl, Outcome, build, repository};
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+const BEFORE: &str = "tests/cli/edited/before/club.cmsl";
+const AFTER: &str = "tests/cli/edited/after/club.cmsl";
+
+/// Runs a case on one host with the data in this folder, and returns the host's log of that run.
+fn run(program: &str, data: &Path, case: &str) -> (Outcome, String) {
+    let log = data.join("host1.log");
+    let _ = std::fs::remove_file(&log);
+    let run = Cmsl::new(["run", "--hosts", "1", "--data"]).arg(data);
+    let outcome = run.arg(repository().join(program)).args(["--", case]).run();
+    (outcome, std::fs::read_to_string(log).unwrap())
+}
+
+/// Stores the data of a case with the previous program, then runs the edited one.
+fn upgrade(case: &str) -> (tempfile::TempDir, Outcome, String) {
+    let data = tempfile::tempdir().unwrap();
+    let _ = run(BEFORE, data.path(), case).0.expect_status(0);
+    let (outcome, log) = run(AFTER, data.path(), case);
+    (data, outcome, log)
+}
+
+fn assert_refused(case: &str, reason: &str) {
+    let (_data, outcome, log) = upgrade(case);
+    assert!(log.contains(reason), "{log}");
+    assert_ne!(outcome.status, Some(0));
+    assert_eq!(outcome.stdout, "");
+}
+
+#[test]
+fn a_stored_object_whose_class_lost_its_base_is_refused() {
+    let reason =
+        "an object of class `square` was written as `shape`, from which it does not derive";
+    assert_refused("drawing", reason);
+}
+
+#[test]
+fn stored_relations_that_contradict_a_new_inverse_are_refused() {
+    let reason = "`team::players` and `player::plays_for` are inverses, but disagree";
+    assert_refused("league", reason);
+}
+
+#[test]
+fn a_new_invariant_and_an_unused_initial_value_are_logged_until_the_state_is_written() {
+    let (data, outcome, log) = upgrade("hall");
+    assert_eq!(outcome.expect_status(0).stdout, "2\n");
+    let (outcome, later) = run(AFTER, data.path(), "hall");
+    assert_eq!(outcome.expect_status(0).stdout, "3\n");
+    for warning in [
+        "the new attribute `seats` of class `hall` is 0, empty or null in stored objects",
+        "the invariant `guests <= seats` of class `hall` is new or changed",
+    ] {
+        assert_eq!(log.matches(warning).count(), 1, "{log}");
+        assert!(!later.contains(warning), "{later}");
+    }
+}
+
+#[test]
+fn renamed_classes_and_data_that_fits_open_in_silence_in_both_directions() {
+    let (data, outcome, log) = upgrade("harmless");
+    assert_eq!(outcome.expect_status(0).stdout, "1 1 tea\n");
+    assert!(!log.contains('`'), "{log}");
+    let (outcome, _) = run(BEFORE, data.path(), "back");
+    assert_eq!(outcome.expect_status(0).stdout, "tea\n");
+}
+
+#[test]
+fn a_running_program_is_refused_where_parameters_moved_and_served_where_names_changed() {
+    let (before, after) = (build(BEFORE), build(AFTER));
+    let hosts = Hosts::start(&after);
+    let call = |program: &Path| {
+        let mut command = Command::new(program);
+        command.arg("call").env("CMSL_CLUSTER", hosts.addresses());
+        cmsl_tests::run(command).expect_status(0).stdout
+    };
+    assert_eq!(call(&after), "ann>bob\n");
+    let printed = call(&before);
+    let expected = [
+        "ann lee",
+        "parameter `to` of `bank::transfer` has another position",
+        "parameter `b` of `bank::rotate` has another position",
+        "parameter `high` of `bank::bank` has another position",
+        "an object of class `square` was written as `shape`",
+        "tea",
+        "sold out",
+    ];
+    assert_eq!(printed.lines().count(), expected.len(), "{printed}");
+    for (line, expected) in printed.lines().zip(expected) {
+        assert!(line.contains(expected), "{printed}");
+    }
+    let is_logged = (0..6000).any(|_| {
+        std::thread::sleep(Duration::from_millis(10));
+        hosts.log().contains(expected[1])
+    });
+    assert!(is_logged, "{}", hosts.log());
+}
