@@ -88,7 +88,7 @@ fn a_name_is_changed_in_the_main_source_though_that_is_not_open() {
 #[test]
 fn what_deployed_data_refuses_is_said_while_one_types() {
     let (_folder, path) = folder();
-    let schema = r#"{ "format": 1, "classes": [{ "name": "counter", "stored": true,
+    let schema = r#"{ "format": 1, "complete": true, "classes": [{ "name": "counter", "stored": true,
         "attributes": [{ "name": "TOTAL", "type": "int" }], "methods": [] }] }"#;
     replace(&path.join("schema.json"), &schema.replace("TOTAL", "total"));
     replace(

@@ -2,6 +2,7 @@
 
 use crate::account;
 use crate::bank::{self, AccountClient};
+use crate::edited::{self, WalletClient, WalletError};
 use cmsl_runtime::embed::Node;
 use cmsl_runtime::kernel::commands;
 use std::net::{SocketAddr, TcpListener};
@@ -225,4 +226,28 @@ async fn a_server_without_a_name_stays_with_its_idle_creator_when_hosts_restart(
     let node = host().spawn().await.unwrap();
     node.sleep(Duration::from_secs(8)).await;
     assert_eq!(account.add(1).await, Ok(1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_of_an_edited_program_is_refused_only_where_parameters_moved() {
+    let (at, data) = (addresses(27), tempfile::tempdir().unwrap());
+    let mut nodes = Vec::new();
+    for number in 0..3 {
+        nodes.push(start(number, at, data.path()).await);
+    }
+    let account = account(&nodes[0]).await;
+    let addresses = at.map(|address| address.to_string()).join(",");
+    let cluster = edited::cluster().at(addresses).await.unwrap();
+    let wallet = WalletClient::find(&cluster, "account").await;
+    let wallet = wallet.unwrap().unwrap();
+    assert_eq!(wallet.add(5).await, Ok(5));
+    let moved = wallet.add_slowly(1, Duration::ZERO).await;
+    let Err(WalletError::ServerFailed(why)) = moved else {
+        panic!("{moved:?}")
+    };
+    assert!(why.to_string().contains("parameter `amount`"), "{why}");
+    assert_eq!(account.sum().await, Ok(5));
+    for node in nodes {
+        node.stop().await.unwrap();
+    }
 }

@@ -11,6 +11,7 @@ use bank::{AccountClient, Cluster};
 use std::time::Duration;
 
 cmsl_runtime::include!("bank");
+cmsl_runtime::include!("edited");
 cmsl_runtime::include!("values");
 
 const SECOND: Duration = Duration::from_secs(1);
