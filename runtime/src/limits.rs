@@ -5,7 +5,7 @@
 //!
 //! - The bytes that are *held*: [`hold`] adds when memory is allocated, and [`release`] subtracts
 //!   when it is freed. The count starts at zero with each call, and other threads cannot affect it.
-//! - The bytes that were *made*, which [`count`] adds and nothing subtracts. A call that all
+//! - The bytes that were *made*, which `count` adds and nothing subtracts. A call that all
 //!   replicas execute is limited by these. Logged calls are executed again by later releases and
 //!   must end in the same way, so no amount that is passed to `count` may ever change.
 //!
@@ -133,7 +133,7 @@ thread_local! {
     };
 }
 
-/// Notes that memory was allocated. This never unwinds; the next [`count`] checks the limit.
+/// Notes that memory was allocated. This never unwinds; the next new value checks the limit.
 #[inline]
 pub(crate) fn hold(bytes: usize) {
     METER.with(|meter| meter.held.set(meter.held.get().saturating_add(bytes)));
@@ -145,23 +145,31 @@ pub(crate) fn release(bytes: usize) {
     METER.with(|meter| meter.held.set(meter.held.get().saturating_sub(bytes)));
 }
 
-/// Notes that a value of this size is made, and ends the call if it is over its limit.
-#[inline]
-pub(crate) fn count(bytes: usize) {
-    METER.with(|meter| {
-        let fresh = meter.fresh.get().saturating_add(bytes);
+/// Notes that `made_bytes` are made and `held_bytes` allocated, and ends the call if it is over its
+/// limit.
+#[inline(always)]
+fn count(made_bytes: usize, held_bytes: usize) {
+    let is_due = METER.with(|meter| {
+        let fresh = meter.fresh.get().saturating_add(made_bytes);
+        let held = meter.held.get().saturating_add(held_bytes);
         meter.fresh.set(fresh);
-        if fresh >= PORTION_BYTES || meter.held.get() > meter.held_max.get() {
-            meter.check();
-        }
+        meter.held.set(held);
+        fresh >= PORTION_BYTES || held > meter.held_max.get()
     });
+    if is_due {
+        check();
+    }
 }
 
-/// [`hold`] and [`count`] for a value that is about to be allocated.
+#[cold]
+fn check() {
+    METER.with(Meter::check);
+}
+
+/// A value of this size is about to be allocated. Ends the call if that is too much.
 #[inline]
 pub(crate) fn take(bytes: usize) {
-    hold(bytes);
-    count(bytes);
+    count(bytes, bytes);
 }
 
 /// An object is made. Ends the call if that is too much.
@@ -185,9 +193,10 @@ pub struct Held<T, W = T> {
 struct Weight<W>(PhantomData<fn() -> W>);
 
 impl<T, W> Held<T, W> {
+    /// A new element, for which `made_bytes` are made. Ends the call if that is too much.
     #[inline]
-    pub(crate) fn new(value: T) -> Self {
-        hold(size_of::<W>());
+    pub(crate) fn new(value: T, made_bytes: usize) -> Self {
+        count(made_bytes, size_of::<W>());
         Self {
             value,
             _weight: Weight(PhantomData),
@@ -198,7 +207,11 @@ impl<T, W> Held<T, W> {
 impl<T: Clone, W> Clone for Held<T, W> {
     #[inline]
     fn clone(&self) -> Self {
-        Self::new(self.value.clone())
+        hold(size_of::<W>());
+        Self {
+            value: self.value.clone(),
+            _weight: Weight(PhantomData),
+        }
     }
 }
 
@@ -284,7 +297,6 @@ impl Meter {
         self.ends.set(None);
     }
 
-    #[cold]
     fn check(&self) {
         let (bytes, limit) = (self.held.get(), self.held_max.get());
         if bytes > limit {

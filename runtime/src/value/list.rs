@@ -1,7 +1,7 @@
 //! `list<T>`: elements in the order of insertion. Copies share their nodes until one changes.
 
 use super::{Described, Edit, Lineage, SET, Value, listed};
-use crate::limits::{self, Held};
+use crate::limits::Held;
 use crate::object::{Damaged, Decoder, Encoder, Outcome, Raised, Tracer};
 use imbl::Vector;
 use imbl::shared_ptr::DefaultSharedPtr;
@@ -88,17 +88,22 @@ impl<T: Value> List<T> {
 
     /// Accounts for a new element. Ends the running call if it is over its limit.
     #[inline]
-    fn before_adding(&mut self) {
-        limits::count(size_of::<T>());
-        let is_inline = (self.items.len() + 1) * size_of::<T>() <= INLINE_BYTES;
-        let slack = if is_inline { 0 } else { NODE_LENGTH };
-        self.lineage.change(T::REFERENCES, slack * size_of::<T>());
+    fn element(&mut self, item: T) -> Held<T> {
+        let element = Held::new(item, size_of::<T>());
+        // A longer list has its lineage already, and its elements outweigh its unused room.
+        let length = self.items.len();
+        if length <= NODE_LENGTH {
+            let is_inline = (length + 1) * size_of::<T>() <= INLINE_BYTES;
+            let slack = if is_inline { 0 } else { NODE_LENGTH };
+            self.lineage.change(T::REFERENCES, slack * size_of::<T>());
+        }
+        element
     }
 
     /// Adds an element at the end.
     pub fn append(&mut self, item: T) {
-        self.before_adding();
-        self.items.push_back(Held::new(item));
+        let element = self.element(item);
+        self.items.push_back(element);
     }
 
     /// Adds an element before `index`; at the length, appends.
@@ -108,8 +113,8 @@ impl<T: Value> List<T> {
     #[track_caller]
     pub fn insert(&mut self, index: i64, item: T) -> Outcome<()> {
         let position = self.position(index, self.items.len() + 1)?;
-        self.before_adding();
-        self.items.insert(position, Held::new(item));
+        let element = self.element(item);
+        self.items.insert(position, element);
         Ok(())
     }
 
@@ -131,8 +136,8 @@ impl<T: Value> List<T> {
     #[track_caller]
     pub fn put(&mut self, index: i64, item: T) -> Outcome<()> {
         let position = self.position(index, self.items.len())?;
-        self.before_adding();
-        self.items.set(position, Held::new(item));
+        let element = self.element(item);
+        self.items.set(position, element);
         Ok(())
     }
 

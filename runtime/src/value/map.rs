@@ -4,7 +4,7 @@
 
 use super::collection::lexicographic;
 use super::{Edit, Key, Lineage, List, SET, Value, listed};
-use crate::limits::{self, Held};
+use crate::limits::Held;
 use crate::object::{Damaged, Decoder, Encoder, Outcome, Raised, Tracer};
 use imbl::OrdMap;
 use std::cmp::Ordering;
@@ -128,12 +128,12 @@ impl<K: Key, V: Value> Map<K, V> {
     /// Gives a key its value.
     pub fn set(&mut self, key: K, value: V) {
         let bytes = size_of::<(Placed<K>, V)>();
-        limits::count(bytes);
+        let value = Held::new(value, bytes);
         let has_references = K::REFERENCES || V::REFERENCES;
         self.lineage.change(has_references, NODE_LENGTH * bytes);
         let key = Sought(key);
         let place = if K::PLACED { self.place_of(&key) } else { 0 };
-        self.entries.insert(Placed { place, key }, Held::new(value));
+        self.entries.insert(Placed { place, key }, value);
     }
 
     fn place_of(&mut self, key: &Sought<K>) -> u64 {
