@@ -220,6 +220,11 @@ const CONSTRUCTS: &[Construct] = &[
         let calls = each(n, |i| format!("s += m{i} ();\n"));
         format!("{functions} int f () {{ int s; {calls} return s; }}")
     }),
+    ("what a server and its invariant use", |n| {
+        let functions = each(n, |i| format!("int f{i} () {{ return f{} (); }}\n", i + 1));
+        let server = "server class c { invariant (f0 () > 0); }";
+        format!("{functions} int f{n} () {{ return 1; }} {server}")
+    }),
     ("comments", |n| {
         "/// A line.\n".repeat(n) + "int f () { return /* 1 */ 1; }\n"
     }),
