@@ -10,6 +10,8 @@ use std::fmt;
 
 /// Number of elements that a node of a [`Vector`] has room for.
 const NODE_LENGTH: usize = 64;
+/// Approximate size of an inner node, which a list of more than one node has.
+const BRANCH_BYTES: usize = 1536;
 /// A [`Vector`] keeps elements up to this total size in itself, without a node.
 const INLINE_BYTES: usize = 56;
 
@@ -90,13 +92,12 @@ impl<T: Value> List<T> {
     #[inline]
     fn element(&mut self, item: T) -> Held<T> {
         let element = Held::new(item, size_of::<T>());
-        // A longer list has its lineage already, and its elements outweigh its unused room.
-        let length = self.items.len();
-        if length <= NODE_LENGTH {
-            let is_inline = (length + 1) * size_of::<T>() <= INLINE_BYTES;
-            let slack = if is_inline { 0 } else { NODE_LENGTH };
-            self.lineage.change(T::REFERENCES, slack * size_of::<T>());
-        }
+        let slack_bytes = match self.items.len() + 1 {
+            length if length * size_of::<T>() <= INLINE_BYTES => 0,
+            length if length <= NODE_LENGTH => NODE_LENGTH * size_of::<T>(),
+            _ => NODE_LENGTH * size_of::<T>() + BRANCH_BYTES,
+        };
+        self.lineage.change(T::REFERENCES, slack_bytes);
         element
     }
 

@@ -22,8 +22,15 @@ async fn work(cluster: &Cluster) {
     call.timeout(Duration::from_millis(300)).await.unwrap_err();
 }
 
-#[tokio::test]
-async fn real_and_simulated_hosts_give_back_their_threads_and_files() {
+#[test]
+fn real_and_simulated_hosts_give_back_their_threads_and_files() {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    // A cluster ends on a blocking thread of this runtime, which would stay for ten seconds.
+    runtime.enable_all().thread_keep_alive(Duration::ZERO);
+    runtime.build().unwrap().block_on(start_and_stop_hosts());
+}
+
+async fn start_and_stop_hosts() {
     let before = threads_and_files();
     {
         let data = tempfile::tempdir().unwrap();
