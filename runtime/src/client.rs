@@ -15,7 +15,7 @@ mod task;
 mod unknown;
 
 use crate::clock::Time;
-use crate::identity::{HostId, HostInfo, ServerId};
+use crate::identity::{Caller, HostId, HostInfo, ServerId};
 use crate::message::{ToClient, session_name};
 use crate::transport::{Access, Identity, Role, find_key};
 use crate::world::{Clock, random_bits};
@@ -69,7 +69,7 @@ pub struct ReplicaState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallError {
     /// The server was deleted, or too few of its replicas were reachable for too long. The call was
-    /// not executed, and never will be.
+    /// not executed, and never will be: decision 0029 says why, for each place that reports this.
     ServerFailed(String),
     /// The same, but the call may have been executed, or may still be: [`Client::settle`] finds
     /// out.
@@ -93,6 +93,8 @@ pub enum CallError {
     UnknownTicket,
     /// The method that calls is of no use any more: its server was stopped, or another host leads.
     Stopped,
+    /// The method that calls is executed again, and does something else than its journal says.
+    Diverged,
 }
 
 impl fmt::Display for CallError {
@@ -109,6 +111,10 @@ impl fmt::Display for CallError {
             Self::Raised(_) => f.write_str("the constructor raised"),
             Self::UnknownTicket => f.write_str("no such invocation"),
             Self::Stopped => f.write_str("this server was stopped, or is led by another host"),
+            Self::Diverged => f.write_str(
+                "the method was executed again and did not repeat what it had done before: it \
+ depends on something that is not recorded",
+            ),
         }
     }
 }
@@ -154,8 +160,7 @@ impl Client {
         let clock = Clock::here();
         let now = clock.now();
         let unavailable_after = unavailable_after();
-        let time = u128::from(now.nanos().unsigned_abs());
-        let id = time << 64 | u128::from(random_bits());
+        let id = Caller::Program.session(0, random_bits());
         let links: Box<dyn Links> = match &clock {
             Clock::World(world) => world.links(&session_name(id)),
             Clock::Wall(wall) => {
@@ -212,7 +217,12 @@ impl Client {
             // A host that has moved is told of right behind the first message, perhaps.
             for (_, event) in self.links.take() {
                 match event {
-                    LinkEvent::Message(ToClient::Hosts { me, hosts }) => {
+                    LinkEvent::Message(ToClient::Hosts {
+                        me,
+                        hosts,
+                        generation,
+                    }) => {
+                        self.session.advance_to(generation);
                         self.home = me;
                         self.by_host.insert(me, link);
                         self.by_link.insert(link, me);
@@ -280,7 +290,10 @@ impl Client {
             };
             match event {
                 LinkEvent::Up => self.session.connected(host, now, &mut out),
-                LinkEvent::Message(ToClient::Hosts { hosts, .. }) => {
+                LinkEvent::Message(ToClient::Hosts {
+                    hosts, generation, ..
+                }) => {
+                    self.session.advance_to(generation);
                     let home_is_heard = self.hosts.iter().any(|h| h.id == self.home && h.alive);
                     if host == self.home || !home_is_heard {
                         self.set_hosts(hosts);

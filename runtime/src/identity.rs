@@ -6,10 +6,13 @@
 mod key_file;
 mod keys;
 mod known;
+mod session;
 
 pub use key_file::read_key_file;
 pub use keys::{NoKey, NoRandomness, PublicKey, Secret};
 pub use known::{FORMAT, Facts, Known};
+
+pub use session::{Caller, generation_of, random_bits_of};
 
 use std::fmt;
 
@@ -64,9 +67,7 @@ pub enum Standing {
 ///
 /// The session numbers its requests to one server from 1 without gaps; they are executed in that
 /// order. Reads stand outside this sequence: they are numbered from [`RequestId::READS`] on, may be
-/// executed several times, and enter no table. New sessions choose identifiers that grow with time
-/// (put a timestamp into the upper bits and random bits below): once the table has had to forget a
-/// session, one with a lower identifier can no longer be opened.
+/// executed several times, and enter no table. [`Caller`] describes session ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId {
     /// The client's session.

@@ -109,6 +109,8 @@ pub enum ToClient {
         me: HostId,
         /// All hosts, in order.
         hosts: Vec<HostInfo>,
+        /// The generation for new sessions of programs, as the directory here has it.
+        generation: u64,
     },
     /// The reply to a request: the command is issued.
     Reply {
@@ -125,6 +127,16 @@ pub enum ToClient {
         leader: Option<HostId>,
         /// The hosts of the server's replicas; empty when they are unknown here.
         hosts: Vec<HostId>,
+        /// Whether this answers one copy of the request that no replica has taken. Otherwise the
+        /// request may still be executed.
+        is_untaken: bool,
+    },
+    /// The server does not admit the request's session. An earlier copy may have been executed.
+    Expired {
+        /// The refused request.
+        request: ServerRequest,
+        /// The generation that it admits.
+        generation: u64,
     },
     /// The request will never be executed by this server.
     Refused {
@@ -187,7 +199,7 @@ pub enum Refusal {
     StateLost,
     /// The call would re-enter a server that waits for it.
     Reentrant,
-    /// The session's answer was trimmed, or the session is not known: it may have been executed.
+    /// The reply to the request was dropped: it may have been executed.
     Forgotten,
     /// The call is larger than a command may be.
     TooLarge,

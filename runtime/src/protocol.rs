@@ -43,6 +43,7 @@ use std::sync::Arc;
 use crate::clock::Time;
 use crate::wire::Part;
 
+use crate::identity::Caller;
 pub use crate::identity::RequestId;
 
 /// Immutable bytes that are shared instead of copied.
@@ -103,11 +104,20 @@ pub struct Ticket(pub u64);
 pub struct Step {
     /// The session in which this server calls others.
     pub session: u128,
-    /// The calls: which server, and which number the call has in the session's requests to it.
+    /// The calls: which server, and which number the call has in the session's requests to it. See
+    /// also [`Step::RENEWAL`].
     pub calls: Vec<(u64, u64)>,
     /// What the execution has drawn since its last step, for the method that is executed again.
     /// Where all replicas execute it is one draw, behind a varint that counts those before it.
     pub draws: Bytes,
+}
+
+impl Step {
+    /// With this bit in its server's number, an element of [`Step::calls`] is no call. It says that
+    /// the server has forgotten the session, and gives the generation for later calls to it.
+    pub const RENEWAL: u64 = 1 << 63;
+    /// A key of [`Journaled::last`] which says that the next method must begin a new session.
+    pub const ENDED: u64 = u64::MAX;
 }
 
 /// What the journal says to an execution that may call other servers.
@@ -347,8 +357,8 @@ pub enum Output {
     Drawn {
         /// Which execution.
         ticket: Ticket,
-        /// The [`Step::draws`] of some replica.
-        draw: Bytes,
+        /// The step that some replica has handed in.
+        step: Step,
     },
     /// The step that the execution handed in is issued: the calls in it may leave.
     Journaled {
@@ -503,6 +513,9 @@ pub trait Protocol: Send {
 
     /// Its use of memory and disk space, in constant time.
     fn footprint(&self) -> Footprint;
+
+    /// The generation from which new sessions of this kind are admitted.
+    fn next_generation(&self, caller: Caller) -> u64;
 
     /// The latest snapshot, if there is one: its number, and what all devices share of it, in parts
     /// that follow one another.

@@ -278,6 +278,11 @@ fn clients() -> Vec<Vec<u8>> {
         ToClient::Hosts {
             me: HostId(0),
             hosts: hosts(),
+            generation: 300,
+        },
+        ToClient::Expired {
+            request: request(),
+            generation: 301,
         },
         ToClient::Reply {
             request: request(),
@@ -287,6 +292,7 @@ fn clients() -> Vec<Vec<u8>> {
             request: request(),
             leader: Some(HostId(1)),
             hosts: vec![HostId(0), HostId(1)],
+            is_untaken: true,
         },
         ToClient::Refused {
             request: request(),

@@ -378,7 +378,8 @@ impl Client {
         let reply = self.reply(ticket);
         self.forget(ticket);
         DirectoryReply::from_bytes(&reply?.body)
-            .map_err(|error| CallError::ServerFailed(format!("the directory's reply: {error}")))
+            // The directory has executed the request, so this is no `ServerFailed`.
+            .map_err(|error| CallError::Invalid(format!("the directory's reply: {error}")))
     }
 }
 
@@ -392,7 +393,7 @@ fn unexpected(reply: &DirectoryReply) -> CallError {
         | DirectoryReply::Invited(_)
         | DirectoryReply::Done
         | DirectoryReply::Wait => {
-            CallError::ServerFailed("the directory answered another question".to_owned())
+            CallError::Invalid("the directory answered another question".to_owned())
         }
     }
 }

@@ -116,15 +116,29 @@ impl Connector {
         let Some(nested) = &self.nested else {
             return Ok(live());
         };
-        let repeated = lock(nested).as_mut().map_or(Ok(None), Nested::repeated)?;
-        if let Some(value) = repeated {
-            return Ok(value);
-        }
-        let value = live();
-        match lock(nested).as_mut() {
-            Some(nested) => nested.keep(value),
-            None => Ok(value),
-        }
+        let drawn = || {
+            let repeated = lock(nested).as_mut().map_or(Ok(None), Nested::repeated)?;
+            if let Some(value) = repeated {
+                return Ok(value);
+            }
+            let value = live();
+            match lock(nested).as_mut() {
+                Some(nested) => nested.keep(value),
+                None => Ok(value),
+            }
+        };
+        let drawn = drawn();
+        lock(nested)
+            .iter_mut()
+            .for_each(|nested| nested.note(&drawn));
+        drawn
+    }
+
+    /// Whether the method was executed again and did something else than its journal says.
+    #[must_use]
+    pub fn has_diverged(&self) -> bool {
+        let nested = self.nested.as_deref().map(lock);
+        nested.is_some_and(|nested| nested.as_ref().is_some_and(Nested::has_diverged))
     }
 
     /// Whether the method may be executed again, and takes its draws from the journal then.
@@ -217,11 +231,13 @@ impl Connector {
         result
     }
 
+    /// Connects. A method with a journal keeps trying: an error here would be in no journal, and
+    /// might deny a call that an earlier leader or another replica has sent.
     fn connect(&self, shared: &Shared) -> Result<Client, CallError> {
         let must_go_on = |nested| {
             lock::<Option<Nested>>(nested)
                 .as_ref()
-                .is_some_and(Nested::must_go_on)
+                .is_some_and(|nested| !nested.is_closed())
         };
         loop {
             match Client::connect_with(&shared.addresses, Arc::clone(&shared.access)) {

@@ -6,18 +6,21 @@
 //! Invocations leave together: when the method waits for something, or ends.
 
 mod draw;
+mod numbers;
 mod ordered;
 mod replies;
 
+use super::session::{Kind, Numbered, Session};
 use super::{CallError, Client, Reply, Ticket};
 use crate::clock::Time;
 use crate::identity::ServerId;
 use crate::message::ServerRequest;
-use crate::protocol::{Bytes, Journaled, Step};
+use crate::protocol::{Journaled, Step};
 use crate::wire::{Reader, Wire, checksum};
 use draw::Draw;
+use numbers::{Number, Numbers};
 use ordered::Ordered;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,14 +36,6 @@ const DRAWS_BYTES_MAX: usize = 32 << 20;
 const DRAW_BYTES_MAX: usize = 8 << 20;
 /// Draws of this size do not wait for the next call.
 const STEP_BYTES: usize = 1 << 20;
-/// A server that has called so many others begins a new session, so that the last numbers do not
-/// become too many.
-const SERVERS_MAX: usize = 4096;
-
-/// After so many nanoseconds a server calls others under a new session: one that they have
-/// forgotten does not stay in its journal for ever.
-const RENEWED_AFTER: u128 = 600_000_000_000;
-
 /// How long a look after requests that nobody waits for takes.
 const LOOK_AFTER: Duration = Duration::from_millis(3);
 
@@ -53,7 +48,7 @@ pub trait Gate: Send + Sync {
     fn is_closed(&self) -> bool;
 
     /// Where all replicas execute: the draw that counts after so many, if it is known.
-    fn drawn(&self, _index: usize) -> Option<Bytes> {
+    fn drawn(&self, _index: usize) -> Option<Step> {
         None
     }
 
@@ -64,25 +59,28 @@ pub trait Gate: Send + Sync {
 impl Nested {
     /// Whether the execution is of no use any more.
     pub(super) fn is_closed(&self) -> bool {
-        self.gate.is_closed()
+        self.has_diverged || self.gate.is_closed()
+    }
+
+    /// Notes the result of an operation: after a divergence, the method must call nothing more.
+    pub(super) fn note<T>(&mut self, result: &Result<T, CallError>) {
+        self.has_diverged |= matches!(result, Err(CallError::Diverged));
+    }
+
+    pub(super) fn has_diverged(&self) -> bool {
+        self.has_diverged
     }
 }
 
 /// What one execution has called and learnt.
 pub struct Nested {
-    session: u128,
-    /// The last numbers before this execution, and with the steps that it repeats.
-    last: Arc<BTreeMap<u64, u64>>,
-    /// The same with the calls of this execution.
-    used: BTreeMap<u64, u64>,
+    numbers: Numbers,
     replay: VecDeque<Draw>,
     /// What was drawn since the last step.
     fresh: Vec<Draw>,
     fresh_bytes: usize,
     draws_bytes: usize,
     calls: Vec<Call>,
-    /// The numbers of those that have no reply, for each server.
-    open: BTreeMap<u64, BTreeSet<u64>>,
     /// The first of them that has not left.
     unsent: usize,
     unsent_bytes: usize,
@@ -91,12 +89,14 @@ pub struct Nested {
     is_of_first_release: bool,
     /// None unless all replicas execute it.
     ordered: Option<Ordered>,
+    /// It has done something else than its journal says.
+    has_diverged: bool,
 }
 
 struct Call {
     server: u64,
     /// Its number; none for the one request that a new server also sends to itself.
-    number: Option<u64>,
+    number: Option<Number>,
     bytes: Vec<u8>,
     sent: Option<Ticket>,
     outcome: Option<Result<Reply, CallError>>,
@@ -106,8 +106,8 @@ struct Call {
 struct Leaving {
     index: usize,
     server: ServerId,
-    /// Its number, and the one up to which replies may be forgotten.
-    number: Option<(u64, u64)>,
+    /// None for a construction.
+    number: Option<Numbered>,
     bytes: Vec<u8>,
 }
 
@@ -122,13 +122,7 @@ impl Nested {
         fresh: u128,
         gate: Arc<dyn Gate>,
     ) -> Result<Nested, String> {
-        let mut told = journaled.unwrap_or_default();
-        let is_old = fresh >> 64 > (told.session >> 64) + RENEWED_AFTER;
-        let needs_new = told.session == 0 || is_old || told.last.len() > SERVERS_MAX;
-        if told.draws.is_empty() && needs_new {
-            told.session = fresh;
-            told.last = Arc::default();
-        }
+        let told = journaled.unwrap_or_default();
         let mut replay = VecDeque::new();
         for draws in &told.draws {
             let mut reader = Reader::new(draws);
@@ -138,20 +132,19 @@ impl Nested {
             }
         }
         Ok(Nested {
-            session: told.session,
-            used: BTreeMap::new(),
-            last: told.last,
+            numbers: Numbers::begin(&told, fresh),
             replay,
             fresh: Vec::new(),
             fresh_bytes: 0,
             draws_bytes: told.draws.iter().map(|draws| draws.len()).sum(),
             calls: Vec::new(),
-            open: BTreeMap::new(),
+
             unsent: 0,
             unsent_bytes: 0,
             gate,
             is_of_first_release: false,
             ordered: None,
+            has_diverged: false,
         })
     }
 
@@ -232,29 +225,46 @@ impl Nested {
         Ok(Ticket(FIRST_TICKET + self.calls.len() as u64 - 1))
     }
 
-    fn number(&mut self, server: u64, bytes: &[u8]) -> Result<u64, CallError> {
+    fn number(&mut self, server: u64, bytes: &[u8]) -> Result<Number, CallError> {
         let digest = checksum(&[bytes]);
         let number = match self.replay.pop_front() {
             Some(Draw::Called {
                 server: known,
-                number,
+                number: sequence,
                 digest: same,
-            }) if known == server && (same == digest || self.is_of_first_release) => number,
+                generation,
+            }) if known == server && (same == digest || self.is_of_first_release) => Number {
+                sequence,
+                generation,
+                is_shared: true,
+            },
             Some(_) => return Err(diverged()),
             None => {
-                let last = self.used.get(&server).or_else(|| self.last.get(&server));
-                let number = last.copied().unwrap_or(0) + 1;
+                let (sequence, generation) = self.numbers.next(server);
                 self.drew(Draw::Called {
                     server,
-                    number,
+                    number: sequence,
                     digest,
+                    generation,
                 });
-                number
+                Number {
+                    sequence,
+                    generation,
+                    is_shared: self.ordered.is_some(),
+                }
             }
         };
-        self.used.insert(server, number);
-        self.open.entry(server).or_default().insert(number);
+        self.numbers.take(server, number);
         Ok(number)
+    }
+
+    /// Takes note of the servers that have refused the session. Where all replicas execute, that
+    /// counts once a draw has carried it to them.
+    fn renew_expired(&mut self, session: &mut Session) {
+        self.numbers.propose_renewals(&mut session.expired);
+        if self.ordered.is_none() {
+            self.numbers.renew(&self.numbers.renewals.clone());
+        }
     }
 
     fn check_size(&self) -> Result<(), CallError> {
@@ -292,7 +302,8 @@ impl Nested {
             return Ok(None);
         }
         self.check_size()?;
-        let calls = self.fresh_calls();
+        let mut calls = self.fresh_calls();
+        calls.append(&mut self.numbers.renewals);
         if calls.is_empty() && self.fresh_bytes < STEP_BYTES {
             return Ok(None);
         }
@@ -300,18 +311,10 @@ impl Nested {
         let mut draws = crate::wire::Writer::new();
         self.fresh.drain(..).for_each(|draw| draw.write(&mut draws));
         Ok(Some(Step {
-            session: self.session,
+            session: self.numbers.session,
             calls,
             draws: draws.into_bytes().into(),
         }))
-    }
-
-    /// Up to which of its numbers a server may forget its answers: those in the journal, and those
-    /// of earlier methods.
-    fn settled(&self, server: u64) -> u64 {
-        let open = self.open.get(&server).and_then(BTreeSet::first);
-        let last = self.used.get(&server).or_else(|| self.last.get(&server));
-        open.map_or_else(|| last.copied().unwrap_or(0), |number| number - 1)
     }
 
     /// Whether there are calls that have not left.
@@ -333,8 +336,8 @@ impl Nested {
         };
         call.outcome = Some(outcome.clone());
         let (server, number) = (call.server, call.number);
-        if let (Some(open), Some(number)) = (self.open.get_mut(&server), number) {
-            open.remove(&number);
+        if let Some(number) = number {
+            self.numbers.replied(server, number);
         }
     }
 
@@ -362,7 +365,7 @@ impl Nested {
             }
             let bytes = std::mem::take(&mut call.bytes);
             let (server, number) = (call.server, call.number);
-            let number = number.map(|number| (number, self.settled(server)));
+            let number = number.map(|number| self.numbers.numbered(server, number));
             leaving.push(Leaving {
                 index,
                 server: ServerId(server),
@@ -387,10 +390,7 @@ pub(super) fn is_nested(ticket: Ticket) -> bool {
 
 /// The error of a method that takes another way than the execution before it did.
 fn diverged() -> CallError {
-    CallError::ServerFailed(
-        "the method was executed again and took another way than before: it depends on something that is not recorded"
-            .to_owned(),
-    )
+    CallError::Diverged
 }
 
 fn unknown<T>(found: Option<T>) -> Result<T, CallError> {
@@ -406,6 +406,7 @@ impl Client {
         bytes: Vec<u8>,
     ) -> Result<Ticket, CallError> {
         let nested = unknown(self.nested.as_mut())?;
+        nested.renew_expired(&mut self.session);
         let ticket = nested.call(server, construction, bytes)?;
         let waiting = nested.calls.len() - nested.unsent;
         if nested.replay.is_empty()
@@ -424,22 +425,29 @@ impl Client {
         let Some(nested) = self.nested.as_mut() else {
             return Ok(());
         };
-        if nested.gate.is_closed() {
+        if nested.is_closed() {
             return Err(CallError::Stopped);
+        }
+        if nested.replay.is_empty() {
+            nested.renew_expired(&mut self.session);
         }
         if let Some(step) = nested.step()?
             && !nested.gate.issue(step)
         {
             return Err(CallError::Stopped);
         }
-        self.session.adopt(nested.session);
-        self.session.is_replicated |= nested.ordered.is_some();
+
         let (mut out, now) = (Vec::new(), self.clock.now());
         for call in nested.leaving() {
             let Leaving { index, server, .. } = call;
-            let sent = self
-                .session
-                .invoke_as(server, call.number, call.bytes, now, &mut out);
+            let sent = match call.number {
+                Some(numbered) => self
+                    .session
+                    .invoke_as(server, numbered, call.bytes, now, &mut out),
+                None => self
+                    .session
+                    .invoke(server, Kind::Construction, call.bytes, now, &mut out),
+            };
             if let Some(call) = nested.calls.get_mut(index) {
                 call.sent = Some(sent);
             }
@@ -513,6 +521,7 @@ impl Client {
         self.nested = nested.take();
         let result = operation(self);
         *nested = self.nested.take();
+        nested.iter_mut().for_each(|nested| nested.note(&result));
         result
     }
 
@@ -521,7 +530,7 @@ impl Client {
     pub(super) fn is_stopped(&self) -> bool {
         self.nested
             .as_ref()
-            .is_some_and(|nested| nested.gate.is_closed() || nested.is_overtaken())
+            .is_some_and(|nested| nested.is_closed() || nested.is_overtaken())
     }
 
     /// The time of now, as the method sees it.

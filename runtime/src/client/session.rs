@@ -5,21 +5,24 @@
 //! the session look elsewhere sends all of them again, which their numbers make harmless. Reads are
 //! not in that sequence: one goes outside of it only while nothing in it is unanswered, and nothing
 //! in it goes while reads are, so that the order of the program holds. A server counts as
-//! unavailable only after no leader with a quorum has spoken of it for a configured time.
+//! unavailable only after no leader with a quorum has spoken of it for a configured time, and
+//! every host has been tried.
 
+mod failure;
 mod patience;
 mod silence;
 mod stream;
 #[cfg(test)]
 mod tests;
 
-use crate::client::{CallError, Reply, Ticket, UnknownCall};
+use crate::client::{CallError, Reply, Ticket};
 use crate::clock::Time;
-use crate::identity::{HostId, HostInfo, ServerId};
+use crate::identity::{Caller, HostId, HostInfo, ServerId, random_bits_of};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
+use failure::{failed, outcome_of, refused};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use stream::{GivenUp, Numbers, Stream, StreamKey};
+use stream::{Numbers, Origin, Stream, StreamKey};
 
 /// Silence after which a leader is asked whether it still works on a request.
 const PROBE: Duration = Duration::from_millis(200);
@@ -37,6 +40,17 @@ pub(super) enum Kind {
     Change,
     /// It changes nothing.
     Read,
+}
+
+/// The identity that a journal gives to a nested call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Numbered {
+    pub session: u128,
+    pub sequence: u64,
+    /// Replies up to this number may be forgotten.
+    pub acknowledged: u64,
+    /// Whether an earlier leader or another replica may have sent the call.
+    pub is_shared: bool,
 }
 
 /// A message to send.
@@ -61,8 +75,10 @@ pub(super) struct Session {
     /// Deleted by this session: calls fail here, whether or not their hosts know it already.
     deleted: BTreeSet<ServerId>,
     driven: Time,
-    /// Other replicas send the same requests: one that never left here may be executed.
-    pub(super) is_replicated: bool,
+    /// The highest generation that a host has told it; 0 before that.
+    generation: u64,
+    /// The servers that have refused a journal's session: that session, and the generation they admit.
+    pub(super) expired: BTreeMap<ServerId, (u128, u64)>,
 }
 
 struct TicketState {
@@ -86,7 +102,8 @@ impl Session {
             connected: BTreeSet::new(),
             deleted: BTreeSet::new(),
             driven: now,
-            is_replicated: false,
+            generation: 0,
+            expired: BTreeMap::new(),
         }
     }
 
@@ -106,19 +123,9 @@ impl Session {
         self.known = hosts.to_vec();
     }
 
-    /// Goes on as the session with this identity, which numbers its requests itself.
-    pub(super) fn adopt(&mut self, id: u128) {
-        if self.id == id {
-            return;
-        }
-        self.id = id;
-        // What was invoked before and is not answered goes on under its own session.
-        let before = std::mem::take(&mut self.streams).into_iter();
-        let busy = before.filter(|(_, stream)| !stream.is_idle());
-        self.streams.extend(busy.map(|(key, stream)| {
-            let numbers = Numbers::Of(stream.session);
-            (StreamKey { numbers, ..key }, stream)
-        }));
+    /// New streams have at least this generation.
+    pub(super) fn advance_to(&mut self, generation: u64) {
+        self.generation = self.generation.max(generation);
     }
 
     /// Queues a call.
@@ -130,29 +137,46 @@ impl Session {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) -> Ticket {
-        let numbers = match kind {
-            Kind::Construction => Numbers::Construction,
-            Kind::Change | Kind::Read => Numbers::Own,
+        let (numbers, origin) = match kind {
+            Kind::Construction => (Numbers::Construction, Origin::Shared),
+            Kind::Change | Kind::Read => (Numbers::Own, Origin::Own),
         };
-        self.queue((StreamKey { server, numbers }, kind), None, call, now, out)
+        self.queue(
+            (StreamKey { server, numbers }, kind, origin),
+            None,
+            call,
+            now,
+            out,
+        )
     }
 
-    /// Queues a call of an adopted session: with its number, and the one up to which replies may be
-    /// forgotten. The one request that a new server also sends to itself has none.
+    /// Queues a nested call.
     pub(super) fn invoke_as(
         &mut self,
         server: ServerId,
-        number: Option<(u64, u64)>,
+        numbered: Numbered,
         call: Vec<u8>,
         now: Time,
         out: &mut Vec<Outgoing>,
     ) -> Ticket {
-        let numbers = match number {
-            None => Numbers::Construction,
-            Some(_) => Numbers::Own,
-        };
+        let numbers = Numbers::Journal(numbered.session);
         let key = StreamKey { server, numbers };
-        self.queue((key, Kind::Change), number, call, now, out)
+        if !self.streams.contains_key(&key) {
+            // What was invoked under an earlier session goes on until it is answered.
+            let is_replaced = |old: &StreamKey| {
+                matches!(old.numbers, Numbers::Journal(session)
+                if old.server == server || random_bits_of(session) != random_bits_of(numbered.session))
+            };
+            self.streams
+                .retain(|old, stream| !is_replaced(old) || !stream.is_idle());
+        }
+        let origin = if numbered.is_shared {
+            Origin::Shared
+        } else {
+            Origin::Own
+        };
+        let number = Some((numbered.sequence, numbered.acknowledged));
+        self.queue((key, Kind::Change, origin), number, call, now, out)
     }
 
     /// Queues a call that does nothing, under the number of one of that session whose outcome is
@@ -167,7 +191,13 @@ impl Session {
     ) -> Ticket {
         let numbers = Numbers::Of(session);
         let key = StreamKey { server, numbers };
-        self.queue((key, Kind::Change), Some(number), call, now, out)
+        self.queue(
+            (key, Kind::Change, Origin::Shared),
+            Some(number),
+            call,
+            now,
+            out,
+        )
     }
 
     /// Drops the streams of other sessions, unless requests of theirs are still in flight.
@@ -191,7 +221,7 @@ impl Session {
 
     fn queue(
         &mut self,
-        (key, kind): (StreamKey, Kind),
+        (key, kind, origin): (StreamKey, Kind, Origin),
         number: Option<(u64, u64)>,
         call: Vec<u8>,
         now: Time,
@@ -204,11 +234,11 @@ impl Session {
             forgotten: false,
         };
         self.tickets.insert(ticket, state);
-        if self.deleted.contains(&key.server) {
-            self.answer(ticket, Err(was_deleted(key.server)));
-            return ticket;
-        }
-        let (home, session) = (self.home, key.session(self.id));
+        let own = match self.generation {
+            0 => self.id,
+            generation => Caller::Program.session(generation, random_bits_of(self.id)),
+        };
+        let (home, session) = (self.home, key.session(own));
         let stream = self
             .streams
             .entry(key)
@@ -216,8 +246,10 @@ impl Session {
         if let Some((number, settled)) = number {
             stream.number_from(number, settled);
         }
-        stream.push(ticket, kind, call, now);
-        if self.connected.contains(&stream.target) && stream.retry_at.is_none() {
+        stream.push(ticket, (kind, origin), call, now);
+        if self.deleted.contains(&key.server) {
+            self.deleted(&[key.server]);
+        } else if self.connected.contains(&stream.target) && stream.retry_at.is_none() {
             stream.send_more(key.server, out);
         }
         ticket
@@ -227,13 +259,27 @@ impl Session {
     pub(super) fn deleted(&mut self, servers: &[ServerId]) {
         for server in servers {
             self.deleted.insert(*server);
-            for numbers in [Numbers::Own, Numbers::Construction] {
-                let server = *server;
-                let stream = self.streams.remove(&StreamKey { server, numbers });
-                let given_up = stream.map(|mut stream| stream.fail_all(0, false));
+            let first = StreamKey {
+                server: *server,
+                numbers: Numbers::Own,
+            };
+            let keys = self.streams.range(first..).map(|(key, _)| *key);
+            let keys: Vec<StreamKey> = keys.take_while(|key| key.server == *server).collect();
+            for key in keys {
+                let given_up = self
+                    .streams
+                    .remove(&key)
+                    .map(|mut stream| stream.fail_all(0));
                 for given_up in given_up.unwrap_or_default() {
                     let why = format!("{server} was deleted");
-                    self.answer(given_up.ticket, Err(failed(server, given_up, why)));
+                    let error = match key.numbers {
+                        // Whoever settles a call learns that nobody knows it any more.
+                        Numbers::Of(_) => CallError::ServerFailed(why),
+                        Numbers::Own | Numbers::Construction | Numbers::Journal(_) => {
+                            failed(*server, given_up, why)
+                        }
+                    };
+                    self.answer(given_up.ticket, Err(error));
                 }
             }
         }
@@ -291,27 +337,25 @@ impl Session {
                     self.send_held(key, now, out);
                 }
             }
-            ToClient::Refused { request, why } => {
-                let fresh = self.fresh(now);
-                if let Some((key, stream)) = find(&mut self.streams, request) {
-                    if why == Refusal::Forgotten && stream.begin_anew(fresh) {
-                        stream.send_all(key.server, now, out);
-                        return;
-                    }
-                    let unknown = stream.is_unknown(request.id.sequence, why);
-                    // Who settles a call learns that nobody knows it any more.
-                    let unknown = unknown.filter(|_| !matches!(key.numbers, Numbers::Of(_)));
-                    self.take_answer(request, Err(refused(request, why, unknown)), now, out);
-                }
-            }
-            ToClient::TooLarge { request, why } => {
-                self.take_answer(request, Err(CallError::Invalid(why)), now, out);
-            }
+            ToClient::Refused { request, why } => self.refuse(request, why, now, out),
+            ToClient::Expired {
+                request,
+                generation,
+            } => self.expire(request, generation, now, out),
             ToClient::Redirect {
                 request,
                 leader,
                 hosts,
-            } => self.redirect(from, request, (leader, hosts), now, out),
+                is_untaken,
+            } => {
+                if is_untaken && let Some((_, stream)) = find(&mut self.streams, request) {
+                    stream.was_not_taken(request.id.sequence);
+                }
+                self.redirect(from, request, (leader, hosts), now, out);
+            }
+            ToClient::TooLarge { request, why } => {
+                self.take_answer(request, Err(CallError::Invalid(why)), now, out);
+            }
             ToClient::Working { request } => {
                 if let Some((_, stream)) = find(&mut self.streams, request) {
                     stream.heard(now);
@@ -332,6 +376,51 @@ impl Session {
             | ToClient::Backup { .. }
             | ToClient::Compacted { .. } => {}
         }
+    }
+
+    fn refuse(&mut self, request: ServerRequest, why: Refusal, now: Time, out: &mut Vec<Outgoing>) {
+        if let Some((key, stream)) = find(&mut self.streams, request) {
+            let unknown = stream.is_unknown(request.id.sequence, why);
+            // Whoever settles a call learns that nobody knows it any more.
+            let unknown = unknown.filter(|_| !matches!(key.numbers, Numbers::Of(_)));
+            self.take_answer(request, Err(refused(request, why, unknown)), now, out);
+        }
+    }
+
+    /// The server does not admit a request's session. Later requests have a new one, and so do the
+    /// waiting ones if none of them can have been executed.
+    fn expire(
+        &mut self,
+        request: ServerRequest,
+        generation: u64,
+        now: Time,
+        out: &mut Vec<Outgoing>,
+    ) {
+        let Some((key, stream)) = find(&mut self.streams, request) else {
+            return;
+        };
+        match key.numbers {
+            // An earlier request may be about to commit. Its own answer decides.
+            Numbers::Own if !stream.is_first(request.id.sequence) => {
+                return stream.was_not_taken(request.id.sequence);
+            }
+            Numbers::Own => {
+                let generation = generation.max(self.generation);
+                if stream.begin_anew(generation) {
+                    return stream.send_all(key.server, now, out);
+                }
+                for given_up in stream.fail_all(generation) {
+                    let why = format!("{} has forgotten this session", key.server);
+                    self.answer(given_up.ticket, Err(failed(key.server, given_up, why)));
+                }
+                return;
+            }
+            Numbers::Journal(session) => {
+                drop(self.expired.insert(key.server, (session, generation)))
+            }
+            Numbers::Construction | Numbers::Of(_) => {}
+        }
+        self.refuse(request, Refusal::Forgotten, now, out);
     }
 
     /// Another host leads. One redirection moves the whole stream; what the old target says later
@@ -418,7 +507,6 @@ impl Session {
     pub(super) fn tick(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         let pause = now.since(self.driven);
         self.driven = now;
-        let fresh = self.fresh(now);
         let mut given_up = Vec::new();
         for (key, stream) in &mut self.streams {
             if stream.is_idle() {
@@ -427,12 +515,10 @@ impl Session {
             if pause > OWN_PAUSE {
                 stream.grant(pause, now);
             }
-            if now.since(stream.alive) > self.unavailable_after {
-                let settles = matches!(key.numbers, Numbers::Of(_));
+            let is_overdue = now.since(stream.alive) > self.unavailable_after;
+            if is_overdue && !stream.try_another(&self.hosts, now) {
                 let reason = silence::reason(stream, &self.known);
-                let all = stream
-                    .fail_all(fresh, settles || self.is_replicated)
-                    .into_iter();
+                let all = stream.fail_all(self.generation).into_iter();
                 given_up.extend(all.map(|given_up| (given_up, key.server, reason.clone())));
             } else if stream.retry_at.is_some_and(|at| at <= now) {
                 stream.retry_at = None;
@@ -456,14 +542,6 @@ impl Session {
             let why = format!("{server} has been unavailable for more than {seconds} s: {reason}");
             self.answer(given_up.ticket, Err(failed(server, given_up, why)));
         }
-    }
-
-    /// A new identity for requests after those whose outcome is unknown: higher than all before, as
-    /// sessions must be, and as random.
-    fn fresh(&self, now: Time) -> u128 {
-        let random = self.id & u128::from(u64::MAX);
-        let time = u128::from(now.nanos().unsigned_abs());
-        (time << 64 | random).max(self.id + (1 << 64))
     }
 
     /// The program was away until now: the cluster is not to blame for that time.
@@ -513,67 +591,14 @@ fn find(
     request: ServerRequest,
 ) -> Option<(StreamKey, &mut Stream)> {
     let ServerRequest { server, id } = request;
-    let all = [Numbers::Of(id.session), Numbers::Own, Numbers::Construction];
+    let all = [
+        Numbers::Of(id.session),
+        Numbers::Journal(id.session),
+        Numbers::Own,
+        Numbers::Construction,
+    ];
     let mut keys = all.map(|numbers| StreamKey { server, numbers }).into_iter();
     let has = |stream: &Stream| stream.session == id.session && stream.has(id.sequence);
     let key = keys.find(|key| streams.get(key).is_some_and(has))?;
     streams.get_mut(&key).map(|stream| (key, stream))
-}
-
-/// What a request that was given up is told.
-fn failed(server: ServerId, given_up: GivenUp, why: String) -> CallError {
-    match given_up.unknown {
-        None => CallError::ServerFailed(why),
-        Some((id, since)) => {
-            let request = ServerRequest { server, id };
-            let call = UnknownCall { request, since };
-            CallError::OutcomeUnknown { call, why }
-        }
-    }
-}
-
-/// Decodes a reply, whose first byte says how the call ended.
-fn outcome_of(mut reply: Vec<u8>) -> Option<Result<Reply, CallError>> {
-    let how = *reply.first()?;
-    reply.drain(..1);
-    Some(match how {
-        0 | 1 => Ok(Reply {
-            raised: how == 1,
-            body: reply.into(),
-        }),
-        _ => Err(CallError::Never),
-    })
-}
-
-fn refused(request: ServerRequest, why: Refusal, unknown: Option<u64>) -> CallError {
-    let server = request.server;
-    let why = match why {
-        Refusal::Deleted | Refusal::Interrupted => format!("{server} was deleted"),
-        Refusal::StateLost => {
-            format!("{server} lost its state, which was not durable, when its host restarted")
-        }
-        Refusal::Reentrant => return CallError::Reentrant(server),
-        Refusal::Forgotten => format!("{server} has forgotten this session"),
-        Refusal::NotAllowed => {
-            let why = "a program's key is not enough for this: do it on a host";
-            return CallError::Invalid(why.to_owned());
-        }
-        Refusal::TooLarge | Refusal::NeedsCommand => {
-            return CallError::Invalid(format!(
-                "a call to {server} has larger arguments, a larger reply or larger effects than a \
-                 message holds"
-            ));
-        }
-    };
-    match unknown {
-        None => CallError::ServerFailed(why),
-        Some(since) => {
-            let call = UnknownCall { request, since };
-            CallError::OutcomeUnknown { call, why }
-        }
-    }
-}
-
-fn was_deleted(server: ServerId) -> CallError {
-    CallError::ServerFailed(format!("{server} was deleted"))
 }

@@ -10,8 +10,8 @@ pub use gate::StepGate;
 
 use super::replica::ClientId;
 use crate::call::{Call, SETTLE, with_names};
-use crate::client::{Connector, Nested};
-use crate::identity::{HostId, ServerId};
+use crate::client::{CallError, Connector, Nested};
+use crate::identity::{Caller, HostId, ServerId};
 use crate::limits::CallLimits;
 use crate::object::{self, EFFECT_BYTES_MAX, Environment, Execution, Service, Verdict};
 use crate::protocol::{self, Bytes, Journaled, Step, Ticket};
@@ -179,6 +179,10 @@ impl Job {
                 self.environment.connector = Some(connector.clone());
                 let execution = self.service.execute(call.body, &self.environment);
                 connector.finish();
+                if connector.has_diverged() {
+                    self.service.undo();
+                    return self.instead(object::raised(&CallError::Diverged.to_string()));
+                }
                 self.within_a_command(call.body, execution)
             }
             Err(why) => self.instead(object::raised(&why)),
@@ -195,7 +199,7 @@ impl Job {
         let Environment {
             now, seed, host, ..
         } = self.environment;
-        let session = u128::from(now.unsigned_abs()) << 64 | u128::from(seed);
+        let session = Caller::Server.session(self.server.0, seed);
         let (_, has_names) = with_names(method);
         let nested = Nested::begin(journal.told.map(|told| *told), session, journal.gate)?;
         if journal.is_stamped {
@@ -203,7 +207,7 @@ impl Job {
         }
         let nested = nested.of_first_release(!has_names);
         let connector = connector.for_execution(nested);
-        let text = |error: crate::client::CallError| error.to_string();
+        let text = |error: CallError| error.to_string();
         let code = self.code;
         if has_names && connector.drawn(|| code).map_err(text)? != code {
             self.is_left_open = true;

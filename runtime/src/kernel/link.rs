@@ -34,7 +34,7 @@ impl Link {
         for address in addresses {
             let greeted = Self::open(*address, access, name).and_then(|mut link| {
                 let (me, hosts) = link.wait(ANSWER, |message| match message {
-                    ToClient::Hosts { me, hosts } => Some((me, hosts)),
+                    ToClient::Hosts { me, hosts, .. } => Some((me, hosts)),
                     _ => None,
                 })?;
                 access.list(Listed::of(&hosts));

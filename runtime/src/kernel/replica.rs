@@ -34,7 +34,7 @@ use super::tally::Tally;
 use crate::call::{Call, FirstCalls, is_read_only};
 use crate::client::Connector;
 use crate::clock::Time;
-use crate::identity::{HostId, ServerId};
+use crate::identity::{Caller, HostId, ServerId};
 use crate::message::{Refusal, ServerRequest, ToClient};
 use crate::object::Service;
 use crate::protocol::{
@@ -100,6 +100,8 @@ pub struct Replica {
     waiting: BTreeMap<RequestId, (ClientId, Time)>,
     /// Who sent the same requests before: the other replicas of a caller.
     also_waiting: BTreeMap<RequestId, BTreeSet<ClientId>>,
+    /// The request that the machine is being handed, until its first outputs are distributed.
+    arriving: Option<RequestId>,
     wake: Time,
     issued: u64,
     hashes: Hashes,
@@ -169,6 +171,7 @@ impl Replica {
             outputs: Vec::new(),
             waiting: BTreeMap::new(),
             also_waiting: BTreeMap::new(),
+            arriving: None,
             wake: Time::NEVER,
             issued: 0,
             hashes: Hashes::default(),
@@ -349,6 +352,7 @@ impl Replica {
                 request: self.named(id),
                 leader: self.leader(),
                 hosts: self.entry.hosts.clone(),
+                is_untaken: true,
             };
             around.effects.push(Effect::ToClient {
                 to: client,
@@ -363,6 +367,7 @@ impl Replica {
         }
         self.log_call(id, around, |server| format!("arrives for {server}"));
         self.oversized = Oversized::arguments(&request.call);
+        self.arriving = Some(id);
         self.step(Input::Request(request), around)
     }
 
@@ -387,6 +392,7 @@ impl Replica {
                 request,
                 leader: status.leader.map(|device| HostId(device.0)),
                 hosts: self.entry.hosts.clone(),
+                is_untaken: false,
             },
         };
         around.effects.push(Effect::ToClient {
@@ -413,6 +419,7 @@ impl Replica {
                 request: self.named(id),
                 leader: None,
                 hosts: self.entry.hosts.clone(),
+                is_untaken: false,
             };
             effects.push(Effect::ToClient {
                 to: client,
@@ -453,6 +460,11 @@ impl Replica {
     pub(super) fn is_ahead_of(&self, entry: &Entry) -> bool {
         let group = entry.group.as_ref();
         group.is_some_and(|group| self.machine.status().round > group.active.number)
+    }
+
+    /// The generation from which it admits new sessions of programs.
+    pub(super) fn next_generation(&self) -> u64 {
+        self.machine.next_generation(Caller::Program)
     }
 
     /// Who leads, as far as is known here.

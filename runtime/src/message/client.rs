@@ -105,10 +105,15 @@ impl Wire for ToClient {
     const BYTES_MIN: usize = 1;
     fn write(&self, to: &mut Writer) {
         match self {
-            Self::Hosts { me, hosts } => {
+            Self::Hosts {
+                me,
+                hosts,
+                generation,
+            } => {
                 to.u8(0);
                 me.write(to);
                 hosts.write(to);
+                to.varint(*generation);
             }
             Self::Reply { request, reply } => {
                 to.u8(1);
@@ -119,11 +124,21 @@ impl Wire for ToClient {
                 request,
                 leader,
                 hosts,
+                is_untaken,
             } => {
                 to.u8(2);
                 request.write(to);
                 leader.write(to);
                 hosts.write(to);
+                to.bool(*is_untaken);
+            }
+            Self::Expired {
+                request,
+                generation,
+            } => {
+                to.u8(11);
+                request.write(to);
+                to.varint(*generation);
             }
             Self::Refused { request, why } => {
                 to.u8(3);
@@ -172,6 +187,7 @@ impl Wire for ToClient {
             0 => Ok(Self::Hosts {
                 me: from.value()?,
                 hosts: from.value()?,
+                generation: from.varint()?,
             }),
             1 => Ok(Self::Reply {
                 request: from.value()?,
@@ -181,6 +197,7 @@ impl Wire for ToClient {
                 request: from.value()?,
                 leader: from.value()?,
                 hosts: from.value()?,
+                is_untaken: from.bool()?,
             }),
             3 => Ok(Self::Refused {
                 request: from.value()?,
@@ -208,6 +225,10 @@ impl Wire for ToClient {
             10 => Ok(Self::Compacted {
                 data_bytes: from.u64()?,
                 skipped: from.value()?,
+            }),
+            11 => Ok(Self::Expired {
+                request: from.value()?,
+                generation: from.varint()?,
             }),
             _ => Err(WireError::BadTag("kernel message")),
         }

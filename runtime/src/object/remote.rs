@@ -25,7 +25,7 @@ use std::time::Duration;
 pub(crate) fn raising<T>(result: Result<T, CallError>) -> Outcome<T> {
     match result {
         Ok(value) => Ok(value),
-        Err(CallError::Stopped) => Err(Raised::stopped()),
+        Err(CallError::Stopped | CallError::Diverged) => Err(Raised::stopped()),
         Err(error) => {
             let kind = match &error {
                 CallError::ResourceExhausted(_) | CallError::Invalid(_) => {
@@ -420,6 +420,7 @@ pub(crate) fn start_encoded<T: Class>(
     if spec.count == 0 {
         return Ok(Ref::group(Vec::new()));
     }
+    let class = class_number::<T>(cx)?;
     let connector = cx.connector()?.clone();
     match connector.with(|client| create(client, &spec)) {
         Err(CallError::Raised(body)) => {
@@ -430,7 +431,6 @@ pub(crate) fn start_encoded<T: Class>(
         }
         other => {
             let servers = raising(other)?.into_iter();
-            let class = class_number::<T>(cx)?;
             let item = |id| Item::Server(Server { id, class });
             Ok(Ref::group(servers.map(item).collect()))
         }

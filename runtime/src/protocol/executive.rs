@@ -85,6 +85,7 @@ use super::journal::Journal;
 use super::sessions::Sessions;
 use super::stable::Stable;
 use crate::clock::Time;
+use crate::identity::Caller;
 use crate::protocol::{
     Bytes, Device, Footprint, Input, MayLead, Number, Output, Protocol, Role, Status,
 };
@@ -396,6 +397,10 @@ impl Executive {
 }
 
 impl Protocol for Executive {
+    fn next_generation(&self, caller: Caller) -> u64 {
+        self.sessions.next_generation(caller)
+    }
+
     fn snapshot(&self) -> Option<(Number, Vec<Part>)> {
         self.snapshots.latest()
     }

@@ -38,11 +38,13 @@ impl Journal {
         }
     }
 
-    /// The servers that were called do not know this session any more: unless a method is still to
-    /// be ended, the next one calls them under another.
+    /// The servers that were called do not know this session any more: the next method that begins
+    /// calls them under another.
     pub(super) fn begin_session(&mut self) {
         if self.open.is_none() {
             *self = Journal::default();
+        } else {
+            Arc::make_mut(&mut self.last).insert(Step::ENDED, 1);
         }
     }
 

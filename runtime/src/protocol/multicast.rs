@@ -65,6 +65,7 @@ use super::recovered::{Damaged, Recovered};
 use super::stable::Stable;
 use super::{Bytes, Device, Footprint, Input, MayLead, Number, Output, Protocol, Role, Status};
 use crate::clock::Time;
+use crate::identity::Caller;
 use crate::wire::{Part, Wire};
 
 /// No packet of an [`Output::Multicast`] is larger.
@@ -401,6 +402,10 @@ impl Protocol for Logical {
             history_bytes: self.store.history_bytes(),
             waiting_bytes: self.waiting_bytes(),
         }
+    }
+
+    fn next_generation(&self, caller: Caller) -> u64 {
+        self.vote.executed.sessions.next_generation(caller)
     }
 
     fn snapshot(&self) -> Option<(Number, Vec<Part>)> {

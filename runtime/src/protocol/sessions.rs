@@ -3,26 +3,42 @@
 //! Only issued commands enter it, in order, so it is equal on all replicas at equal number. A
 //! session's requests are executed in the order of their numbers without gaps (a number that the
 //! client gave up is one that it acknowledged), so one highest number says what was executed;
-//! replies are kept until the client acknowledges them. When there are too many sessions, those
-//! that were idle for longest are forgotten, all at once a part of them so that it costs little,
-//! and their identifiers can never be opened again.
+//! replies are kept until the client acknowledges them. When the replies are too
+//! large, those of the idlest sessions are dropped, and the sessions go on. When there are too many
+//! sessions, the idlest are forgotten, and their ids can never be opened again.
 
 use std::collections::{BTreeMap, VecDeque};
 
+use crate::identity::{Caller, generation_of};
 use crate::protocol::{Bytes, Number, RequestId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// The part of the sessions that is forgotten at once is one over this.
 const EVICTED_PART: usize = 8;
+/// A restore skips this many generations: more than the old cluster can have used since the backup.
+const GENERATIONS_SKIPPED: u64 = 1 << 40;
+/// The `acknowledged` of a server's session that a restore has ended.
+const RETIRED: u64 = u64::MAX;
+/// Precedes the watermarks. In the tables of earlier releases, an option byte stands here.
+const WITH_WATERMARKS: u8 = 2;
 
 /// What the table may hold; beyond it, sessions are forgotten.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SessionLimits {
-    /// At most so many sessions.
+    /// Maximum number of sessions: of programs, and again of servers.
     pub count: usize,
     /// At most so many bytes of answers that nobody has acknowledged, besides those of the latest
     /// session.
     pub bytes: usize,
+}
+
+/// The way in which the table makes room for replies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Eviction {
+    /// It drops the replies of the idlest sessions.
+    Replies,
+    /// It forgets those sessions. Release 0.2.0 did that, so the replay of its calls must.
+    Sessions,
 }
 
 /// An execution that has ended.
@@ -40,8 +56,10 @@ pub struct Answer {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Sessions {
     sessions: BTreeMap<u128, Session>,
-    /// The highest identifier of a forgotten session.
-    forgotten: Option<u128>,
+    /// The highest id of a forgotten session, for each kind of [`Caller`].
+    forgotten: [Option<u128>; 3],
+    /// Number of sessions that belong to servers.
+    servers: usize,
     /// How many bytes the kept answers have.
     bytes: usize,
 }
@@ -97,13 +115,16 @@ impl Sessions {
         let Some(session) = self.sessions.get(&id.session) else {
             // One with an identifier above all forgotten ones was never here: nothing of it was
             // executed.
-            let opens = self.forgotten.is_none_or(|last| id.session > last);
+            let opens = self.watermark(Caller::of(id.session)) < Some(id.session);
             return if opens {
                 Known::New { executed: 0 }
             } else {
                 Known::UnknownSession
             };
         };
+        if session.acknowledged == RETIRED {
+            return Known::UnknownSession;
+        }
         if id.sequence <= session.acknowledged {
             return Known::Trimmed;
         }
@@ -124,11 +145,38 @@ impl Sessions {
         }
     }
 
+    /// A generation above those of all sessions of this kind that the table has seen.
+    #[must_use]
+    pub fn next_generation(&self, caller: Caller) -> u64 {
+        let all = caller.session(0, 0)..=caller.session(u64::MAX, u64::MAX);
+        let newest = self.sessions.range(all).next_back().map(|(id, _)| *id);
+        newest.max(self.watermark(caller)).map_or(0, generation_of) + 1
+    }
+
+    fn watermark(&self, caller: Caller) -> Option<u128> {
+        self.forgotten.get(caller as usize).copied().flatten()
+    }
+
+    fn raise_watermark(&mut self, id: u128) {
+        if let Some(watermark) = self.forgotten.get_mut(Caller::of(id) as usize) {
+            *watermark = (*watermark).max(Some(id));
+        }
+    }
+
     /// Enters an issued execution of the command with this number.
-    pub fn enter(&mut self, number: Number, entry: &Answer, limits: SessionLimits) {
-        let reply = &entry.reply;
-        if !self.sessions.contains_key(&entry.id.session) && self.sessions.len() >= limits.count {
-            self.forget_idle();
+    pub fn enter(
+        &mut self,
+        number: Number,
+        entry: &Answer,
+        limits: SessionLimits,
+        eviction: Eviction,
+    ) {
+        let (reply, id) = (&entry.reply, entry.id.session);
+        if !self.sessions.contains_key(&id) {
+            if self.count_like(id) >= limits.count {
+                self.forget_idle(id);
+            }
+            self.servers += usize::from(is_server(id));
         }
         let session = self.sessions.entry(entry.id.session).or_default();
         session.acknowledged = session.acknowledged.max(entry.acknowledged);
@@ -146,42 +194,97 @@ impl Sessions {
                 .push_back((entry.id.sequence, Bytes::clone(reply)));
         }
         session.last_used = session.last_used.max(number);
-        while self.bytes > limits.bytes && self.sessions.len() > 1 {
-            self.forget_idle();
+        while self.bytes > limits.bytes {
+            let has_made_room = match eviction {
+                Eviction::Replies => self.drop_idle_replies(id),
+                Eviction::Sessions => self.sessions.len() > 1 && self.forget_idle(id),
+            };
+            if !has_made_room {
+                break;
+            }
         }
     }
 
-    /// Forgets all sessions with an identifier below this one, but for those by which servers were
-    /// constructed: these are no clients'.
-    pub fn forget_before(&mut self, opened: u128) {
-        let is_known = |id: &u128| *id >= opened || *id <= u128::from(u64::MAX);
-        self.sessions.retain(|id, _| is_known(id));
-        self.bytes = self.sessions.values().map(Session::bytes).sum();
-        self.forgotten = self.forgotten.max(opened.checked_sub(1));
+    /// Ends all sessions, for a restore: their callers may have gone on since the backup. Programs
+    /// are admitted again far above `generation`, which is the next one of the backup's directory.
+    pub fn end_all(&mut self, generation: u64) {
+        // These are the sessions by which servers were constructed.
+        let is_kept = |id: u128| id <= u128::from(u64::MAX) || is_server(id);
+        let ended: Vec<u128> = self.sessions.keys().copied().collect();
+        let ended = ended.into_iter().filter(|id| !is_kept(*id));
+        ended.for_each(|id| self.forget(id));
+        // The generation of a server says nothing about when its session began.
+        for (_, session) in self.sessions.range_mut(Caller::Server.session(0, 0)..) {
+            self.bytes -= session.bytes();
+            session.replies.clear();
+            session.acknowledged = RETIRED;
+        }
+        let skipped = generation.saturating_add(GENERATIONS_SKIPPED);
+        self.raise_watermark(Caller::Program.session(skipped, u64::MAX));
     }
 
-    /// Forgets the sessions that were idle for longest.
-    fn forget_idle(&mut self) {
-        let mut idle: Vec<(Number, u128)> = self
+    /// The number of sessions that share a limit with this one.
+    fn count_like(&self, id: u128) -> usize {
+        if is_server(id) {
+            self.servers
+        } else {
+            self.sessions.len() - self.servers
+        }
+    }
+
+    /// The idlest part of the sessions that match; at least one, if any does.
+    fn idlest(&self, matches: impl Fn(u128, &Session) -> bool) -> Vec<u128> {
+        let all = self
             .sessions
             .iter()
-            .map(|(id, session)| (session.last_used, *id))
-            .collect();
+            .filter(|(id, session)| matches(**id, session));
+        let mut idle: Vec<(Number, u128)> =
+            all.map(|(id, session)| (session.last_used, *id)).collect();
         idle.sort_unstable();
-        idle.truncate((self.sessions.len() / EVICTED_PART).max(1));
-        for (_, id) in idle {
-            let session = self.sessions.remove(&id).unwrap_or_default();
+        idle.truncate((idle.len() / EVICTED_PART).max(1));
+        idle.into_iter().map(|(_, id)| id).collect()
+    }
+
+    /// Forgets the idlest sessions that share a limit with this one; returns whether there were any.
+    fn forget_idle(&mut self, like: u128) -> bool {
+        let idle = self.idlest(|id, _| is_server(id) == is_server(like));
+        idle.iter().for_each(|id| self.forget(*id));
+        !idle.is_empty()
+    }
+
+    fn forget(&mut self, id: u128) {
+        if let Some(session) = self.sessions.remove(&id) {
             self.bytes -= session.bytes();
-            self.forgotten = self.forgotten.max(Some(id));
+            self.servers -= usize::from(is_server(id));
+            self.raise_watermark(id);
         }
     }
+
+    /// Drops the replies of the idlest other sessions; returns whether there were any.
+    fn drop_idle_replies(&mut self, latest: u128) -> bool {
+        let idle = self.idlest(|id, session| id != latest && !session.replies.is_empty());
+        for id in &idle {
+            if let Some(session) = self.sessions.get_mut(id) {
+                self.bytes -= session.bytes();
+                session.replies = VecDeque::new();
+            }
+        }
+        !idle.is_empty()
+    }
+}
+
+fn is_server(session: u128) -> bool {
+    Caller::of(session) == Caller::Server
 }
 
 impl Wire for Sessions {
     const BYTES_MIN: usize = 2;
 
     fn write(&self, to: &mut Writer) {
-        to.option(self.forgotten, |to, id| to.u128(id));
+        to.u8(WITH_WATERMARKS);
+        for watermark in self.forgotten {
+            to.option(watermark, |to, id| to.u128(id));
+        }
         to.sequence(&self.sessions, |to, (id, session)| {
             to.u128(*id);
             to.varint(session.executed);
@@ -195,7 +298,15 @@ impl Wire for Sessions {
     }
 
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let forgotten = from.option(Reader::u128)?;
+        let forgotten = match from.u8()? {
+            0 => [None; 3],
+            1 => [Some(from.u128()?), None, None],
+            WITH_WATERMARKS => {
+                let mut watermark = || from.option(Reader::u128);
+                [watermark()?, watermark()?, watermark()?]
+            }
+            _ => return Err(WireError::BadTag("session table")),
+        };
         let sessions = from.sequence(20, |from| {
             let id = from.u128()?;
             let session = Session {
@@ -211,6 +322,7 @@ impl Wire for Sessions {
         let sessions: BTreeMap<u128, Session> = sessions.into_iter().collect();
         Ok(Sessions {
             bytes: sessions.values().map(Session::bytes).sum(),
+            servers: sessions.keys().filter(|id| is_server(**id)).count(),
             sessions,
             forgotten,
         })
@@ -218,126 +330,4 @@ impl Wire for Sessions {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn entry(session: u128, sequence: u64, acknowledged: u64) -> Answer {
-        Answer {
-            id: RequestId { session, sequence },
-            acknowledged,
-            reply: Bytes::from(sequence.to_le_bytes()),
-        }
-    }
-
-    fn at_most(count: usize) -> SessionLimits {
-        SessionLimits {
-            count,
-            bytes: usize::MAX,
-        }
-    }
-
-    fn id(session: u128, sequence: u64) -> RequestId {
-        RequestId { session, sequence }
-    }
-
-    #[test]
-    fn a_repetition_gets_the_first_answer_until_it_is_acknowledged() {
-        let mut table = Sessions::default();
-        table.enter(Number(1), &entry(7, 1, 0), at_most(10));
-        let answer = Known::Answered(Bytes::from(1u64.to_le_bytes()));
-        assert_eq!(table.lookup(id(7, 1), 0), answer);
-        assert_eq!(table.lookup(id(7, 2), 0), Known::New { executed: 1 });
-        table.enter(Number(2), &entry(7, 2, 1), at_most(10));
-        assert_eq!(table.lookup(id(7, 1), 0), Known::Trimmed);
-    }
-
-    #[test]
-    fn a_request_that_was_given_up_is_never_run_later() {
-        let mut table = Sessions::default();
-        table.enter(Number(1), &entry(7, 3, 2), at_most(10));
-        assert_eq!(table.lookup(id(7, 2), 0), Known::Trimmed);
-    }
-
-    #[test]
-    fn a_forgotten_session_cannot_be_opened_again() {
-        let mut table = Sessions::default();
-        table.enter(Number(1), &entry(5, 1, 0), at_most(2));
-        table.enter(Number(2), &entry(7, 1, 0), at_most(2));
-        table.enter(Number(3), &entry(9, 1, 0), at_most(2));
-        assert_eq!(table.sessions.len(), 2);
-        assert_eq!(table.lookup(id(5, 1), 0), Known::UnknownSession);
-        assert_eq!(table.lookup(id(8, 1), 0), Known::New { executed: 0 });
-    }
-
-    #[test]
-    fn what_is_done_with_is_told_from_what_is_new() {
-        let mut table = Sessions::default();
-        let new = |executed| Known::New { executed };
-        assert_eq!(table.lookup(id(7, 0), 0), Known::Trimmed);
-        assert_eq!(table.lookup(id(7, 3), 3), Known::Trimmed);
-        assert_eq!(table.lookup(id(7, 4), 3), new(0));
-        table.enter(Number(1), &entry(7, 4, 2), at_most(10));
-        for sequence in [1, 2, 3] {
-            assert_eq!(table.lookup(id(7, sequence), 0), Known::Trimmed);
-        }
-        let answer = Known::Answered(Bytes::from(4u64.to_le_bytes()));
-        assert_eq!(table.lookup(id(7, 4), 0), answer);
-        assert_eq!(table.lookup(id(7, 4), 4), Known::Trimmed);
-        assert_eq!(table.lookup(id(7, 5), 4), new(4));
-        // What is entered again changes nothing.
-        let before = table.clone();
-        table.enter(Number(1), &entry(7, 4, 2), at_most(10));
-        assert_eq!(table, before);
-    }
-
-    /// An eighth at once, of those that were idle for longest; what their answers took is free
-    /// then.
-    #[test]
-    fn sessions_are_forgotten_in_the_order_of_their_last_use() {
-        let mut table = Sessions::default();
-        for session in 1..=16 {
-            let number = Number(session as u64);
-            table.enter(number, &entry(session, 1, 0), at_most(16));
-        }
-        table.enter(Number(17), &entry(1, 2, 0), at_most(16));
-        assert_eq!(table.sessions.len(), 16);
-        table.enter(Number(18), &entry(17, 1, 0), at_most(16));
-        let left: Vec<u128> = table.sessions.keys().copied().collect();
-        let expected: Vec<u128> = [1].into_iter().chain(4..=17).collect();
-        assert_eq!(left, expected);
-        assert_eq!(table.bytes, 16 * 8);
-        assert_eq!(table.lookup(id(3, 2), 0), Known::UnknownSession);
-        // The identifier of one that is still there may be lower than a forgotten one's.
-        assert_eq!(table.lookup(id(1, 3), 0), Known::New { executed: 2 });
-    }
-
-    #[test]
-    fn answers_take_no_more_than_they_may_but_for_those_of_the_latest_session() {
-        let limits = SessionLimits {
-            count: 10,
-            bytes: 16,
-        };
-        let mut table = Sessions::default();
-        let mut sessions = |number, session, sequence| {
-            table.enter(Number(number), &entry(session, sequence, 0), limits);
-            (table.sessions.len(), table.bytes)
-        };
-        assert_eq!(sessions(1, 5, 1), (1, 8));
-        assert_eq!(sessions(2, 6, 1), (2, 16));
-        assert_eq!(sessions(3, 7, 1), (2, 16));
-        assert_eq!(sessions(4, 7, 2), (1, 16));
-        assert_eq!(sessions(5, 7, 3), (1, 24));
-        table.enter(Number(6), &entry(7, 4, 2), limits);
-        assert_eq!(table.bytes, 16);
-    }
-
-    #[test]
-    fn the_table_survives_its_encoding() {
-        let mut table = Sessions::default();
-        table.enter(Number(1), &entry(5, 1, 0), at_most(1));
-        table.enter(Number(2), &entry(7, 1, 0), at_most(1));
-        assert_eq!(Sessions::from_bytes(&table.to_bytes()), Ok(table));
-        let empty = Sessions::default();
-        assert_eq!(empty.to_bytes().len(), Sessions::BYTES_MIN);
-    }
-}
+mod tests;

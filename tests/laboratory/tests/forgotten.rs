@@ -39,6 +39,12 @@ fn too_many_sessions_are_forgotten() {
 }
 
 #[test]
-fn sessions_with_too_many_bytes_of_answers_are_forgotten() {
-    the_first_session_is_forgotten(|config| config.sessions.bytes = 3 * REPLY_BYTES);
+fn a_session_goes_on_after_its_answer_was_dropped() {
+    let settings = |_, config: &mut Config| config.sessions.bytes = 3 * REPLY_BYTES;
+    let mut alone = Group::<Echo>::new(1, 7, settings).started();
+    for session in 1..=4 {
+        assert_eq!(ask(&mut alone, session, 1), Ok(REPLY_BYTES));
+    }
+    assert_eq!(ask(&mut alone, 1, 1), Err(Refusal::Trimmed));
+    assert_eq!(ask(&mut alone, 1, 2), Ok(REPLY_BYTES));
 }

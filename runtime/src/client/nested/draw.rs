@@ -14,6 +14,8 @@ pub(super) enum Draw {
         server: u64,
         number: u64,
         digest: u32,
+        /// The generation of its session, if the server had refused the first one; otherwise 0.
+        generation: u64,
     },
     /// The reply to a call of this execution, counted from 0.
     Replied {
@@ -51,11 +53,15 @@ impl Wire for Draw {
                 server,
                 number,
                 digest,
+                generation,
             } => {
-                to.u8(1);
+                to.u8(if *generation == 0 { 1 } else { 4 });
                 to.varint(*server);
                 to.varint(*number);
                 to.u32(*digest);
+                if *generation != 0 {
+                    to.varint(*generation);
+                }
             }
             Draw::Replied { call, outcome } => {
                 to.u8(2);
@@ -72,10 +78,11 @@ impl Wire for Draw {
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(match from.u8()? {
             0 => Draw::Value(from.bytes()?.to_vec()),
-            1 => Draw::Called {
+            tag @ (1 | 4) => Draw::Called {
                 server: from.varint()?,
                 number: from.varint()?,
                 digest: from.u32()?,
+                generation: if tag == 4 { from.varint()? } else { 0 },
             },
             2 => Draw::Replied {
                 call: from.u32()?,
@@ -115,7 +122,7 @@ fn write_outcome(outcome: &Result<Reply, CallError>, to: &mut Writer) {
         }
         Err(CallError::Never) => to.u8(9),
         // A stopped execution draws nothing more.
-        Err(CallError::UnknownTicket | CallError::Stopped) => to.u8(7),
+        Err(CallError::UnknownTicket | CallError::Stopped | CallError::Diverged) => to.u8(7),
     }
 }
 

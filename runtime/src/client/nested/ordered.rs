@@ -38,9 +38,19 @@ impl Nested {
         };
         ordered.waits = false;
         let index = ordered.taken;
-        let Some(bytes) = self.gate.drawn(index) else {
+        let Some(Step {
+            calls,
+            draws: bytes,
+            ..
+        }) = self.gate.drawn(index)
+        else {
             return Ok(None);
         };
+        let made = calls.iter().filter(|(server, _)| *server < Step::RENEWAL);
+        if !made.eq(&self.fresh_calls()) {
+            return Err(diverged());
+        }
+        self.numbers.renew(&calls);
         self.ordered = Some(Ordered {
             taken: index + 1,
             waits: false,
@@ -64,9 +74,11 @@ impl Nested {
         let mut draws = Writer::new();
         draws.length(taken);
         own.write(&mut draws);
+        let mut calls = self.fresh_calls();
+        calls.append(&mut self.numbers.renewals);
         let step = Step {
-            session: self.session,
-            calls: self.fresh_calls(),
+            session: self.numbers.session,
+            calls,
             draws: draws.into_bytes().into(),
         };
         self.gate.order(step, taken);

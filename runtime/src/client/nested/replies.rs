@@ -21,6 +21,7 @@ impl Client {
             return Ok(known);
         }
         let own = own?;
+        nested.renew_expired(&mut self.session);
         Ok(nested.agree(own.clone())?.unwrap_or(own))
     }
 

@@ -1,6 +1,9 @@
 //! What an execution that is repeated learns and calls.
 
+use super::numbers::{LEGACY_LIFETIME, SERVERS_MAX};
 use super::*;
+use crate::identity::Caller;
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 /// Lets every step through and keeps it.
@@ -57,7 +60,14 @@ fn an_execution_that_is_repeated_draws_the_same_and_makes_the_same_calls() {
     again.call(4, false, b"two".to_vec()).unwrap();
     assert_eq!(again.step(), Ok(None), "the step is in the journal already");
     let numbers = again.leaving().into_iter().map(|call| call.number);
-    assert_eq!(numbers.collect::<Vec<_>>(), [Some((1, 0)), Some((1, 0))]);
+    // The earlier leader may have sent them.
+    let first = Some(Numbered {
+        session: 7,
+        sequence: 1,
+        acknowledged: 0,
+        is_shared: true,
+    });
+    assert_eq!(numbers.collect::<Vec<_>>(), [first, first]);
     again.call(3, false, b"three".to_vec()).unwrap();
     assert_eq!(again.step().unwrap().unwrap().calls, [(3, 2)]);
 }
@@ -82,14 +92,53 @@ fn answers_are_kept_by_others_until_they_are_in_the_journal() {
     }
     nested.step().unwrap();
     nested.leaving();
-    assert_eq!(nested.settled(3), 0);
-    nested.replied(Ticket(FIRST_TICKET + 1), &reply("second"));
-    assert_eq!(nested.settled(3), 0, "the first is open");
-    nested.replied(Ticket(FIRST_TICKET), &reply("first"));
-    assert_eq!(nested.settled(3), 2);
-    nested.replied(Ticket(FIRST_TICKET + 2), &reply("third"));
-    assert_eq!(nested.settled(3), 3);
-    assert_eq!(nested.settled(9), 0, "a server that was never called");
+    let mut acknowledged_after = |replied: u64| {
+        nested.replied(Ticket(FIRST_TICKET + replied), &reply("done"));
+        nested.call(3, false, Vec::new()).unwrap();
+        nested.leaving()[0].number.unwrap().acknowledged
+    };
+    assert_eq!(acknowledged_after(1), 0, "the first is open");
+    assert_eq!(acknowledged_after(0), 2);
+    assert_eq!(acknowledged_after(2), 3);
+}
+
+#[test]
+fn a_callee_that_has_forgotten_the_session_gets_a_new_one_in_this_method_and_the_next() {
+    let own = Caller::Server.session(2, 99);
+    let begin = |journaled| Nested::begin(journaled, own, Arc::<Open>::default()).unwrap();
+    let leaving = |nested: &mut Nested| -> Vec<(u128, u64)> {
+        let numbers = nested.leaving().into_iter().filter_map(|call| call.number);
+        numbers
+            .map(|number| (number.session, number.acknowledged))
+            .collect()
+    };
+    let mut first = begin(None);
+    let mut session = Session::new(1, Duration::MAX, Time::ZERO);
+    first.call(3, false, Vec::new()).unwrap();
+    session.expired = BTreeMap::from([(ServerId(3), (own, 50))]);
+    first.renew_expired(&mut session);
+    first.call(3, false, Vec::new()).unwrap();
+    first.call(4, false, Vec::new()).unwrap();
+    let renewed = Caller::Server.session(50, 99);
+    let expected = [(own, 0), (renewed, 1), (own, 0)];
+    assert_eq!(leaving(&mut first), expected);
+
+    let journaled = Journaled {
+        session: own,
+        ..told(&[&first.step().unwrap().unwrap()])
+    };
+    let mut again = begin(Some(journaled.clone()));
+    for server in [3, 3, 4] {
+        again.call(server, false, Vec::new()).unwrap();
+    }
+    assert_eq!(leaving(&mut again), expected);
+
+    let mut next = begin(Some(Journaled {
+        draws: Vec::new(),
+        ..journaled
+    }));
+    next.call(3, false, Vec::new()).unwrap();
+    assert_eq!(leaving(&mut next), [(renewed, 2)]);
 }
 
 #[test]
@@ -143,12 +192,15 @@ fn a_server_that_called_very_many_begins_a_new_session() {
     assert_eq!((step.session, step.calls.as_slice()), (7, &[(3, 1)][..]));
     let draws = vec![Arc::clone(&step.draws)];
     let again = begin(Some(Journaled { draws, ..journaled }));
-    assert_eq!(again.session, 5, "what is repeated keeps its session");
+    assert_eq!(
+        again.numbers.session, 5,
+        "what is repeated keeps its session"
+    );
 }
 
-/// A session that another server may have forgotten is renewed, but not in the midst of a method.
+/// The rule of release 0.2.0, for the replay of its calls.
 #[test]
-fn a_session_is_renewed_between_methods_after_a_while() {
+fn a_legacy_session_is_renewed_between_methods_after_a_while() {
     let step = {
         let mut first = begin(None);
         first.keep(41_u64).unwrap();
@@ -161,11 +213,17 @@ fn a_session_is_renewed_between_methods_after_a_while() {
             ..told(draws)
         };
         let (fresh, gate) = ((1 + after) << 64, Arc::<Open>::default());
-        Nested::begin(Some(journaled), fresh, gate).unwrap().session
+        Nested::begin(Some(journaled), fresh, gate)
+            .unwrap()
+            .numbers
+            .session
     };
-    assert_eq!(started(&[], RENEWED_AFTER), 1 << 64);
-    assert_eq!(started(&[], RENEWED_AFTER + 1), (2 + RENEWED_AFTER) << 64);
-    assert_eq!(started(&[&step], RENEWED_AFTER + 1), 1 << 64);
+    assert_eq!(started(&[], LEGACY_LIFETIME), 1 << 64);
+    assert_eq!(
+        started(&[], LEGACY_LIFETIME + 1),
+        (2 + LEGACY_LIFETIME) << 64
+    );
+    assert_eq!(started(&[&step], LEGACY_LIFETIME + 1), 1 << 64);
 }
 
 #[test]

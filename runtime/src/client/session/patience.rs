@@ -14,7 +14,7 @@ impl Session {
 
     /// Gives up the requests to a server, which have waited for so long.
     pub(in crate::client) fn give_up(&mut self, server: ServerId, waited: Duration, now: Time) {
-        let (fresh, numbers) = (self.fresh(now), Numbers::Own);
+        let numbers = Numbers::Own;
         let Some(stream) = self.streams.get_mut(&StreamKey { server, numbers }) else {
             return;
         };
@@ -24,7 +24,7 @@ impl Session {
             why = format!("{why}: {}", silence::reason(stream, &self.known));
         }
         stream.silent = now.since(stream.spoken);
-        for given_up in stream.fail_all(fresh, false) {
+        for given_up in stream.fail_all(self.generation) {
             self.answer(given_up.ticket, Err(failed(server, given_up, why.clone())));
         }
     }

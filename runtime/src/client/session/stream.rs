@@ -11,10 +11,10 @@
 use super::{Kind, Outgoing};
 use crate::client::Ticket;
 use crate::clock::Time;
-use crate::identity::{HostId, ServerId};
+use crate::identity::{Caller, HostId, ServerId, generation_of, random_bits_of};
 use crate::message::{Refusal, ServerRequest, ToKernel};
 use crate::protocol::RequestId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The pause before a request is sent again that nobody took, doubled each time up to the maximum.
@@ -39,6 +39,17 @@ pub(super) enum Numbers {
     Construction,
     /// Those of a session whose calls are settled.
     Of(u128),
+    /// Those that the journal of a server gives to its nested calls in this session.
+    Journal(u128),
+}
+
+/// The senders of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// This client alone.
+    Own,
+    /// Others too, so it may be executed although it never left here.
+    Shared,
 }
 
 impl StreamKey {
@@ -47,7 +58,7 @@ impl StreamKey {
         match self.numbers {
             Numbers::Own => own,
             Numbers::Construction => u128::from(self.server.0),
-            Numbers::Of(session) => session,
+            Numbers::Of(session) | Numbers::Journal(session) => session,
         }
     }
 }
@@ -57,6 +68,16 @@ struct Pending {
     call: Vec<u8>,
     /// How often it was sent.
     sent: u32,
+    /// Number of those copies that a host has returned without taking them.
+    returned: u32,
+    origin: Origin,
+}
+
+impl Pending {
+    /// Whether a replica may have taken a copy other than the one that it has just refused.
+    fn is_in_doubt(&self) -> bool {
+        self.origin == Origin::Shared || self.sent > self.returned.saturating_add(1)
+    }
 }
 
 /// A request that is given up.
@@ -95,6 +116,8 @@ pub(super) struct Stream {
     pub hosts: Vec<HostId>,
     /// None of these led, or all are gone: they may have changed, and any host knows it.
     asks_all: bool,
+    /// The hosts that have had their chance since a leader last spoke.
+    tried: BTreeSet<HostId>,
     /// Who leads it, as the host that was asked last knew.
     pub leader: Option<HostId>,
     /// Nothing is sent before this time.
@@ -130,6 +153,7 @@ impl Stream {
             target: home,
             hosts: Vec::new(),
             asks_all: false,
+            tried: BTreeSet::new(),
             leader: None,
             retry_at: None,
             pause: RETRY_MIN,
@@ -156,9 +180,16 @@ impl Stream {
     }
 
     /// Adds a request and gives its number.
-    pub(super) fn push(&mut self, ticket: Ticket, kind: Kind, call: Vec<u8>, now: Time) -> u64 {
+    pub(super) fn push(
+        &mut self,
+        ticket: Ticket,
+        (kind, origin): (Kind, Origin),
+        call: Vec<u8>,
+        now: Time,
+    ) -> u64 {
         if self.is_idle() {
             self.alive = now;
+            self.tried.clear();
             self.spoken = now - std::mem::take(&mut self.silent);
             self.probed = false;
         }
@@ -166,6 +197,8 @@ impl Stream {
             ticket,
             call,
             sent: 0,
+            returned: 0,
+            origin,
         };
         if kind == Kind::Read && self.pending.is_empty() {
             self.push_read(request)
@@ -239,24 +272,48 @@ impl Stream {
         release
     }
 
-    /// The server has forgotten this session. If none of its requests can have been executed, they
-    /// are sent as those of the session `fresh`; says whether that is so.
-    pub(super) fn begin_anew(&mut self, fresh: u128) -> bool {
-        let may_be_executed = self.pending.values().any(|request| request.sent > 1);
-        if self.settled.is_some() || may_be_executed {
+    /// Whether this is the oldest request in sequence.
+    pub(super) fn is_first(&self, sequence: u64) -> bool {
+        self.pending.keys().next() == Some(&sequence)
+    }
+
+    /// A host has returned one copy of this request without taking it.
+    pub(super) fn was_not_taken(&mut self, sequence: u64) {
+        if let Some(request) = self.pending.get_mut(&sequence) {
+            request.returned = request.returned.saturating_add(1);
+        }
+    }
+
+    /// Later requests belong to a new session, of at least this generation.
+    fn renew(&mut self, generation: u64) {
+        let generation = generation.max(generation_of(self.session));
+        // A step of a full-period congruential generator, so no id comes back.
+        let random = random_bits_of(self.session)
+            .wrapping_mul(0x5851_f42d_4c95_7f2d)
+            .wrapping_add(1);
+        (self.session, self.next, self.sent) = (Caller::Program.session(generation, random), 1, 0);
+    }
+
+    /// The server has refused this session. If none of its requests can have been executed, they
+    /// move to a new session of this generation; returns whether they did.
+    pub(super) fn begin_anew(&mut self, generation: u64) -> bool {
+        if self.pending.values().any(Pending::is_in_doubt) {
             return false;
         }
-        (self.session, self.next, self.sent) = (fresh, 1, 0);
+        self.renew(generation);
         for request in std::mem::take(&mut self.pending).into_values() {
-            self.push_in_sequence(request);
+            self.push_in_sequence(Pending {
+                sent: 0,
+                returned: 0,
+                ..request
+            });
         }
         true
     }
 
-    /// Gives all requests up. Later ones are of the session `fresh`, if any of these may have been
-    /// executed and nobody else numbers them. What `settles` others says nothing if it is not
-    /// answered, sent or not.
-    pub(super) fn fail_all(&mut self, fresh: u128, settles: bool) -> Vec<GivenUp> {
+    /// Gives all requests up. Later ones belong to a new session of this generation, if any of
+    /// these may have been executed and nobody else numbers them.
+    pub(super) fn fail_all(&mut self, generation: u64) -> Vec<GivenUp> {
         self.retry_at = None;
         self.holds = false;
         let reads = std::mem::take(&mut self.reads).into_values();
@@ -266,11 +323,15 @@ impl Stream {
         let since = first.map_or(0, |(first, _)| *first);
         let unsent = pending.iter().find(|(_, request)| request.sent == 0);
         let unsent = unsent.map(|(first, _)| *first);
-        if self.settled.is_none() {
+        // The construction has a fixed identity, too.
+        let is_own = pending
+            .values()
+            .all(|request| request.origin == Origin::Own);
+        if self.settled.is_none() && is_own {
             if unsent == Some(since) {
                 self.next = since;
             } else if !pending.is_empty() {
-                (self.session, self.next, self.sent) = (fresh, 1, 0);
+                self.renew(generation);
             }
         }
         let reads = reads.map(|request| GivenUp {
@@ -279,7 +340,7 @@ impl Stream {
         });
         let changes = pending.into_iter().map(|(sequence, request)| GivenUp {
             ticket: request.ticket,
-            unknown: (settles || request.sent > 0)
+            unknown: (request.origin == Origin::Shared || request.sent > 0)
                 .then_some((RequestId { session, sequence }, since)),
         });
         reads.chain(changes).collect()
@@ -292,7 +353,7 @@ impl Stream {
         let first = *self.pending.first_key_value()?.0;
         let unknown = match why {
             // What was sent before may have come to a replica that was still there.
-            Refusal::Deleted | Refusal::StateLost => request.sent > 1,
+            Refusal::Deleted | Refusal::StateLost => request.is_in_doubt(),
             Refusal::Interrupted | Refusal::Forgotten => true,
             Refusal::Reentrant
             | Refusal::TooLarge
@@ -309,6 +370,20 @@ impl Stream {
         self.probed = false;
         self.redirected = 0;
         self.pause = RETRY_MIN;
+        self.tried.clear();
+    }
+
+    /// The server has been silent for too long. Makes sure that the target is a host which has not
+    /// been tried; returns false if there is none.
+    pub(super) fn try_another(&mut self, all: &[HostId], now: Time) -> bool {
+        if all.contains(&self.target) && !self.tried.contains(&self.target) {
+            return true;
+        }
+        let Some(untried) = all.iter().find(|host| !self.tried.contains(host)) else {
+            return false;
+        };
+        (self.target, self.retry_at, self.spoken) = (*untried, Some(now), now);
+        true
     }
 
     /// Time that is not counted as silence.
@@ -320,6 +395,7 @@ impl Stream {
 
     /// The target is not the right one: take `leader`, else the next of the hosts that may be.
     pub(super) fn look_elsewhere(&mut self, all: &[HostId], leader: Option<HostId>, now: Time) {
+        self.tried.insert(self.target);
         self.spoken = now;
         self.probed = false;
         if let Some(leader) = leader
@@ -354,6 +430,7 @@ impl Stream {
 
     /// The target has no room for a request: it gets half of them after a pause.
     pub(super) fn refused(&mut self, now: Time) {
+        self.tried.insert(self.target);
         self.window = (self.flying / 2).max(1);
         self.answered = 0;
         self.retry_soon(now);

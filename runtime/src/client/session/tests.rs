@@ -1,5 +1,7 @@
 //! Sessions against kernels that the test plays.
 
+mod doubt;
+
 use super::*;
 use crate::call::Call;
 use crate::protocol::RequestId;
@@ -58,11 +60,29 @@ fn reply(seq: u64) -> ToClient {
     }
 }
 
+fn expired(sequence: u64) -> ToClient {
+    ToClient::Expired {
+        request: request(sequence),
+        generation: 40,
+    }
+}
+
+/// The first nested call of a session.
+fn numbered(session: u128, is_shared: bool) -> Numbered {
+    Numbered {
+        session: session << 64,
+        sequence: 1,
+        acknowledged: 0,
+        is_shared,
+    }
+}
+
 fn redirect(seq: u64, leader: Option<u16>) -> ToClient {
     ToClient::Redirect {
         request: request(seq),
         leader: leader.map(HostId),
         hosts: vec![HERE, HostId(1), HostId(2)],
+        is_untaken: false,
     }
 }
 
@@ -448,13 +468,10 @@ fn a_session_that_was_forgotten_begins_anew() {
     let (mut session, mut out) = (session(), Vec::new());
     let tickets = [(); 2].map(|()| invoke(&mut session, &mut out));
     out.clear();
-    let forgotten = |sequence| ToClient::Refused {
-        request: request(sequence),
-        why: Refusal::Forgotten,
-    };
-    session.handle(HERE, forgotten(1), at(1), &mut out);
+
+    session.handle(HERE, expired(1), at(1), &mut out);
     // What is said of the former session concerns nobody any more.
-    session.handle(HERE, forgotten(2), at(1), &mut out);
+    session.handle(HERE, expired(2), at(1), &mut out);
     let sent: Vec<RequestId> = out.drain(..).filter_map(request_of).collect();
     assert_eq!(sent.len(), 2);
     for id in sent {
@@ -471,9 +488,8 @@ fn a_session_that_was_forgotten_begins_anew() {
 fn calls_of_a_former_session_are_answered_beside_those_of_the_next() {
     let (mut session, mut out) = (session(), Vec::new());
     let call = b"call".to_vec();
-    let before = session.invoke_as(SERVER, Some((1, 0)), call.clone(), at(0), &mut out);
-    session.adopt(2 << 64);
-    let after = session.invoke_as(SERVER, Some((1, 0)), call, at(0), &mut out);
+    let before = session.invoke_as(SERVER, numbered(1, false), call.clone(), at(0), &mut out);
+    let after = session.invoke_as(SERVER, numbered(2, false), call, at(0), &mut out);
     let sent: Vec<RequestId> = out.drain(..).filter_map(request_of).collect();
     assert_eq!(sent.len(), 2);
     for id in sent {

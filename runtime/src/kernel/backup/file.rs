@@ -13,7 +13,9 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-const MAGIC: [u8; 8] = *b"CMSLbak1";
+const MAGIC: [u8; 8] = *b"CMSLbak2";
+/// That of release 0.2.0. The file is the same, and the states in it are of an earlier format.
+const FIRST_MAGIC: [u8; 8] = *b"CMSLbak1";
 /// Stands behind the last server.
 const END: ServerId = ServerId(u64::MAX);
 /// So much is read at a time, and written before it is synced.
@@ -137,11 +139,11 @@ impl Whole {
         let mut head = [0; HEAD_BYTES];
         let is_backup = reader.read_exact(&mut head).is_ok();
         match head.first_chunk::<8>() {
-            Some(magic) if is_backup && *magic == MAGIC => {}
+            Some(magic) if is_backup && [MAGIC, FIRST_MAGIC].contains(magic) => {}
             Some([b'C', b'M', b'S', b'L', b'b', b'a', b'k', format]) if is_backup => {
                 let format = char::from(*format);
                 return Err(Failed::new(format_args!(
-                    "{shown} is of format {format}, and this program knows formats up to 1"
+                    "{shown} is of format {format}, and this program knows formats up to 2"
                 )));
             }
             _ => return Err(Failed::new(format_args!("{shown} is no backup"))),

@@ -15,7 +15,7 @@ use crate::protocol::Device;
 use crate::protocol::executive::Backup;
 use crate::protocol::multicast::Snapshot;
 use crate::storage::{Folder, Store, log_name};
-use crate::wall::WallClock;
+
 use crate::wire::{Part, Wire, WireError};
 use std::fs;
 use std::io;
@@ -134,7 +134,7 @@ fn write(
     folder: &Folder,
 ) -> Result<(), Failed> {
     let cluster = new_cluster();
-    let now = WallClock::new().now();
+    let generation = directory.next_generation();
     let save = |server: ServerId, parts: Vec<Part>| {
         let replica = u128::from(server.0);
         let (mut log, ..) = folder.open_log(cluster, &log_name(replica), replica)?;
@@ -142,11 +142,15 @@ fn write(
         snapshot.write(&parts, &mut || ())?;
         log.end_snapshot().map(drop)
     };
-    save(ServerId::DIRECTORY, directory.founds(Device(host.0), now)).map_err(Failed::new)?;
+    save(
+        ServerId::DIRECTORY,
+        directory.founds(Device(host.0), generation),
+    )
+    .map_err(Failed::new)?;
     for entry in catalogue.entries() {
         let parts = match entry.group {
-            Some(_) => read(whole, entry.id, Snapshot::read)?.founds(now),
-            None => read(whole, entry.id, Backup::read)?.founds(Device(host.0), now),
+            Some(_) => read(whole, entry.id, Snapshot::read)?.founds(generation),
+            None => read(whole, entry.id, Backup::read)?.founds(Device(host.0), generation),
         };
         save(entry.id, parts).map_err(Failed::new)?;
     }

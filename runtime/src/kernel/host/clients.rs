@@ -76,7 +76,7 @@ impl Host {
                 })
             }
             ToKernel::Probe { request } => {
-                if let Some(message) = self.elsewhere(request) {
+                if let Some(message) = self.elsewhere(request, false) {
                     effects.push(to(client, message));
                     return Ok(());
                 }
@@ -189,10 +189,12 @@ impl Host {
         if !self.has_room_for_request(request.server) {
             return Some(ToClient::Unknown { request });
         }
-        self.elsewhere(request)
+        self.elsewhere(request, true)
     }
 
-    fn elsewhere(&self, request: ServerRequest) -> Option<ToClient> {
+    /// The answer for a server that has no replica here. `is_untaken` tells a copy of the request
+    /// from a probe.
+    fn elsewhere(&self, request: ServerRequest, is_untaken: bool) -> Option<ToClient> {
         let server = request.server;
         if self.replicas.contains_key(&server) {
             return None;
@@ -209,6 +211,7 @@ impl Host {
                     request,
                     leader: None,
                     hosts: Vec::new(),
+                    is_untaken,
                 }
             });
         };
@@ -224,6 +227,7 @@ impl Host {
                     request,
                     leader: None,
                     hosts: entry.hosts.clone(),
+                    is_untaken,
                 }
             },
         )

@@ -5,7 +5,7 @@ use crate::call::Call;
 use crate::call::directory::Admission;
 use crate::client::Connector;
 use crate::clock::Time;
-use crate::identity::{HostId, HostInfo, PublicKey, ServerId};
+use crate::identity::{Caller, HostId, HostInfo, PublicKey, ServerId};
 use crate::kernel::directory::Member;
 use crate::kernel::replica::Replica;
 use crate::message::{ToClient, ToPeer};
@@ -300,7 +300,7 @@ impl Host {
             return Ok(());
         }
         // A session of its own, which opens like any other.
-        let session = u128::from(now.nanos().unsigned_abs()) << 64 | u128::from(self.seeds.draw());
+        let session = Caller::Program.session(self.next_generation(), self.seeds.draw());
         let request = Request {
             id: RequestId {
                 session,
@@ -329,6 +329,14 @@ impl Host {
         ToClient::Hosts {
             me: self.options.me,
             hosts: self.hosts(),
+            generation: self.next_generation(),
         }
+    }
+
+    /// The generation for new sessions. Nearly every program asks the directory for a server, so
+    /// the directory's table counts generations for the whole cluster.
+    fn next_generation(&self) -> u64 {
+        let directory = self.replicas.get(&ServerId::DIRECTORY);
+        directory.map_or(0, Replica::next_generation)
     }
 }

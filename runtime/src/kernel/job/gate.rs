@@ -1,7 +1,7 @@
 //! Where the thread of a method waits until a step of it is issued.
 
 use crate::client::Gate;
-use crate::protocol::{Bytes, Step};
+use crate::protocol::Step;
 use crate::world::{self, Parker};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -21,7 +21,7 @@ struct State {
     issued: bool,
     closed: bool,
     /// The draws that count, where all replicas execute.
-    drawn: Vec<Bytes>,
+    drawn: Vec<Step>,
     /// Where the thread waits, in a world of its own.
     parker: Option<Arc<dyn Parker>>,
 }
@@ -39,8 +39,8 @@ impl StepGate {
     }
 
     /// The next draw that counts is this one.
-    pub fn push(&self, draw: Bytes) {
-        self.change(|state| state.drawn.push(draw));
+    pub fn push(&self, step: Step) {
+        self.change(|state| state.drawn.push(step));
     }
 
     /// The execution is of no use any more.
@@ -98,7 +98,7 @@ impl Gate for StepGate {
         self.hand_in(step, |state| state.drawn.len() > index);
     }
 
-    fn drawn(&self, index: usize) -> Option<Bytes> {
+    fn drawn(&self, index: usize) -> Option<Step> {
         self.state().drawn.get(index).cloned()
     }
 

@@ -3,7 +3,7 @@
 use super::work::Work;
 use super::{Inner, Replica, Surroundings};
 use crate::call::Call;
-use crate::identity::HostId;
+use crate::identity::{Caller, HostId};
 use crate::kernel::host::Effect;
 use crate::kernel::job::StepGate;
 use crate::message::{Refusal, ServerRequest, ToClient};
@@ -56,7 +56,7 @@ impl Replica {
                     let differs = ForHost::Differs(HostId(device.0), number, self.names_of(&calls));
                     around.for_host.push((server, differs));
                 }
-                Output::Drawn { ticket, draw } => self.drawn(ticket, draw),
+                Output::Drawn { ticket, step } => self.drawn(ticket, step),
                 Output::Journaled { ticket } => {
                     self.gate_of(ticket).into_iter().for_each(StepGate::open);
                 }
@@ -81,6 +81,7 @@ impl Replica {
         }
         // Its memory serves the next step.
         self.outputs = outputs;
+        self.arriving = None;
     }
 
     fn votes(&self, again: bool, around: &mut Surroundings<'_>) {
@@ -158,8 +159,21 @@ impl Replica {
                 request,
                 leader: hint.map(|device| HostId(device.0)),
                 hosts: self.entry.hosts.clone(),
+                is_untaken: false,
             },
-            protocol::Refusal::Trimmed | protocol::Refusal::UnknownSession => ToClient::Refused {
+            protocol::Refusal::UnknownSession => {
+                // Only servers still use sessions of earlier releases.
+                let caller = match Caller::of(id.session) {
+                    Caller::Program => Caller::Program,
+                    Caller::Server | Caller::Legacy => Caller::Server,
+                };
+                let generation = self.machine.next_generation(caller);
+                ToClient::Expired {
+                    request,
+                    generation,
+                }
+            }
+            protocol::Refusal::Trimmed => ToClient::Refused {
                 request,
                 why: Refusal::Forgotten,
             },
@@ -176,12 +190,15 @@ impl Replica {
         }
     }
 
-    fn answer(&mut self, id: RequestId, message: ToClient, around: &mut Surroundings<'_>) {
+    fn answer(&mut self, id: RequestId, mut message: ToClient, around: &mut Surroundings<'_>) {
         for to in self.also_waiting.remove(&id).into_iter().flatten() {
             let message = message.clone();
             around.effects.push(Effect::ToClient { to, message });
         }
         if let Some((client, since)) = self.waiting.remove(&id) {
+            if let ToClient::Redirect { is_untaken, .. } = &mut message {
+                *is_untaken = self.arriving == Some(id);
+            }
             let took = around.now.since(since);
             around.tally.calls.note(took, around.now);
             self.log_call(id, around, |server| {

@@ -34,7 +34,11 @@ impl Watched {
 
     /// The method that runs calls these servers now.
     pub(super) fn calls(&mut self, step: &Step) {
-        let servers = step.calls.iter().map(|(server, _)| ServerId(*server));
+        let calls = step
+            .calls
+            .iter()
+            .filter(|(server, _)| *server < Step::RENEWAL);
+        let servers = calls.map(|(server, _)| ServerId(*server));
         self.calls = servers.collect();
         self.calls.dedup();
     }

@@ -9,7 +9,7 @@ use crate::kernel::job::{Job, Journal};
 use crate::limits::CallLimits;
 use crate::object::{Environment, Service};
 use crate::protocol::{
-    Bytes, Execution, Input, Journaled, Number, Output, Stamped, Ticket, Verdict,
+    Bytes, Execution, Input, Journaled, Number, Output, Stamped, Step, Ticket, Verdict,
 };
 use crate::wire::Part;
 use std::collections::VecDeque;
@@ -268,10 +268,10 @@ impl Replica {
     }
 
     /// A draw counts, for a method that runs or is about to.
-    pub(super) fn drawn(&mut self, ticket: Ticket, draw: Bytes) {
+    pub(super) fn drawn(&mut self, ticket: Ticket, step: Step) {
         match self.gate_of(ticket) {
-            Some(gate) => gate.push(draw),
-            None => self.early_gates.entry(ticket).or_default().push(draw),
+            Some(gate) => gate.push(step),
+            None => self.early_gates.entry(ticket).or_default().push(step),
         }
     }
 }

@@ -6,7 +6,7 @@
 
 use super::snapshot::{Saved, Shared};
 use super::{Ballot, Configuration, Executive};
-use crate::clock::Time;
+use crate::identity::Caller;
 use crate::protocol::{Device, Number, Output};
 use crate::wire::{Part, WireError};
 
@@ -42,13 +42,18 @@ impl Backup {
         self
     }
 
-    /// What stable storage holds of a new group that begins with this, at its first device.
-    /// Sessions that were opened before `now` are not known there.
+    /// The next generation of programs' sessions at the time of the backup.
     #[must_use]
-    pub fn founds(mut self, device: Device, now: Time) -> Vec<Part> {
+    pub fn next_generation(&self) -> u64 {
+        self.0.sessions.next_generation(Caller::Program)
+    }
+
+    /// What stable storage holds of a new group that begins with this, at its first device. The
+    /// group refuses the old sessions; `generation` is the next one of the backup's directory.
+    #[must_use]
+    pub fn founds(mut self, device: Device, generation: u64) -> Vec<Part> {
         let shared = &mut self.0;
-        let opened = u128::from(now.nanos().unsigned_abs()) << 64;
-        shared.sessions.forget_before(opened);
+        shared.sessions.end_all(generation);
         shared.journal.begin_session();
         shared.configuration = Configuration::new(vec![device]);
         let ballot: Ballot = shared.last.ballot.above(device);
@@ -76,6 +81,7 @@ impl Executive {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clock::Time;
     use crate::protocol::executive::bench::{Bench, bytes, command, id, up_to};
     use crate::protocol::executive::{Config, Message, Recovered};
     use crate::protocol::{Input, Protocol, Refusal, Request, Role};
@@ -106,7 +112,7 @@ mod tests {
         let now = Time::from_nanos(1 << 60);
         let backup = backup.with_state(b"another".to_vec().into());
         let recovered = Recovered {
-            snapshot: Some(backup.founds(Device(0), now).concat().into()),
+            snapshot: Some(backup.founds(Device(0), 1).concat().into()),
             records: Vec::new(),
         };
         let alone = Configuration::new(vec![Device(0)]).unwrap();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::configuration::Configuration;
 use crate::clock::Time;
-use crate::protocol::sessions::{Answer, SessionLimits, Sessions};
+use crate::protocol::sessions::{Answer, Eviction, SessionLimits, Sessions};
 use crate::protocol::{Bytes, Device, Number, RequestId, Step};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
@@ -143,7 +143,7 @@ impl Sessions {
                 acknowledged: entry.acknowledged,
                 reply: Bytes::clone(reply),
             };
-            self.enter(number, &answer, limits);
+            self.enter(number, &answer, limits, Eviction::Replies);
         }
     }
 }

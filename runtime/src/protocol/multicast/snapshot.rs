@@ -63,12 +63,11 @@ impl Snapshot {
         Reader::new(rest).finish().map(|()| snapshot)
     }
 
-    /// What stable storage holds at the one member of a new group that begins with this. Sessions
-    /// that were opened before `now` are not known there.
+    /// What stable storage holds at the one member of a new group that begins with this. The group
+    /// refuses the old sessions; `generation` is the next one of the backup's directory.
     #[must_use]
-    pub fn founds(mut self, now: Time) -> Vec<Part> {
-        let opened = u128::from(now.nanos().unsigned_abs()) << 64;
-        self.executed.sessions.forget_before(opened);
+    pub fn founds(mut self, generation: u64) -> Vec<Part> {
+        self.executed.sessions.end_all(generation);
         self.executed.journal.begin_session();
         self.parts(&(vec![Record::Adopted(1)], Number(0)))
     }

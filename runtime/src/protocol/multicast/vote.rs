@@ -13,7 +13,7 @@ use super::hashes::Hashes;
 use super::snapshot::Executed;
 use crate::clock::Time;
 use crate::protocol::executive::{Config, Random};
-use crate::protocol::sessions::{Answer, Known};
+use crate::protocol::sessions::{Answer, Eviction, Known};
 use crate::protocol::{
     Bytes, Execution, Number, Output, Refusal, Request, RequestId, Stamped, Step, Ticket, Verdict,
 };
@@ -128,8 +128,8 @@ impl Vote {
         steps.push(draw.step.clone());
         if draw.execution == current && matches!(self.running, Some(Running::Command(_))) {
             self.drawn = None;
-            let (ticket, draw) = (self.ticket, Bytes::clone(&draw.step.draws));
-            out.push(Output::Drawn { ticket, draw });
+            let (ticket, step) = (self.ticket, draw.step.clone());
+            out.push(Output::Drawn { ticket, step });
         }
     }
 
@@ -214,8 +214,8 @@ impl Vote {
         self.execute(request, self.executed.time, Some(stamped), out);
         self.running = Some(Running::Command(request.clone()));
         for step in self.draws.get(&self.execution()).into_iter().flatten() {
-            let (ticket, draw) = (self.ticket, Bytes::clone(&step.draws));
-            out.push(Output::Drawn { ticket, draw });
+            let (ticket, step) = (self.ticket, step.clone());
+            out.push(Output::Drawn { ticket, step });
         }
     }
 
@@ -299,9 +299,12 @@ impl Vote {
                     acknowledged,
                     reply: execution.reply,
                 };
-                self.executed
-                    .sessions
-                    .enter(self.number().next(), &answer, limits.sessions);
+                self.executed.sessions.enter(
+                    self.number().next(),
+                    &answer,
+                    limits.sessions,
+                    Eviction::Replies,
+                );
                 self.answer(id, Ok(answer.reply), out);
             }
         }

@@ -79,7 +79,7 @@ impl Cluster {
                 self.events.push(host.wake, Event::At(index, Local::Wake));
             }
             Output::Votes { again: true } => host.storage = Storage::Whole,
-            Output::Drawn { ticket, draw } => host.methods.ordered.push_back((ticket, draw)),
+            Output::Drawn { ticket, step } => host.methods.ordered.push_back((ticket, step.draws)),
             Output::Cancel { ticket } => host.methods.cancelled = Some(ticket),
             Output::Differs {
                 device,

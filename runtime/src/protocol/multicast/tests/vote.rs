@@ -96,7 +96,7 @@ fn the_first_draw_in_the_order_counts_and_its_calls_keep_their_numbers() {
     assert_eq!(vote.drawn.as_ref().unwrap().step, step(0, 10));
     let counts = Output::Drawn {
         ticket: Ticket(1),
-        draw: [0, 20].into(),
+        step: step(0, 20),
     };
     assert_eq!(deliver(&mut vote, &[], Some(step(0, 20))), [counts]);
     assert_eq!(deliver(&mut vote, &[], Some(step(0, 10))), []);

@@ -177,9 +177,9 @@ fn of_kernel(message: &ToClient, names: &Names) -> Option<Content> {
             Some(leader) => said(&format!("host{} leads", leader.0 + 1), request),
             None => said("not here", request),
         },
-        ToClient::Refused { request, .. } | ToClient::TooLarge { request, .. } => {
-            said("refused", request)
-        }
+        ToClient::Refused { request, .. }
+        | ToClient::TooLarge { request, .. }
+        | ToClient::Expired { request, .. } => said("refused", request),
         ToClient::Working { request } => said("in work", request),
         ToClient::Unknown { request } => said("unknown", request),
         ToClient::Hosts { .. }

@@ -1,0 +1,127 @@
+//! The session and the numbers under which a method calls other servers.
+//!
+//! A server keeps one session for all its callees, so that they rarely have a reason to forget it.
+//! A callee that has forgotten it all the same names a generation, and gets its later calls under
+//! the same random bits with that generation. The journal keeps this as a [`Step::RENEWAL`].
+
+use crate::client::session::Numbered;
+use crate::identity::{Caller, ServerId, random_bits_of};
+use crate::protocol::{Journaled, Step};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// A server that has called this many others begins a new session, to keep its journal small.
+pub(super) const SERVERS_MAX: usize = 4096;
+/// Release 0.2.0 began a new session after this many nanoseconds, so the replay of its calls must.
+pub(super) const LEGACY_LIFETIME: u128 = 600_000_000_000;
+
+/// The identity of one nested call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Number {
+    pub sequence: u64,
+    /// The generation of the renewed session; 0 for the journal's own.
+    pub generation: u64,
+    /// Whether an earlier leader or another replica may have sent the call.
+    pub is_shared: bool,
+}
+
+/// The numbering of one execution.
+pub(super) struct Numbers {
+    pub session: u128,
+    /// The journal's last numbers and renewals, including those of the steps that are repeated.
+    last: Arc<BTreeMap<u64, u64>>,
+    /// The same for this execution.
+    used: BTreeMap<u64, u64>,
+    /// The numbers of the calls that have no reply, by server and generation.
+    open: BTreeMap<(u64, u64), BTreeSet<u64>>,
+    /// Renewals that belong into the next step.
+    pub renewals: Vec<(u64, u64)>,
+}
+
+impl Numbers {
+    /// Continues the journal's numbering, or begins the session `fresh` if that is due.
+    pub(super) fn begin(told: &Journaled, fresh: u128) -> Self {
+        let has_ended = match Caller::of(fresh) {
+            Caller::Legacy => fresh >> 64 > (told.session >> 64) + LEGACY_LIFETIME,
+            caller => Caller::of(told.session) != caller || told.last.contains_key(&Step::ENDED),
+        };
+        let needs_new = told.session == 0 || has_ended || told.last.len() > SERVERS_MAX;
+        let (session, last) = if needs_new && told.draws.is_empty() {
+            (fresh, Arc::default())
+        } else {
+            (told.session, Arc::clone(&told.last))
+        };
+        Self {
+            session,
+            last,
+            used: BTreeMap::new(),
+            open: BTreeMap::new(),
+            renewals: Vec::new(),
+        }
+    }
+
+    fn latest(&self, key: u64) -> u64 {
+        let latest = self.used.get(&key).or_else(|| self.last.get(&key));
+        latest.copied().unwrap_or(0)
+    }
+
+    /// The sequence number and the generation of the next call to a server.
+    pub(super) fn next(&self, server: u64) -> (u64, u64) {
+        (self.latest(server) + 1, self.latest(server | Step::RENEWAL))
+    }
+
+    /// Notes a call, which has no reply yet.
+    pub(super) fn take(&mut self, server: u64, number: Number) {
+        self.used.insert(server, number.sequence);
+        let open = self.open.entry((server, number.generation)).or_default();
+        open.insert(number.sequence);
+    }
+
+    pub(super) fn replied(&mut self, server: u64, number: Number) {
+        if let Some(open) = self.open.get_mut(&(server, number.generation)) {
+            open.remove(&number.sequence);
+        }
+    }
+
+    fn session_of(&self, generation: u64) -> u128 {
+        match generation {
+            0 => self.session,
+            _ => Caller::Server.session(generation, random_bits_of(self.session)),
+        }
+    }
+
+    /// The identity with which a call leaves. The callee may forget the replies that are in the
+    /// journal, and those of earlier methods.
+    pub(super) fn numbered(&self, server: u64, number: Number) -> Numbered {
+        let open = self.open.get(&(server, number.generation));
+        let first = open.and_then(BTreeSet::first).unwrap_or(&number.sequence);
+        Numbered {
+            session: self.session_of(number.generation),
+            sequence: number.sequence,
+            acknowledged: first.saturating_sub(1),
+            is_shared: number.is_shared,
+        }
+    }
+
+    /// Proposes a renewal for each server that has refused the current session. The refusals of
+    /// earlier sessions are removed.
+    pub(super) fn propose_renewals(&mut self, expired: &mut BTreeMap<ServerId, (u128, u64)>) {
+        expired.retain(|server, (session, _)| *session == self.session_of(self.next(server.0).1));
+        for (server, (_, generation)) in expired {
+            let renewal = (
+                server.0 | Step::RENEWAL,
+                (*generation).max(self.next(server.0).1 + 1),
+            );
+            if !self.renewals.contains(&renewal) {
+                self.renewals.push(renewal);
+            }
+        }
+    }
+
+    /// Applies the renewals among the calls of a step.
+    pub(super) fn renew(&mut self, calls: &[(u64, u64)]) {
+        for (key, generation) in calls.iter().filter(|(key, _)| *key >= Step::RENEWAL) {
+            self.used.insert(*key, self.latest(*key).max(*generation));
+        }
+    }
+}

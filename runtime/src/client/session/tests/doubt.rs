@@ -1,0 +1,107 @@
+//! `ServerFailed` only for what cannot have been executed, and new sessions after a refusal.
+
+use super::*;
+use crate::identity::generation_of;
+
+fn fails_plainly(session: &Session, ticket: Ticket) -> bool {
+    matches!(
+        session.outcome(ticket),
+        Ok(Some((_, Err(CallError::ServerFailed(_)))))
+    )
+}
+
+/// A session with one nested call, and without a connection for it.
+fn nested_call(is_shared: bool) -> (Session, Ticket) {
+    let (mut session, mut out) = (session(), Vec::new());
+    (0..3).for_each(|host| session.disconnected(HostId(host), at(0)));
+    let ticket = session.invoke_as(SERVER, numbered(1, is_shared), Vec::new(), at(0), &mut out);
+    assert_eq!(out, []);
+    (session, ticket)
+}
+
+#[test]
+fn a_call_that_another_leader_may_have_sent_is_unknown_however_it_fails() {
+    let refused = |session: &mut Session, why| {
+        let (request, mut out) = (request(1), Vec::new());
+        session.connected(HERE, at(1), &mut out);
+        session.handle(HERE, ToClient::Refused { request, why }, at(2), &mut out);
+    };
+    let failures: [&dyn Fn(&mut Session); 4] = [
+        &wait_in_vain,
+        &|session| session.deleted(&[SERVER]),
+        &|session| refused(session, Refusal::Deleted),
+        &|session| refused(session, Refusal::StateLost),
+    ];
+    for fail in failures {
+        let (mut session, ticket) = nested_call(true);
+        fail(&mut session);
+        assert_eq!(unknown(&session, ticket), Some((request(1), 1)));
+        let (mut session, ticket) = nested_call(false);
+        fail(&mut session);
+        assert!(fails_plainly(&session, ticket));
+    }
+}
+
+#[test]
+fn a_construction_that_never_left_is_unknown_because_the_server_sends_it_too() {
+    let (mut session, mut out) = (session(), Vec::new());
+    (0..3).for_each(|host| session.disconnected(HostId(host), at(0)));
+    let ticket = invoke_as(&mut session, Kind::Construction, &mut out);
+    wait_in_vain(&mut session);
+    assert!(unknown(&session, ticket).is_some());
+}
+
+#[test]
+fn every_host_is_tried_before_a_call_is_given_up() {
+    let (mut session, mut out) = (session(), Vec::new());
+    session.set_patience(Duration::from_millis(100));
+    let ticket = invoke(&mut session, &mut out);
+    (1..100).for_each(|step| session.tick(at(step * 50), &mut out));
+    let asked: BTreeSet<u16> = sent(&mut out).into_iter().map(|(host, ..)| host).collect();
+    assert_eq!(asked, BTreeSet::from([0, 1, 2]));
+    assert!(unknown(&session, ticket).is_some());
+}
+
+/// Redirects the first call, and has the leader refuse its session.
+fn redirected_and_expired(is_untaken: bool) -> (Session, Ticket, Vec<RequestId>) {
+    let (mut session, mut out) = (session(), Vec::new());
+    let ticket = invoke(&mut session, &mut out);
+    let redirect = ToClient::Redirect {
+        request: request(1),
+        leader: Some(HostId(2)),
+        hosts: Vec::new(),
+        is_untaken,
+    };
+    session.handle(HERE, redirect, at(1), &mut out);
+    out.clear();
+    session.handle(HostId(2), expired(1), at(2), &mut out);
+    invoke(&mut session, &mut out);
+    (
+        session,
+        ticket,
+        out.into_iter().filter_map(request_of).collect(),
+    )
+}
+
+#[test]
+fn a_forgotten_call_is_repeated_only_if_no_replica_has_taken_it() {
+    let (session, ticket, sent) = redirected_and_expired(true);
+    assert_eq!((session.outcome(ticket), sent.len()), (Ok(None), 2));
+    let (session, ticket, sent) = redirected_and_expired(false);
+    assert_eq!(unknown(&session, ticket), Some((request(1), 1)));
+    // The next call has a new session at once.
+    let [RequestId { session, sequence }] = sent[..] else {
+        panic!("{sent:?}");
+    };
+    assert_eq!((generation_of(session), sequence), (40, 1));
+}
+
+#[test]
+fn the_refusal_of_a_later_call_does_not_repeat_an_earlier_one() {
+    let (mut session, mut out) = (session(), Vec::new());
+    invoke(&mut session, &mut out);
+    invoke(&mut session, &mut out);
+    out.clear();
+    session.handle(HERE, expired(2), at(1), &mut out);
+    assert_eq!(out, []);
+}

@@ -1,0 +1,57 @@
+//! Session ids: the kind of caller, a generation, and 64 random bits.
+//!
+//! A server that forgets a session must refuse it from then on, or a repeated request would run
+//! twice. It keeps one watermark for each kind of caller, and admits an unknown session only if its
+//! id is above that. Generations are a logical clock that keeps new ids above the watermark: no
+//! wall clock is involved, and a refusal tells the caller which generation is admitted.
+
+/// The bits of an id's upper half that hold the generation.
+const GENERATION_MASK: u64 = (1 << 62) - 1;
+
+/// The kind of caller that a session belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Caller {
+    /// Any caller of releases 0.1.0 and 0.2.0, whose ids begin with a timestamp. The construction
+    /// of a server has such an id too: the server's number.
+    Legacy,
+    /// A program or a host. It takes its generation from the directory when it connects.
+    Program,
+    /// A replicated or durable server. Its session is in its journal, and its first generation is
+    /// its server number.
+    Server,
+}
+
+impl Caller {
+    /// The kind of caller that has this session id.
+    #[must_use]
+    pub const fn of(session: u128) -> Self {
+        match session >> 126 {
+            0b10 => Self::Program,
+            0b11 => Self::Server,
+            _ => Self::Legacy,
+        }
+    }
+
+    /// The session id with this generation and these random bits.
+    #[must_use]
+    pub fn session(self, generation: u64, random: u64) -> u128 {
+        let kind: u128 = match self {
+            Self::Legacy => 0,
+            Self::Program => 0b10,
+            Self::Server => 0b11,
+        };
+        kind << 126 | u128::from(generation.min(GENERATION_MASK)) << 64 | u128::from(random)
+    }
+}
+
+/// The generation of a session id.
+#[must_use]
+pub const fn generation_of(session: u128) -> u64 {
+    (session >> 64) as u64 & GENERATION_MASK
+}
+
+/// The random bits of a session id.
+#[must_use]
+pub const fn random_bits_of(session: u128) -> u64 {
+    session as u64
+}

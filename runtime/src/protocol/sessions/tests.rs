@@ -1,0 +1,215 @@
+//! Repetitions, forgotten sessions, and the admission of new ones.
+
+use super::*;
+
+fn entry(session: u128, sequence: u64, acknowledged: u64) -> Answer {
+    Answer {
+        id: RequestId { session, sequence },
+        acknowledged,
+        reply: Bytes::from(sequence.to_le_bytes()),
+    }
+}
+
+fn at_most(count: usize) -> SessionLimits {
+    SessionLimits {
+        count,
+        bytes: usize::MAX,
+    }
+}
+
+fn id(session: u128, sequence: u64) -> RequestId {
+    RequestId { session, sequence }
+}
+
+#[test]
+fn a_repetition_gets_the_first_answer_until_it_is_acknowledged() {
+    let mut table = Sessions::default();
+    table.enter(Number(1), &entry(7, 1, 0), at_most(10), Eviction::Sessions);
+    let answer = Known::Answered(Bytes::from(1u64.to_le_bytes()));
+    assert_eq!(table.lookup(id(7, 1), 0), answer);
+    assert_eq!(table.lookup(id(7, 2), 0), Known::New { executed: 1 });
+    table.enter(Number(2), &entry(7, 2, 1), at_most(10), Eviction::Sessions);
+    assert_eq!(table.lookup(id(7, 1), 0), Known::Trimmed);
+}
+
+#[test]
+fn a_request_that_was_given_up_is_never_run_later() {
+    let mut table = Sessions::default();
+    table.enter(Number(1), &entry(7, 3, 2), at_most(10), Eviction::Sessions);
+    assert_eq!(table.lookup(id(7, 2), 0), Known::Trimmed);
+}
+
+#[test]
+fn a_forgotten_session_cannot_be_opened_again() {
+    let mut table = Sessions::default();
+    table.enter(Number(1), &entry(5, 1, 0), at_most(2), Eviction::Sessions);
+    table.enter(Number(2), &entry(7, 1, 0), at_most(2), Eviction::Sessions);
+    table.enter(Number(3), &entry(9, 1, 0), at_most(2), Eviction::Sessions);
+    assert_eq!(table.sessions.len(), 2);
+    assert_eq!(table.lookup(id(5, 1), 0), Known::UnknownSession);
+    assert_eq!(table.lookup(id(8, 1), 0), Known::New { executed: 0 });
+}
+
+#[test]
+fn what_is_done_with_is_told_from_what_is_new() {
+    let mut table = Sessions::default();
+    let new = |executed| Known::New { executed };
+    assert_eq!(table.lookup(id(7, 0), 0), Known::Trimmed);
+    assert_eq!(table.lookup(id(7, 3), 3), Known::Trimmed);
+    assert_eq!(table.lookup(id(7, 4), 3), new(0));
+    table.enter(Number(1), &entry(7, 4, 2), at_most(10), Eviction::Sessions);
+    for sequence in [1, 2, 3] {
+        assert_eq!(table.lookup(id(7, sequence), 0), Known::Trimmed);
+    }
+    let answer = Known::Answered(Bytes::from(4u64.to_le_bytes()));
+    assert_eq!(table.lookup(id(7, 4), 0), answer);
+    assert_eq!(table.lookup(id(7, 4), 4), Known::Trimmed);
+    assert_eq!(table.lookup(id(7, 5), 4), new(4));
+    // What is entered again changes nothing.
+    let before = table.clone();
+    table.enter(Number(1), &entry(7, 4, 2), at_most(10), Eviction::Sessions);
+    assert_eq!(table, before);
+}
+
+/// An eighth at once, of those that were idle for longest; what their answers took is free
+/// then.
+#[test]
+fn sessions_are_forgotten_in_the_order_of_their_last_use() {
+    let mut table = Sessions::default();
+    for session in 1..=16 {
+        let number = Number(session as u64);
+        table.enter(
+            number,
+            &entry(session, 1, 0),
+            at_most(16),
+            Eviction::Sessions,
+        );
+    }
+    table.enter(Number(17), &entry(1, 2, 0), at_most(16), Eviction::Sessions);
+    assert_eq!(table.sessions.len(), 16);
+    table.enter(
+        Number(18),
+        &entry(17, 1, 0),
+        at_most(16),
+        Eviction::Sessions,
+    );
+    let left: Vec<u128> = table.sessions.keys().copied().collect();
+    let expected: Vec<u128> = [1].into_iter().chain(4..=17).collect();
+    assert_eq!(left, expected);
+    assert_eq!(table.bytes, 16 * 8);
+    assert_eq!(table.lookup(id(3, 2), 0), Known::UnknownSession);
+    // The identifier of one that is still there may be lower than a forgotten one's.
+    assert_eq!(table.lookup(id(1, 3), 0), Known::New { executed: 2 });
+}
+
+#[test]
+fn answers_take_no_more_than_they_may_but_for_those_of_the_latest_session() {
+    let limits = SessionLimits {
+        count: 10,
+        bytes: 16,
+    };
+    let mut table = Sessions::default();
+    let mut sessions = |number, session, sequence| {
+        table.enter(
+            Number(number),
+            &entry(session, sequence, 0),
+            limits,
+            Eviction::Sessions,
+        );
+        (table.sessions.len(), table.bytes)
+    };
+    assert_eq!(sessions(1, 5, 1), (1, 8));
+    assert_eq!(sessions(2, 6, 1), (2, 16));
+    assert_eq!(sessions(3, 7, 1), (2, 16));
+    assert_eq!(sessions(4, 7, 2), (1, 16));
+    assert_eq!(sessions(5, 7, 3), (1, 24));
+    table.enter(Number(6), &entry(7, 4, 2), limits, Eviction::Sessions);
+    assert_eq!(table.bytes, 16);
+}
+
+#[test]
+fn the_table_survives_its_encoding() {
+    let mut table = Sessions::default();
+    table.enter(Number(1), &entry(5, 1, 0), at_most(1), Eviction::Sessions);
+    table.enter(Number(2), &entry(7, 1, 0), at_most(1), Eviction::Sessions);
+    assert_eq!(Sessions::from_bytes(&table.to_bytes()), Ok(table));
+    let empty = Sessions::default();
+    assert_eq!(empty.to_bytes().len(), Sessions::BYTES_MIN);
+}
+
+fn program(generation: u64) -> u128 {
+    Caller::Program.session(generation, 77)
+}
+
+fn is_admitted(table: &Sessions, session: u128) -> bool {
+    table.lookup(id(session, 9), 8) != Known::UnknownSession
+}
+
+/// A table that has taken one call of each of these sessions.
+fn table_of(sessions: &[u128], limits: SessionLimits) -> Sessions {
+    let mut table = Sessions::default();
+    for (number, session) in (1..).zip(sessions) {
+        table.enter(
+            Number(number),
+            &entry(*session, 1, 0),
+            limits,
+            Eviction::Replies,
+        );
+    }
+    Sessions::from_bytes(&table.to_bytes()).unwrap()
+}
+
+#[test]
+fn a_session_outlives_its_dropped_replies() {
+    let limits = SessionLimits {
+        count: 10,
+        bytes: 16,
+    };
+    let table = table_of(&[1, 2, 3].map(program), limits);
+    assert_eq!(table.lookup(id(program(1), 1), 0), Known::Trimmed);
+    assert_eq!(
+        table.lookup(id(program(1), 2), 1),
+        Known::New { executed: 1 }
+    );
+    assert!(matches!(
+        table.lookup(id(program(3), 1), 0),
+        Known::Answered(_)
+    ));
+}
+
+#[test]
+fn a_forgotten_session_of_any_generation_leaves_the_next_generation_open() {
+    let table = table_of(&[1 << 50, 2, 3].map(program), at_most(2));
+    assert!(!is_admitted(&table, program(1 << 50)));
+    assert!(is_admitted(
+        &table,
+        program(table.next_generation(Caller::Program))
+    ));
+}
+
+#[test]
+fn callers_of_one_kind_do_not_lock_out_those_of_another() {
+    let (future, server) = (
+        u128::from(i64::MAX.unsigned_abs()) << 64,
+        Caller::Server.session(1, 5),
+    );
+    let table = table_of(&[server, future, program(5), program(6)], at_most(2));
+    assert!(!is_admitted(&table, future));
+    assert!(is_admitted(&table, program(1)));
+    assert!(matches!(table.lookup(id(server, 1), 0), Known::Answered(_)));
+}
+
+#[test]
+fn a_restore_ends_old_sessions_and_admits_new_ones() {
+    let server = Caller::Server.session(4, 5);
+    let mut table = table_of(&[server, program(7)], at_most(10));
+    table.end_all(8);
+    for old in [server, program(7), program(1_000_000)] {
+        assert!(!is_admitted(&table, old));
+    }
+    assert!(is_admitted(&table, Caller::Server.session(4, 6)));
+    assert!(is_admitted(
+        &table,
+        program(table.next_generation(Caller::Program))
+    ));
+}

@@ -1,0 +1,37 @@
+//! No caller is locked out, whatever its clock says and whatever its server has forgotten.
+
+use crate::compiled::{Hosts, ORIGINAL, PROTOCOLS, shifted_clock};
+
+/// Leaves more unacknowledged replies at the counter than it keeps.
+fn overflow_the_replies(hosts: &Hosts) {
+    for _ in 0..20 {
+        assert_eq!(hosts.says("report"), "3670016");
+    }
+}
+
+#[test]
+fn a_server_calls_again_after_its_callee_has_dropped_old_replies() {
+    for protocol in PROTOCOLS {
+        let hosts = Hosts::with_servers(protocol);
+        assert_eq!(hosts.says("forward 0"), "executed");
+        overflow_the_replies(&hosts);
+        assert_eq!(hosts.says("forward 0"), "executed", "{protocol}");
+        assert_eq!(hosts.says("get"), "4");
+    }
+}
+
+#[test]
+#[ignore = "needs faketime"]
+fn a_client_with_a_fast_clock_locks_nobody_out() {
+    for protocol in PROTOCOLS {
+        let mut hosts = Hosts::with_servers(protocol);
+        let clock = shifted_clock(&hosts.folder.path().join("clock"), "+1d");
+        let added = hosts.client("add").envs(clock).output().unwrap();
+        assert_eq!(added.stdout, b"1\n");
+        overflow_the_replies(&hosts);
+        assert_eq!(hosts.says("add"), "2", "{protocol}");
+        hosts.kill_all();
+        hosts.start_all(&ORIGINAL);
+        assert_eq!(hosts.says("add"), "3", "{protocol}");
+    }
+}
