@@ -24,6 +24,9 @@ pub const SETTLE: u64 = READ_ONLY - 1;
 /// The number of no method: a request id of 16 bytes follows, and then the call itself.
 pub const WITH_REQUEST_ID: u64 = READ_ONLY - 2;
 
+/// The number of no method: lets the server's `now ()` follow the clock again, even backwards.
+pub const RESET_CLOCK: u64 = READ_ONLY - 3;
+
 /// The number under which a method or constructor is called: it follows from the name and the types
 /// alone, so that programs of other texts mean the same by it.
 #[must_use]

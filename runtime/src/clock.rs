@@ -2,8 +2,8 @@
 //!
 //! Nothing here reads a clock. A driver passes nanoseconds since the Unix epoch as read **once**
 //! when it started and advanced by the monotonic clock since, so that time never runs backwards
-//! within a process and is still close enough to the calendar for `now()` in programs. No safety
-//! property may depend on it.
+//! within a process. `now ()` in programs adds the offset of the system clock to that. No safety
+//! property may depend on either.
 
 use std::ops::{Add, Sub};
 use std::time::Duration;

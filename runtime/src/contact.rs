@@ -180,8 +180,8 @@ mod tests {
             (facts.clone(), "is no file that"),
             (format!("format 2\n{facts}"), "is cut off"),
             (
-                Facts::text(format!("format 3\n{facts}")),
-                "is of format 3, and this program knows 2",
+                Facts::text(format!("format 4\n{facts}")),
+                "is of format 4, and this program knows 3",
             ),
             (
                 Facts::text(facts + "invitation 00\n"),

@@ -1,6 +1,7 @@
 //! Host administration: one kernel process a host does all coordination there.
 
 pub mod backup;
+mod clocks;
 pub mod commands;
 pub mod compact;
 pub mod directory;
@@ -14,6 +15,7 @@ mod machine;
 pub mod membership;
 pub mod metrics;
 pub mod options;
+pub mod remedies;
 pub mod replica;
 pub mod tally;
 pub mod watching;

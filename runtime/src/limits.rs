@@ -3,7 +3,7 @@
 //! A host without memory ends, and the next leader would try the same call and end, too. So values
 //! report their size to a meter of the current thread, and the meter keeps two counts:
 //!
-//! - The bytes that are *held*: [`hold`] adds when memory is allocated, and [`release`] subtracts
+//! - The bytes that are *held*: `hold` adds when memory is allocated, and `release` subtracts
 //!   when it is freed. The count starts at zero with each call, and other threads cannot affect it.
 //! - The bytes that were *made*, which `count` adds and nothing subtracts. A call that all
 //!   replicas execute is limited by these. Logged calls are executed again by later releases and
@@ -13,12 +13,17 @@
 //! fail, and because the program must not catch it and go on. Unwinding starts where a value is
 //! made or a loop begins a round, never under a lock.
 
+mod interrupt;
+
+pub use interrupt::Interrupt;
+pub(crate) use interrupt::sleep;
+
 use std::any::Any;
 use std::cell::Cell;
 use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 /// What one call may take.
@@ -63,6 +68,8 @@ pub(crate) enum Exceeded {
     Time(Duration),
     /// It changed more than these bytes can say: no command could hold it.
     Changes(usize),
+    /// Its [`Interrupt`] was raised.
+    Interrupted,
 }
 
 impl fmt::Display for Exceeded {
@@ -83,6 +90,7 @@ impl fmt::Display for Exceeded {
                 "ran for more than {} s, the limit of one call",
                 time.as_secs_f64()
             ),
+            Self::Interrupted => f.write_str("was interrupted"),
             Self::Changes(bytes) => write!(
                 f,
                 "changed more than {} MiB, the limit of one command",
@@ -99,8 +107,10 @@ const PORTION_BYTES: usize = 1 << 18;
 /// Rounds of loops between two looks at the clock.
 const ROUNDS: u32 = 64;
 
-/// Whether calls have a limit of time here: otherwise loops need not look.
-static IS_TIMED: AtomicBool = AtomicBool::new(false);
+/// The number of raised interrupts, plus [`TIMED`] if calls have a time limit. While this is 0,
+/// loops need not look any further.
+static WATCHERS: AtomicUsize = AtomicUsize::new(0);
+const TIMED: usize = 1 << 30;
 
 /// The counts of one thread, and the limits of the call that it runs.
 struct Meter {
@@ -235,10 +245,10 @@ impl<W> Drop for Weight<W> {
 }
 
 /// A loop begins a round, or a function that may call itself begins. Ends the call if its time is
-/// over.
+/// over, or if it is interrupted.
 #[inline]
 pub fn in_time() {
-    if IS_TIMED.load(Ordering::Relaxed) {
+    if WATCHERS.load(Ordering::Relaxed) != 0 {
         METER.with(Meter::look_at_clock);
     }
 }
@@ -285,7 +295,7 @@ impl Meter {
             self.held_max.set(bytes.unwrap_or(usize::MAX));
         }
         if let Some(time) = limits.time {
-            IS_TIMED.store(true, Ordering::Relaxed);
+            WATCHERS.fetch_or(TIMED, Ordering::Relaxed);
             self.ends.set(Some((Instant::now() + time, time)));
         }
     }
@@ -311,6 +321,7 @@ impl Meter {
 
     #[cold]
     fn look_at_clock(&self) {
+        interrupt::check();
         let Some((ends, time)) = self.ends.get() else {
             return;
         };

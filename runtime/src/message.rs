@@ -10,6 +10,7 @@ mod piece;
 pub use digest::{Digest, StateMark};
 pub use piece::{BackupPiece, StateHere};
 
+use crate::clock::Time;
 use crate::identity::{HostId, HostInfo, RequestId, ServerId, Standing};
 use crate::status::HostStatus;
 use crate::transport::KIND_MIN;
@@ -87,6 +88,12 @@ pub enum ToKernel {
     },
     /// Asks the host to replace the log of each of its replicas by a snapshot.
     Compact,
+    /// Abandons the method of a request, if it runs or waits at this host. The answer is
+    /// [`ToClient::Working`].
+    Abandon {
+        /// The request to abandon.
+        request: ServerRequest,
+    },
 }
 
 impl ToKernel {
@@ -218,6 +225,18 @@ pub struct Sender {
     pub host: HostId,
 }
 
+/// The progress of a host towards an orderly stop.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Stop {
+    /// It was not told to stop.
+    #[default]
+    Running,
+    /// Methods there still call other servers, so stopping hosts stay up for them.
+    Draining,
+    /// It waits only for the methods of other hosts.
+    Drained,
+}
+
 /// Between kernels; a group's message is borrowed from the bytes that came.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ToPeer<'a> {
@@ -231,6 +250,12 @@ pub enum ToPeer<'a> {
         standing: Standing,
         /// The fingerprint of the program that it runs.
         program: String,
+        /// A hash of that fingerprint and of the code of its server classes.
+        code: u64,
+        /// Its system clock.
+        clock: Time,
+        /// Its progress towards an orderly stop.
+        stop: Stop,
         /// Where it is reached, if it is for the host itself to say that.
         at: Option<String>,
     },
@@ -260,6 +285,9 @@ impl<'a> ToPeer<'a> {
                 owners,
                 standing,
                 program,
+                code,
+                clock,
+                stop,
                 at,
             } => {
                 to.u8(0);
@@ -267,6 +295,9 @@ impl<'a> ToPeer<'a> {
                 to.sequence(&owners, |to, session| to.u128(*session));
                 standing.write(to);
                 to.str(&program);
+                to.u64(code);
+                to.i64(clock.nanos());
+                to.u8(stop as u8);
                 at.write(to);
             }
             Self::NameTaken => to.u8(2),
@@ -312,6 +343,14 @@ impl<'a> ToPeer<'a> {
                 owners: from.sequence(16, Reader::u128)?,
                 standing: from.value()?,
                 program: from.value()?,
+                code: from.u64()?,
+                clock: Time::from_nanos(from.i64()?),
+                stop: match from.u8()? {
+                    0 => Stop::Running,
+                    1 => Stop::Draining,
+                    2 => Stop::Drained,
+                    _ => return Err(WireError::BadTag("stop")),
+                },
                 at: from.value()?,
             },
             2 => Self::NameTaken,

@@ -21,6 +21,7 @@ mod exception;
 mod external;
 mod frozen;
 mod graph;
+mod header;
 mod heap;
 mod host;
 mod ids;
@@ -52,6 +53,7 @@ pub use exception::{
 pub(crate) use external::is_inside_embedded;
 pub use external::{Extern, ExternResult, drawn, embedded, enumerator, within_depth};
 pub use graph::{Decoder, Encoder};
+pub use header::{Executors, Timing};
 pub use host::Host;
 pub use main::{
     Flow, assertion, attempt, invariant, postcondition, precondition, run_main, several,
@@ -115,8 +117,12 @@ pub enum Verdict {
 /// on the same state in the same environment gives the same execution.
 #[derive(Clone)]
 pub struct Environment {
-    /// What `now()` says: nanoseconds since 1970 in UTC.
+    /// The clock for `now()`: nanoseconds since 1970 in UTC.
     pub now: i64,
+    /// The way in which `now()` is kept from going back.
+    pub timing: Timing,
+    /// The id of the program that executes, if the state is to record it.
+    pub program: Option<u64>,
     /// The seed of `random()`.
     pub seed: u64,
     /// The host that executes: `my_host()`.
@@ -140,6 +146,8 @@ impl Environment {
     pub fn isolated(now: i64, seed: u64) -> Environment {
         Environment {
             now,
+            timing: Timing::default(),
+            program: None,
             seed,
             host: HostId(0),
             server: ServerId(0),
@@ -243,6 +251,21 @@ pub trait Service: Send {
     /// returned once.
     fn take_warnings(&mut self) -> Vec<String> {
         Vec::new()
+    }
+
+    /// No later time than this has been returned by `now ()`; none if it never was called.
+    fn time_bound(&self) -> Option<i64> {
+        None
+    }
+
+    /// The id of the program that changed the state last; none if the state does not record it.
+    fn last_program(&self) -> Option<u64> {
+        None
+    }
+
+    /// Whether every stored class has the same attributes in this program.
+    fn has_same_classes(&self) -> bool {
+        true
     }
 
     /// Takes back the newest unsettled record. Without one it does nothing.

@@ -139,6 +139,23 @@ pub struct Stamped {
     pub seed: u64,
     /// For `my_host()`.
     pub device: Device,
+    /// The system clock of that device, for `now()`.
+    pub now: Time,
+    /// The way in which this replica executes it.
+    pub mode: Mode,
+}
+
+/// The way in which a replica executes a stamped request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    /// It has stamped the request itself, since it was started.
+    Own,
+    /// Another replica has stamped it, or this one before a restart.
+    Foreign,
+    /// Release 0.2.0 has stamped it, so the rules of that release apply.
+    Legacy,
+    /// An operator has abandoned the method: it raises at once, and changes nothing.
+    Abandoned,
 }
 
 /// Identifies one write; they grow.
@@ -218,6 +235,13 @@ pub enum Input<'a> {
         /// The devices, this one included or not.
         devices: BTreeSet<Device>,
     },
+    /// The system clock is this many nanoseconds ahead of the `now` of events; at first 0.
+    Clock(i64),
+    /// An operator abandons the method that runs for this request, where all replicas execute.
+    Abandon(RequestId),
+    /// In place of [`Input::Executed`]: the execution did not repeat what release 0.2.0 has stored
+    /// of it, so the program text must be another. Nothing more is executed.
+    Contradicted(Ticket),
     /// Whether this device may lead from now on; at first it may.
     MayLead(MayLead),
     /// Which devices the group is to have. Its leader sees to it once those that are new hold what
@@ -236,8 +260,10 @@ pub enum MayLead {
     /// It may.
     #[default]
     Yes,
-    /// It stands no more, and stops leading when what it has begun is issued.
+    /// It stops leading when what it has begun is issued, and stands only if for long nobody leads.
     NotAgain,
+    /// Like `NotAgain`, but it does not stand in when nobody leads, except to end an open request.
+    NotYet,
     /// Its host is about to stop. It stands no more, and when what it has begun is issued it asks
     /// another device to lead.
     HandOver,
@@ -345,8 +371,8 @@ pub enum Output {
         id: RequestId,
         /// The call.
         call: Bytes,
-        /// The time for `now()` in the method: never before that of the preceding command, whoever
-        /// led then.
+        /// The time of the last command that release 0.1.0 or 0.2.0 stored; zero if there is none.
+        /// Since then the service keeps its own bound for `now()`.
         time: Time,
         /// What the journal says; none if this server never called another.
         journaled: Option<Box<Journaled>>,

@@ -53,6 +53,10 @@ pub struct ReplicaStatus {
     pub waiting: u64,
     /// The method that runs here.
     pub running: Option<Running>,
+    /// The interrupted method that this replica's program cannot finish.
+    pub interrupted: Option<Running>,
+    /// The time, in RFC 3339, until which `now ()` stands still because it is ahead of the clock.
+    pub stands_still_until: Option<String>,
 }
 
 /// A method that runs.
@@ -122,6 +126,8 @@ pub struct HostStatus {
     pub version: String,
     /// How long its disk takes.
     pub writes: WriteTimes,
+    /// Nanoseconds by which its system clock is ahead of the median of the clocks that it hears.
+    pub clock_difference: i64,
     /// Space on its disk; none if it has no data folder.
     pub disk: Option<DiskSpace>,
     /// The hosts of the cluster and whether `me` hears them.
@@ -156,6 +162,8 @@ pub struct HostView {
     pub version: String,
     /// How long its disk takes.
     pub writes: WriteTimes,
+    /// Nanoseconds by which its system clock is ahead of the median of the clocks that it hears.
+    pub clock_difference: i64,
     /// Space on its disk; none if it has no data folder.
     pub disk: Option<DiskSpace>,
     /// The hosts that answered as well, and do not hear it.

@@ -14,12 +14,9 @@ impl WallClock {
     /// A clock that starts with the calendar's time.
     #[must_use]
     pub fn new() -> Self {
-        let since_epoch = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default();
         Self {
             start: Instant::now(),
-            origin: Time::ZERO + since_epoch,
+            origin: system_time(),
         }
     }
 
@@ -40,6 +37,15 @@ impl Default for WallClock {
     fn default() -> Self {
         Self::new()
     }
+}
+
+/// The system clock. It jumps when it is set, and when the machine resumes.
+#[must_use]
+pub fn system_time() -> Time {
+    Time::ZERO
+        + SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
 }
 
 /// Random bits from the operating system.

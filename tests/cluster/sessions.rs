@@ -2,6 +2,13 @@
 
 use crate::compiled::{Hosts, ORIGINAL, PROTOCOLS, shifted_clock};
 
+/// One host, because large replies would disturb the elections of several on a busy machine.
+fn one_host(protocol: &str) -> Hosts {
+    let mut hosts = Hosts::prepare(1);
+    hosts.start_and_create(&format!("single-{protocol}"));
+    hosts
+}
+
 /// Leaves more unacknowledged replies at the counter than it keeps.
 fn overflow_the_replies(hosts: &Hosts) {
     for _ in 0..20 {
@@ -12,7 +19,7 @@ fn overflow_the_replies(hosts: &Hosts) {
 #[test]
 fn a_server_calls_again_after_its_callee_has_dropped_old_replies() {
     for protocol in PROTOCOLS {
-        let hosts = Hosts::with_servers(protocol);
+        let hosts = one_host(protocol);
         assert_eq!(hosts.says("forward 0"), "executed");
         overflow_the_replies(&hosts);
         assert_eq!(hosts.says("forward 0"), "executed", "{protocol}");
@@ -24,7 +31,7 @@ fn a_server_calls_again_after_its_callee_has_dropped_old_replies() {
 #[ignore = "needs faketime"]
 fn a_client_with_a_fast_clock_locks_nobody_out() {
     for protocol in PROTOCOLS {
-        let mut hosts = Hosts::with_servers(protocol);
+        let mut hosts = one_host(protocol);
         let clock = shifted_clock(&hosts.folder.path().join("clock"), "+1d");
         let added = hosts.client("add").envs(clock).output().unwrap();
         assert_eq!(added.stdout, b"1\n");

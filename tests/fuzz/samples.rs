@@ -14,7 +14,8 @@ use cmsl_runtime::clock::Time;
 use cmsl_runtime::identity::{HostId, HostInfo, PublicKey, ServerId, Standing};
 use cmsl_runtime::kernel::directory::{Catalogue, Change, Coming, Entry, Members, Moves};
 use cmsl_runtime::message::{
-    BackupPiece, Digest, Refusal, ServerRequest, StateHere, StateMark, ToClient, ToKernel, ToPeer,
+    BackupPiece, Digest, Refusal, ServerRequest, StateHere, StateMark, Stop, ToClient, ToKernel,
+    ToPeer,
 };
 use cmsl_runtime::object::{Service, Verdict};
 use cmsl_runtime::protocol::executive::{
@@ -208,6 +209,9 @@ fn peers() -> Vec<Vec<u8>> {
         owners: vec![1, 1 << 90],
         standing: Standing::Member(3),
         program: "96d98a9a12ee5c66".to_owned(),
+        code: 5,
+        clock: Time::from_nanos(6),
+        stop: Stop::Draining,
         at: Some("a.example:4000".to_owned()),
     });
     let state = encoded(ToPeer::State(Box::new(StateMark {
@@ -250,16 +254,12 @@ fn hosts() -> Vec<HostInfo> {
     vec![host(0, "127.0.0.1:4000"), host(1, "[::1]:4001")]
 }
 
-fn clients() -> Vec<Vec<u8>> {
-    let call = Call::encode(
-        &[ServerId(1), ServerId(2)],
-        &[&7_u32.to_le_bytes(), b"args"],
-    );
-    let asked = [
+fn questions(call: &[u8]) -> [ToKernel; 6] {
+    [
         ToKernel::Request {
             request: request(),
             acknowledged: 11,
-            call: call.clone(),
+            call: call.to_vec(),
         },
         ToKernel::Probe { request: request() },
         ToKernel::Status,
@@ -273,7 +273,16 @@ fn clients() -> Vec<Vec<u8>> {
             number: 5,
             offset: 1 << 20,
         },
-    ];
+        ToKernel::Abandon { request: request() },
+    ]
+}
+
+fn clients() -> Vec<Vec<u8>> {
+    let call = Call::encode(
+        &[ServerId(1), ServerId(2)],
+        &[&7_u32.to_le_bytes(), b"args"],
+    );
+    let asked = questions(&call);
     let answered = [
         ToClient::Hosts {
             me: HostId(0),

@@ -333,3 +333,39 @@ fn a_released_schema_is_still_read_and_none_of_its_keys_is_gone() {
         let _ = check.arg(&program).run().expect_status(0);
     }
 }
+
+/// The teller of the edited text debits twice, where the stored journals have one debit.
+#[test]
+fn a_replay_that_contradicts_the_data_of_a_release_stops_and_harms_nothing() {
+    let source = repository().join("tests/released/service/src/ledger.cmsl");
+    let folder = tempfile::tempdir().unwrap();
+    let edited = folder.path().join("ledger.cmsl");
+    let debit = "from->book (-cents, number);";
+    let program = fs::read_to_string(&source).unwrap();
+    fs::write(
+        &edited,
+        program.replace(debit, &format!("to->book (0, 0); {debit}")),
+    )
+    .unwrap();
+    let release = repository().join("tests/released/0.2.0/service");
+    let data = copy_of_data(&release, "never-stopped");
+    let run = |program: &Path, protocol: &str, patience: &str| {
+        let run = Cmsl::new(["run", "--hosts", "3", "--data"]).arg(data.path());
+        let run = run.env("CMSL_UNAVAILABLE_SECONDS", patience).arg(program);
+        run.args(["--", protocol]).run()
+    };
+    for protocol in ["executive", "logical"] {
+        let stopped = run(&edited, protocol, "3").expect_status(101);
+        assert!(stopped.stderr.contains("unavailable"), "{}", stopped.stderr);
+    }
+    for protocol in ["executive", "logical"] {
+        let read = run(&source, protocol, "30").expect_status(0).stdout;
+        let (report, balances) = read.split_once('\n').unwrap();
+        let expected = format!("{protocol} teller {report}\n");
+        assert!(
+            text(&release, "never-stopped.txt").contains(&expected),
+            "{read}"
+        );
+        assert_eq!(balances, "893 107\n");
+    }
+}

@@ -141,6 +141,13 @@ impl Connector {
         nested.is_some_and(|nested| nested.as_ref().is_some_and(Nested::has_diverged))
     }
 
+    /// Whether the method has ended without asking for all that its journal holds.
+    #[must_use]
+    pub fn has_unused_draws(&self) -> bool {
+        let nested = self.nested.as_deref().map(lock);
+        nested.is_some_and(|nested| nested.as_ref().is_some_and(Nested::has_unused_draws))
+    }
+
     /// Whether the method may be executed again, and takes its draws from the journal then.
     #[must_use]
     pub fn is_journaled(&self) -> bool {

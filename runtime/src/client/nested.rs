@@ -67,6 +67,11 @@ impl Nested {
         self.has_diverged |= matches!(result, Err(CallError::Diverged));
     }
 
+    /// Whether the journal has draws that the method has not asked for.
+    pub(super) fn has_unused_draws(&self) -> bool {
+        !self.replay.is_empty() || self.has_ordered_draw()
+    }
+
     pub(super) fn has_diverged(&self) -> bool {
         self.has_diverged
     }

@@ -19,7 +19,7 @@ use crate::client::{CallError, Reply, Ticket};
 use crate::clock::Time;
 use crate::identity::{Caller, HostId, HostInfo, ServerId, random_bits_of};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
-use failure::{failed, outcome_of, refused};
+use failure::{failed, outcome_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use stream::{Numbers, Origin, Stream, StreamKey};
@@ -77,7 +77,8 @@ pub(super) struct Session {
     driven: Time,
     /// The highest generation that a host has told it; 0 before that.
     generation: u64,
-    /// The servers that have refused a journal's session: that session, and the generation they admit.
+    /// The servers that have refused a journal's session: that session, and the generation they
+    /// admit.
     pub(super) expired: BTreeMap<ServerId, (u128, u64)>,
 }
 
@@ -376,51 +377,6 @@ impl Session {
             | ToClient::Backup { .. }
             | ToClient::Compacted { .. } => {}
         }
-    }
-
-    fn refuse(&mut self, request: ServerRequest, why: Refusal, now: Time, out: &mut Vec<Outgoing>) {
-        if let Some((key, stream)) = find(&mut self.streams, request) {
-            let unknown = stream.is_unknown(request.id.sequence, why);
-            // Whoever settles a call learns that nobody knows it any more.
-            let unknown = unknown.filter(|_| !matches!(key.numbers, Numbers::Of(_)));
-            self.take_answer(request, Err(refused(request, why, unknown)), now, out);
-        }
-    }
-
-    /// The server does not admit a request's session. Later requests have a new one, and so do the
-    /// waiting ones if none of them can have been executed.
-    fn expire(
-        &mut self,
-        request: ServerRequest,
-        generation: u64,
-        now: Time,
-        out: &mut Vec<Outgoing>,
-    ) {
-        let Some((key, stream)) = find(&mut self.streams, request) else {
-            return;
-        };
-        match key.numbers {
-            // An earlier request may be about to commit. Its own answer decides.
-            Numbers::Own if !stream.is_first(request.id.sequence) => {
-                return stream.was_not_taken(request.id.sequence);
-            }
-            Numbers::Own => {
-                let generation = generation.max(self.generation);
-                if stream.begin_anew(generation) {
-                    return stream.send_all(key.server, now, out);
-                }
-                for given_up in stream.fail_all(generation) {
-                    let why = format!("{} has forgotten this session", key.server);
-                    self.answer(given_up.ticket, Err(failed(key.server, given_up, why)));
-                }
-                return;
-            }
-            Numbers::Journal(session) => {
-                drop(self.expired.insert(key.server, (session, generation)))
-            }
-            Numbers::Construction | Numbers::Of(_) => {}
-        }
-        self.refuse(request, Refusal::Forgotten, now, out);
     }
 
     /// Another host leads. One redirection moves the whole stream; what the old target says later

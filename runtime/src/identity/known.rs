@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 /// The version of such files, and of the data folder with all that is in it.
-pub const FORMAT: u32 = 2;
+pub const FORMAT: u32 = 3;
 
 /// A host that somebody knows.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -35,6 +35,8 @@ Usage: BIN kernel init --data FOLDER --listen ADDRESS [--name NAME]
        BIN kernel backup FILE --data FOLDER [--servers NAME,…]
        BIN kernel restore FILE --data FOLDER --listen ADDRESS [--name NAME]
        BIN kernel compact --data FOLDER
+       BIN kernel abandon SERVER --data FOLDER
+       BIN kernel reset-clock --data FOLDER
 ";
 
 /// What each of them does.
@@ -51,6 +53,10 @@ pub const HELP: &str = "
   backup    Write all servers to a file, while the cluster runs.
   restore   Found a new cluster on this host, with the servers of a backup. Then `run` starts it.
   compact   Replace the logs on all hosts by snapshots: frees disk space, and erases removed data.
+  abandon   Give up the method that blocks a server: an endless one, or an interrupted one that this
+            program cannot finish. SERVER is a name, a class or a number.
+  reset-clock
+            Let now () follow the clock again, in the servers where it stands still.
 
   --data FOLDER            The data folder of this host.
   --listen ADDRESS         Where it listens, HOST:PORT.
@@ -137,6 +143,15 @@ pub enum Command {
     },
     /// To compact the data folders of this cluster.
     Compact(Box<Contact>),
+    /// To abandon the method that blocks a server.
+    Abandon {
+        /// Its name, class or number.
+        server: String,
+        /// Its cluster.
+        cluster: Box<Contact>,
+    },
+    /// To reset `now ()` where it stands still.
+    ResetClock(Box<Contact>),
 }
 
 /// Stands for all that have no key.
@@ -191,6 +206,8 @@ pub fn parse(program: &str, arguments: &[String]) -> Option<Result<Command, Stri
         "backup" => backup(rest),
         "restore" => restore(rest),
         "compact" => compact(rest),
+        "abandon" => abandon(rest),
+        "reset-clock" => reset_clock(rest),
         _ => return None,
     })
 }
@@ -237,6 +254,20 @@ fn cluster(arguments: &Arguments<'_>) -> Result<Contact, String> {
         (None, None) => Err("--data or --cluster is missing".to_owned()),
         (Some(_), Some(_)) => Err("--data and --cluster exclude each other".to_owned()),
     }
+}
+
+fn abandon(arguments: &[String]) -> Result<Command, String> {
+    let arguments = Arguments::parse(arguments, &["--data", "--cluster"])?;
+    Ok(Command::Abandon {
+        server: arguments.word("the name of the server")?.to_owned(),
+        cluster: Box::new(cluster(&arguments)?),
+    })
+}
+
+fn reset_clock(arguments: &[String]) -> Result<Command, String> {
+    let arguments = Arguments::parse(arguments, &["--data", "--cluster"])?;
+    arguments.no_words()?;
+    Ok(Command::ResetClock(Box::new(cluster(&arguments)?)))
 }
 
 fn compact(arguments: &[String]) -> Result<Command, String> {

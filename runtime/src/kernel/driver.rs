@@ -45,7 +45,7 @@ use crate::limits::CallLimits;
 use crate::storage::{Folder, GroupCommit, StoreId};
 use crate::thread;
 use crate::transport::{Access, Connection};
-use crate::wall::WallClock;
+use crate::wall::{WallClock, system_time};
 use carriers::Carriers;
 use dialer::Dialer;
 use ending::Ending;
@@ -154,6 +154,7 @@ impl Driver {
         let core = &mut *core;
         let now = self.clock.now();
         let mut effects = std::mem::take(&mut core.effects);
+        core.host.set_system_time(system_time(), now, &mut effects);
         events(&mut core.host, now, &mut effects);
         self.perform(core, &mut effects);
         core.effects = effects;
@@ -262,7 +263,7 @@ impl Driver {
 
     /// Ends the kernel: what it would do from here on cannot be trusted.
     fn fail(&self, why: &str) {
-        self.logger.failure(self.clock.now(), why);
+        self.logger.failure(system_time(), why);
         self.ending.fail(why);
     }
 
@@ -273,6 +274,6 @@ impl Driver {
 
     /// Writes a line to the log. It never blocks.
     fn say(&self, level: Level, line: impl fmt::Display) {
-        self.logger.line(self.clock.now(), level, line);
+        self.logger.line(system_time(), level, line);
     }
 }

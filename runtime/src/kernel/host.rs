@@ -17,11 +17,13 @@ mod refused;
 mod replicas;
 mod space;
 mod stopping;
+mod time;
 
+use super::clocks::Clocks;
 use super::directory::{HostLife, Shared};
 use super::founding::Founding;
 pub use super::machine::Configure;
-use super::membership::Membership;
+use super::membership::{Membership, ProgramId};
 use super::replica::{ClientId, Done, ForHost, Replica, Seeds, Surroundings};
 use crate::clock::Time;
 use crate::identity::{HostId, Secret, ServerId, Standing};
@@ -36,6 +38,7 @@ pub use members::{Peer, Stranger};
 use noticed::Seen;
 use orphans::Presence;
 use space::Space;
+use stopping::Stopping;
 
 pub use crate::storage::{Kept, Recovered as Stored};
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +59,8 @@ pub struct HostOptions {
     pub fingerprint: &'static str,
     /// The classes of the program that wrote what the first release left here.
     pub first_classes: Vec<String>,
+    /// The operator has declared the program text to be the one that release 0.2.0 ran.
+    pub assumes_unchanged: bool,
     /// Nothing is kept on disk.
     pub volatile: bool,
     /// How far it has come in belonging to a cluster.
@@ -109,6 +114,10 @@ pub struct Host {
     /// Servers whose only replica was here, and is lost.
     lost: BTreeSet<ServerId>,
     seen: Seen,
+    /// A hash of the program's fingerprint and of the code of its server classes.
+    program: u64,
+    clocks: Clocks,
+    stopping: Stopping,
     space: Space,
 }
 
@@ -117,7 +126,17 @@ impl Host {
     #[must_use]
     pub fn new(options: HostOptions, now: Time) -> Self {
         let hosts = usize::from(options.founders);
-        let life = (options.incarnation, options.fingerprint);
+        let program = code_of(options.fingerprint, options.classes);
+        let fingerprint = options.fingerprint.to_owned();
+        let life = (
+            options.incarnation,
+            ProgramId {
+                fingerprint,
+                code: program,
+            },
+        );
+        let mut clocks = Clocks::default();
+        clocks.tick(options.peers.len(), Duration::ZERO, now);
         let peers = options.peers.clone();
         let membership = Membership::new(options.me, peers.keys().copied(), life, now);
         let seeds = Seeds(options.incarnation);
@@ -144,6 +163,9 @@ impl Host {
             told: Told::default(),
             lost: BTreeSet::new(),
             seen: Seen::default(),
+            program,
+            clocks,
+            stopping: Stopping::default(),
             space: Space::default(),
         };
         host.show_hosts();
@@ -307,14 +329,26 @@ impl Host {
                 owners,
                 standing,
                 program,
+                code,
+                clock,
+                stop,
                 at,
             } => {
+                self.stopping.heard(from, stop);
+                self.peer_clock(from, clock, now, effects)?;
                 changed |= at.is_some_and(|at| self.peer_is_at(from, &at, effects));
                 self.peer_stands(from, standing);
                 owners
                     .into_iter()
                     .for_each(|session| self.presence.seen(session, now));
-                changed |= self.membership.lives(from, incarnation, program);
+                changed |= self.membership.lives(
+                    from,
+                    incarnation,
+                    ProgramId {
+                        fingerprint: program,
+                        code,
+                    },
+                );
             }
             ToPeer::Group { server, message } => {
                 let input = Input::Message {
@@ -341,6 +375,7 @@ impl Host {
             self.tend(now, effects)?;
             self.note_waiting(now, effects);
             self.notice(now, effects);
+            self.tend_clocks(now, effects)?;
             self.tend_space(now, effects)?;
         }
         if changed {
@@ -400,10 +435,10 @@ impl Host {
             .filter(|host| membership.is_alive(*host))
             .map(|host| Device(host.0))
             .collect();
-        let is_usual = membership.runs_the_usual_program(&replica.entry.hosts);
+        let share = membership.share(&replica.entry.hosts);
         self.with_replica(server, now, effects, |replica, around| {
             replica.step(Input::Reachable { devices }, around)?;
-            replica.runs_the_usual_program(is_usual, around)
+            replica.set_share(share, around)
         })
     }
 
@@ -456,7 +491,24 @@ impl Host {
             for_host: &mut self.for_host,
             tally: &mut self.seen.tally,
             logs_calls: self.options.logs_calls,
+            clocks: &self.clocks,
+            program: self.program,
+            assumes_unchanged: self.options.assumes_unchanged,
         };
         operation(replica, &mut around)
     }
+}
+
+/// A hash of a program's fingerprint and of the code of these classes, in any order. States store
+/// it.
+fn code_of<'a>(fingerprint: &str, classes: impl IntoIterator<Item = &'a ServerClass>) -> u64 {
+    let codes: BTreeSet<u64> = classes.into_iter().map(|class| class.code).collect();
+    let mut hasher = blake3::Hasher::new();
+    hasher.update(fingerprint.as_bytes());
+    for code in codes {
+        hasher.update(&code.to_le_bytes());
+    }
+    let mut bytes = [0; 8];
+    hasher.finalize_xof().fill(&mut bytes);
+    u64::from_le_bytes(bytes)
 }

@@ -5,14 +5,15 @@
 //! took the request, or must go to one of its own, follows from how the method behaved before.
 
 mod gate;
+mod replay;
 
 pub use gate::StepGate;
 
 use super::replica::ClientId;
-use crate::call::{Call, SETTLE, with_names};
-use crate::client::{CallError, Connector, Nested};
-use crate::identity::{Caller, HostId, ServerId};
-use crate::limits::CallLimits;
+use crate::call::{Call, SETTLE};
+
+use crate::identity::ServerId;
+use crate::limits::{CallLimits, Interrupt};
 use crate::object::{self, EFFECT_BYTES_MAX, Environment, Execution, Service, Verdict};
 use crate::protocol::{self, Bytes, Journaled, Step, Ticket};
 use std::collections::BTreeMap;
@@ -44,9 +45,27 @@ pub struct Job {
     pub(super) journal: Option<Journal>,
     /// The code of its class.
     pub(super) code: u64,
-    /// It is not executed: another program has begun it, and this one has it no more as it was.
-    pub(super) is_left_open: bool,
+    /// The outcome as far as it is known beforehand.
+    pub(super) outcome: Outcome,
+    /// The operator has declared the program text to be the one that release 0.2.0 ran.
+    pub(super) assumes_unchanged: bool,
+    pub(super) interrupt: Interrupt,
 }
+
+/// The relation of an execution to earlier ones of the same call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    /// The call is new, or was begun by the same code.
+    Executed,
+    /// Release 0.2.0 has begun it, and nothing shows that the program text was another.
+    AssumedUnchanged,
+    /// Other code has begun it, so this execution does not count.
+    LeftOpen,
+}
+
+/// The message of an interrupted call. Its caller sees it only if the method was abandoned.
+const ABANDONED: &str =
+    "an operator has abandoned the method; it changed nothing in its own server";
 
 /// What an execution that may be repeated starts with.
 pub(super) struct Journal {
@@ -79,8 +98,7 @@ pub struct Finished {
     pub(super) method: u64,
     pub(super) service: Box<dyn Service>,
     pub(super) execution: protocol::Execution,
-    /// It was not executed: another program has begun it, and this one has it no more as it was.
-    pub(super) is_left_open: bool,
+    pub(super) outcome: Outcome,
 }
 
 impl Job {
@@ -126,9 +144,13 @@ impl Job {
     pub fn run(mut self) -> Finished {
         let call = Arc::clone(&self.call);
         let (method, execution) = match Call::decode(&call) {
-            _ if self.is_left_open => (0, self.instead(Vec::new())),
+            _ if self.interrupt.is_raised() => {
+                self.outcome = Outcome::Executed;
+                (0, self.instead(object::raised(ABANDONED)))
+            }
+            _ if self.outcome == Outcome::LeftOpen => (0, self.instead(Vec::new())),
             Ok(call) if call.method() == SETTLE => return self.settle(),
-            Ok(call) => (call.method(), self.execute(&call)),
+            Ok(call) => (call.method(), self.execute_interruptibly(&call)),
             Err(_) => (0, self.service.execute(&[], &self.environment)),
         };
         Finished {
@@ -138,7 +160,7 @@ impl Job {
             method,
             service: self.service,
             execution: convert(execution),
-            is_left_open: self.is_left_open,
+            outcome: self.outcome,
         }
     }
 
@@ -157,8 +179,21 @@ impl Job {
                 reply: [NEVER].as_slice().into(),
                 verdict: protocol::Verdict::Raised,
             },
-            is_left_open: false,
+            outcome: Outcome::Executed,
         }
+    }
+
+    fn execute_interruptibly(&mut self, call: &Call<'_>) -> Execution {
+        if self.outcome == Outcome::AssumedUnchanged && !self.fits_legacy_call(call) {
+            self.outcome = Outcome::LeftOpen;
+            return self.instead(Vec::new());
+        }
+        let execution = self.interrupt.clone().watch(|| self.execute(call));
+        if !self.interrupt.is_raised() {
+            return execution;
+        }
+        self.service.undo();
+        self.instead(object::raised(ABANDONED))
     }
 
     fn execute(&mut self, call: &Call<'_>) -> Execution {
@@ -174,49 +209,7 @@ impl Job {
             connector.finish();
             return execution;
         };
-        match self.repeatable(connector, journal, call.method()) {
-            Ok(connector) => {
-                self.environment.connector = Some(connector.clone());
-                let execution = self.service.execute(call.body, &self.environment);
-                connector.finish();
-                if connector.has_diverged() {
-                    self.service.undo();
-                    return self.instead(object::raised(&CallError::Diverged.to_string()));
-                }
-                self.within_a_command(call.body, execution)
-            }
-            Err(why) => self.instead(object::raised(&why)),
-        }
-    }
-
-    /// What the method uses when it may be repeated: it learns the same again.
-    fn repeatable(
-        &mut self,
-        connector: Connector,
-        journal: Journal,
-        method: u64,
-    ) -> Result<Connector, String> {
-        let Environment {
-            now, seed, host, ..
-        } = self.environment;
-        let session = Caller::Server.session(self.server.0, seed);
-        let (_, has_names) = with_names(method);
-        let nested = Nested::begin(journal.told.map(|told| *told), session, journal.gate)?;
-        if journal.is_stamped {
-            return Ok(connector.for_execution(nested.at_all_replicas()));
-        }
-        let nested = nested.of_first_release(!has_names);
-        let connector = connector.for_execution(nested);
-        let text = |error: CallError| error.to_string();
-        let code = self.code;
-        if has_names && connector.drawn(|| code).map_err(text)? != code {
-            self.is_left_open = true;
-            return Err("another program has begun this method".to_owned());
-        }
-        self.environment.now = connector.drawn(|| now).map_err(text)?;
-        self.environment.seed = connector.drawn(|| seed).map_err(text)?;
-        self.environment.host = connector.drawn(|| host.0).map(HostId).map_err(text)?;
-        Ok(connector)
+        self.execute_journaled(call, connector, journal)
     }
 
     /// A method that called servers has its command, whatever it did.

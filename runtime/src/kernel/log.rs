@@ -62,7 +62,7 @@ impl LogStyle {
 }
 
 /// A moment as RFC 3339 writes it, in UTC.
-struct Rfc3339(Time);
+pub(super) struct Rfc3339(pub Time);
 
 impl Display for Rfc3339 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

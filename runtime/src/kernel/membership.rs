@@ -20,6 +20,27 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// With each message, what is taken for a usual pause loses one part in so many.
 const FORGETTING: u32 = 16;
 
+/// The share of a server's hosts that run the program of this host.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Share {
+    /// More than half of them do.
+    Majority,
+    /// No program is known to run on more than half of them.
+    #[default]
+    Undecided,
+    /// Another program runs on more than half of them.
+    Minority,
+}
+
+/// The program that a host runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProgramId {
+    /// The fingerprint of its classes, as `status` shows it.
+    pub fingerprint: String,
+    /// A hash of that and of the code of its server classes.
+    pub code: u64,
+}
+
 /// What is known of one host.
 #[derive(Clone, Debug)]
 struct Peer {
@@ -27,7 +48,7 @@ struct Peer {
     alive: bool,
     incarnation: u64,
     /// The program that it runs, or ran last; empty if it was never heard.
-    program: String,
+    program: ProgramId,
     /// Since when it is one of the hosts.
     known: Time,
     /// The longest pause between its messages lately.
@@ -68,14 +89,14 @@ impl Membership {
     pub fn new(
         me: HostId,
         hosts: impl IntoIterator<Item = HostId>,
-        (incarnation, program): (u64, &str),
+        (incarnation, program): (u64, ProgramId),
         now: Time,
     ) -> Self {
         let own = Peer {
             heard: Some(now),
             alive: true,
             incarnation,
-            program: program.to_owned(),
+            program,
             known: now,
             pause: Duration::ZERO,
         };
@@ -102,7 +123,7 @@ impl Membership {
                     heard: None,
                     alive: false,
                     incarnation: 0,
-                    program: String::new(),
+                    program: ProgramId::default(),
                     known: now,
                     pause: Duration::ZERO,
                 }
@@ -134,7 +155,7 @@ impl Membership {
     }
 
     /// That host says in which life it is, and which program it runs; whether that is news.
-    pub fn lives(&mut self, host: HostId, incarnation: u64, program: String) -> bool {
+    pub fn lives(&mut self, host: HostId, incarnation: u64, program: ProgramId) -> bool {
         let Some(peer) = self.peers.get_mut(&host) else {
             return false;
         };
@@ -146,17 +167,26 @@ impl Membership {
     #[must_use]
     pub fn program(&self, host: HostId) -> &str {
         let peer = self.peers.get(&host);
-        peer.map_or("", |peer| peer.program.as_str())
+        peer.map_or("", |peer| peer.program.fingerprint.as_str())
     }
 
-    /// Whether no other program runs, or ran last, on more of these hosts than that of `me`.
+    /// The share of these hosts that run, or ran last, the program of `me`.
     #[must_use]
-    pub fn runs_the_usual_program(&self, hosts: &[HostId]) -> bool {
-        let program = |host: &HostId| self.program(*host);
-        let count = |which: &str| hosts.iter().filter(|host| program(host) == which).count();
-        let own = count(program(&self.me));
-        let mut others = hosts.iter().map(program).filter(|other| !other.is_empty());
-        others.all(|other| count(other) <= own)
+    pub fn share(&self, hosts: &[HostId]) -> Share {
+        let program = |host: &HostId| self.peers.get(host).map(|peer| &peer.program);
+        let known = || {
+            hosts
+                .iter()
+                .filter_map(program)
+                .filter(|one| !one.fingerprint.is_empty())
+        };
+        let has_majority =
+            |one: &&ProgramId| 2 * known().filter(|other| other == one).count() > hosts.len();
+        match known().find(has_majority) {
+            None => Share::Undecided,
+            most if most == program(&self.me) => Share::Majority,
+            Some(_) => Share::Minority,
+        }
     }
 
     /// The connection to that host was closed by its end; whether it was heard before.
@@ -213,13 +243,18 @@ impl Membership {
 mod tests {
     use super::*;
 
+    fn program(code: u64) -> ProgramId {
+        let fingerprint = "96d9".to_owned();
+        ProgramId { fingerprint, code }
+    }
+
     fn at(ms: u64) -> Time {
         Time::ZERO + Duration::from_millis(ms)
     }
 
     #[test]
     fn silence_is_suspected_and_a_message_clears_it() {
-        let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, "a"), at(0));
+        let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
         assert!(membership.heard(HostId(1), at(0)));
         for ms in (0..=250).step_by(50) {
             assert_eq!(membership.tick(at(ms)), (true, false), "at {ms} ms");
@@ -233,7 +268,7 @@ mod tests {
     /// On a slow link a host is suspected once at most: then its pauses are known.
     #[test]
     fn usual_pauses_are_not_suspected() {
-        let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, "a"), at(0));
+        let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
         let mut suspected = 0;
         for ms in (0..20_000).step_by(50) {
             if ms % 400 == 0 {
@@ -252,7 +287,7 @@ mod tests {
 
     #[test]
     fn a_stopped_observer_does_not_suspect_the_others() {
-        let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, "a"), at(0));
+        let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
         membership.tick(at(0));
         membership.heard(HostId(1), at(40));
         assert_eq!(membership.tick(at(5000)), (true, false));
@@ -261,7 +296,7 @@ mod tests {
 
     #[test]
     fn a_closed_connection_is_suspected_at_once() {
-        let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, "a"), at(0));
+        let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
         membership.heard(HostId(1), at(0));
         assert!(membership.lost(HostId(1)));
         assert!(!membership.lost(HostId(1)));
@@ -270,30 +305,30 @@ mod tests {
 
     #[test]
     fn a_host_that_comes_back_has_no_incarnation_before_it_says_one() {
-        let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, "a"), at(0));
+        let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
         let other = HostId(1);
         membership.heard(other, at(0));
-        membership.lives(other, 7, "a".to_owned());
+        membership.lives(other, 7, program(0));
         membership.heard(other, at(1));
         membership.lost(other);
         assert_eq!(membership.incarnation(other), 7);
         membership.heard(other, at(2));
         assert_eq!(membership.incarnation(other), 0);
-        assert!(membership.lives(other, 7, "a".to_owned()));
+        assert!(membership.lives(other, 7, program(0)));
     }
 
     #[test]
-    fn the_usual_program_is_that_of_most_hosts() {
+    fn a_program_has_a_majority_only_among_all_hosts_of_a_server() {
         let hosts = [HostId(0), HostId(1), HostId(2)];
-        let mut membership = Membership::new(HostId(0), (0..3).map(HostId), (1, "new"), at(0));
-        assert!(membership.runs_the_usual_program(&hosts));
-        let mut hears = |host, program: &str| {
-            membership.lives(HostId(host), 1, program.to_owned());
-            membership.runs_the_usual_program(&hosts)
+        let mut membership = Membership::new(HostId(0), hosts, (1, program(2)), at(0));
+        assert_eq!(membership.share(&hosts), Share::Undecided);
+        let mut hears = |host, code| {
+            membership.lives(HostId(host), 1, program(code));
+            membership.share(&hosts)
         };
-        assert!(hears(1, "old"));
-        assert!(!hears(2, "old"));
-        assert!(hears(1, "new"));
-        assert!(!membership.runs_the_usual_program(&hosts[2..]));
+        assert_eq!(hears(1, 1), Share::Undecided);
+        assert_eq!(hears(2, 1), Share::Minority);
+        assert_eq!(hears(1, 2), Share::Majority);
+        assert_eq!(membership.share(&hosts[2..]), Share::Minority);
     }
 }

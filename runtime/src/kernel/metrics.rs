@@ -16,6 +16,8 @@ pub struct Figures {
     pub tally: Tally,
     /// How long the disk takes.
     pub writes: WriteTimes,
+    /// Nanoseconds by which the system clock is ahead of the median of the hosts' clocks.
+    pub clock_difference: i64,
     /// The other hosts, and whether they are heard.
     pub hosts: Vec<(String, bool)>,
     /// How many clients are connected.
@@ -67,7 +69,7 @@ type Gauge = (
     fn(&ListedReplica) -> Option<u64>,
 );
 
-const GAUGES: [Gauge; 9] = [
+const GAUGES: [Gauge; 10] = [
     (
         "cmsl_commands_total",
         "counter",
@@ -112,6 +114,12 @@ const GAUGES: [Gauge; 9] = [
             let running = listed.replica.running.as_ref();
             Some(running.map_or(0, |running| running.age.as_secs()))
         },
+    ),
+    (
+        "cmsl_time_stands_still",
+        "gauge",
+        "1 while now () stands still because it is ahead of the clock.",
+        |listed| Some(u64::from(listed.replica.stands_still_until.is_some())),
     ),
     (
         "cmsl_tolerance_declared",
@@ -160,6 +168,13 @@ impl Figures {
                 escaped(name)
             );
         }
+        let means = "Distance by which the system clock is ahead of the median of all hosts.";
+        head(&mut text, "cmsl_clock_difference_seconds", "gauge", means);
+        let _ = writeln!(
+            text,
+            "cmsl_clock_difference_seconds {}",
+            self.clock_difference as f64 / 1e9
+        );
         head(&mut text, "cmsl_clients", "gauge", "Connected clients.");
         let _ = writeln!(text, "cmsl_clients {}", self.clients);
         if let Some(bytes) = data_bytes {
@@ -267,6 +282,7 @@ mod tests {
             program: "96d9",
             tally,
             writes: WriteTimes::default(),
+            clock_difference: 0,
             hosts: vec![("h2".to_owned(), false)],
             clients: 2,
             replicas: vec![listed(3, true), listed(4, false)],

@@ -4,6 +4,7 @@
 //! service is queued and performed strictly in the order given; while a method runs somewhere else,
 //! the queue waits and the machine goes on.
 
+mod abandon;
 mod aside;
 mod backup;
 mod hash;
@@ -11,10 +12,12 @@ mod outputs;
 mod oversized;
 mod show;
 mod space;
+mod time;
 mod versions;
 mod watched;
 mod work;
 
+use abandon::Interrupts;
 pub use aside::{Aside, Done};
 use backup::Copied;
 use hash::Hashes;
@@ -27,9 +30,10 @@ use versions::Versions;
 use watched::Watched;
 use work::Work;
 
+use super::clocks::Clocks;
 use super::directory::Entry;
 use super::host::Effect;
-use super::job::{Finished, Life, Quickness, StepGate};
+use super::job::{Finished, Life, Outcome, Quickness, StepGate};
 use super::tally::Tally;
 use crate::call::{Call, FirstCalls, is_read_only};
 use crate::client::Connector;
@@ -60,6 +64,11 @@ pub(super) struct Surroundings<'a> {
     pub for_host: &'a mut Vec<(ServerId, ForHost)>,
     pub tally: &'a mut Tally,
     pub logs_calls: bool,
+    pub clocks: &'a Clocks,
+    /// The id of the program that this host runs.
+    pub program: u64,
+    /// The operator has declared the program text to be the one that release 0.2.0 ran.
+    pub assumes_unchanged: bool,
 }
 
 /// A sequence of seeds that follows from the first (splitmix64).
@@ -137,6 +146,9 @@ pub struct Replica {
     /// Those of methods that have draws before they begin.
     early_gates: BTreeMap<Ticket, Arc<StepGate>>,
     versions: Versions,
+    interrupts: Interrupts,
+    /// The time until which `now ()` stands still, if it does.
+    stands_until: Option<Time>,
     watched: Watched,
     space: Space,
     /// The latest request or execution, if it exceeds the size of a command.
@@ -193,6 +205,8 @@ impl Replica {
             gate: None,
             early_gates: BTreeMap::new(),
             versions: Versions::default(),
+            interrupts: Interrupts::default(),
+            stands_until: None,
             watched: Watched::default(),
             space: Space::default(),
             oversized: None,
@@ -314,14 +328,21 @@ impl Replica {
         self.quickness.note(finished.method, took);
         around.tally.methods.note(took, around.now);
         self.gate = None;
+        let method = self.running(around.now);
         self.watched.ends();
+        self.interrupts.end();
         self.oversized = Oversized::effects(finished.method, &finished.execution);
         self.service = Some(finished.service);
         let Finished {
             ticket, execution, ..
         } = finished;
-        if finished.is_left_open {
-            self.cannot_end_a_method(around)?;
+        match finished.outcome {
+            Outcome::Executed => {}
+            Outcome::AssumedUnchanged => self.note_assumption(around),
+            Outcome::LeftOpen if self.entry.group.is_some() => {
+                return self.step(Input::Contradicted(ticket), around);
+            }
+            Outcome::LeftOpen => self.cannot_end_a_method(method, around)?,
         }
         self.bound_replay(took, around)?;
         self.step(Input::Executed { ticket, execution }, around)
@@ -432,6 +453,7 @@ impl Replica {
     /// The server was deleted.
     pub(super) fn end(self, effects: &mut Vec<Effect>) {
         self.connector.stop();
+        self.interrupts.raise();
         if let Some((_, gate)) = &self.gate {
             gate.close();
         }
@@ -460,6 +482,19 @@ impl Replica {
     pub(super) fn is_ahead_of(&self, entry: &Entry) -> bool {
         let group = entry.group.as_ref();
         group.is_some_and(|group| self.machine.status().round > group.active.number)
+    }
+
+    /// Whether its methods may call other servers.
+    pub(super) fn may_call_servers(&self) -> bool {
+        self.may_block
+    }
+
+    /// Whether it runs a method or has requests to execute, and could go on with them.
+    pub(super) fn is_busy(&self) -> bool {
+        let status = self.machine.status();
+        let has_work =
+            self.service.is_none() || !self.waiting.is_empty() || self.issued < status.voted.0;
+        has_work && status.role == Role::Leading && status.quorum_connected
     }
 
     /// The generation from which it admits new sessions of programs.

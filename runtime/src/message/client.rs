@@ -50,6 +50,10 @@ impl Wire for ToKernel {
                 to.u8(1);
                 request.write(to);
             }
+            Self::Abandon { request } => {
+                to.u8(6);
+                request.write(to);
+            }
             Self::Status => to.u8(LOOKS),
             Self::ReplicaState {
                 server,
@@ -96,9 +100,18 @@ impl Wire for ToKernel {
                 offset: from.u64()?,
             }),
             5 => Ok(Self::Compact),
+            6 => Ok(Self::Abandon {
+                request: from.value()?,
+            }),
             _ => Err(WireError::BadTag("client message")),
         }
     }
+}
+
+/// Appends the tag of a message and its first field.
+fn tagged(to: &mut Writer, tag: u8, first: &impl Wire) {
+    to.u8(tag);
+    first.write(to);
 }
 
 impl Wire for ToClient {
@@ -110,14 +123,12 @@ impl Wire for ToClient {
                 hosts,
                 generation,
             } => {
-                to.u8(0);
-                me.write(to);
+                tagged(to, 0, me);
                 hosts.write(to);
                 to.varint(*generation);
             }
             Self::Reply { request, reply } => {
-                to.u8(1);
-                request.write(to);
+                tagged(to, 1, request);
                 to.bytes(reply);
             }
             Self::Redirect {
@@ -126,8 +137,7 @@ impl Wire for ToClient {
                 hosts,
                 is_untaken,
             } => {
-                to.u8(2);
-                request.write(to);
+                tagged(to, 2, request);
                 leader.write(to);
                 hosts.write(to);
                 to.bool(*is_untaken);
@@ -136,40 +146,26 @@ impl Wire for ToClient {
                 request,
                 generation,
             } => {
-                to.u8(11);
-                request.write(to);
+                tagged(to, 11, request);
                 to.varint(*generation);
             }
             Self::Refused { request, why } => {
-                to.u8(3);
-                request.write(to);
+                tagged(to, 3, request);
                 why.write(to);
             }
-            Self::Working { request } => {
-                to.u8(4);
-                request.write(to);
-            }
-            Self::Unknown { request } => {
-                to.u8(5);
-                request.write(to);
-            }
-            Self::Status(status) => {
-                to.u8(6);
-                status.write(to);
-            }
+            Self::Working { request } => tagged(to, 4, request),
+            Self::Unknown { request } => tagged(to, 5, request),
+            Self::Status(status) => tagged(to, 6, &**status),
             Self::ReplicaState { server, state } => {
-                to.u8(7);
-                server.write(to);
+                tagged(to, 7, server);
                 state.write(to);
             }
             Self::Backup { server, piece } => {
-                to.u8(8);
-                server.write(to);
+                tagged(to, 8, server);
                 piece.write(to);
             }
             Self::TooLarge { request, why } => {
-                to.u8(9);
-                request.write(to);
+                tagged(to, 9, request);
                 to.str(why);
             }
             Self::Compacted {

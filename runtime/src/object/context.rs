@@ -13,8 +13,9 @@ use super::{Environment, Host};
 use crate::client::Connector;
 use crate::identity::{HostId, ServerId};
 use crate::value::{List, Text, Timestamp};
+use std::cell::Cell;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 /// What the runtime must know of a program's generated code.
 pub struct Code {
@@ -41,7 +42,14 @@ pub struct Context {
     heap: Heap,
     code: &'static Code,
     connector: Option<Connector>,
+    /// The time of the whole call, for a method that cannot wait.
     now: Option<i64>,
+    /// `now ()` returns no earlier time.
+    time_floor: i64,
+    /// Nanoseconds to add to the system clock.
+    time_correction: i64,
+    /// The last time that `now ()` has returned in this call.
+    latest_time: Cell<Option<i64>>,
     host: Option<HostId>,
     random: u64,
     arguments: List<Text>,
@@ -79,6 +87,9 @@ impl Context {
             code,
             connector: None,
             now: None,
+            time_floor: i64::MIN,
+            time_correction: 0,
+            latest_time: Cell::new(None),
             host: None,
             random: 0,
             stack: Stack::begin(),
@@ -88,7 +99,8 @@ impl Context {
         }
     }
 
-    pub(crate) fn enter(&mut self, environment: &Environment) {
+    pub(crate) fn enter(&mut self, environment: &Environment, time_floor: i64) {
+        (self.time_floor, self.time_correction) = (time_floor, environment.timing.correction);
         self.connector.clone_from(&environment.connector);
         // A method that calls servers takes time, and sees it pass.
         self.now = environment.connector.is_none().then_some(environment.now);
@@ -165,23 +177,31 @@ impl Context {
     /// `now ()`
     #[must_use]
     pub fn now(&self) -> Timestamp {
-        if let Some(now) = self.now {
-            return Timestamp(now);
-        }
+        let floor = self.latest_time.get().unwrap_or(self.time_floor);
         let live = || {
-            if let Some(world) = crate::world::here() {
-                return world.now().nanos();
-            }
-            let since = SystemTime::now().duration_since(UNIX_EPOCH);
-            since.map_or(0, |since| {
-                i64::try_from(since.as_nanos()).unwrap_or(i64::MAX)
-            })
+            let clock =
+                crate::world::here().map_or_else(crate::wall::system_time, |world| world.now());
+            clock
+                .nanos()
+                .saturating_add(self.time_correction)
+                .max(floor)
         };
-        let drawn = self
-            .connector
-            .as_ref()
-            .and_then(|connector| connector.drawn(live).ok());
-        Timestamp(drawn.unwrap_or_else(live))
+        let drawn = || self.connector.as_ref()?.drawn(live).ok();
+        let now = self
+            .now
+            .map(|now| now.max(floor))
+            .or_else(drawn)
+            .unwrap_or_else(live);
+        // `main` follows the system clock, also backwards.
+        if self.host.is_some() {
+            self.latest_time.set(Some(now));
+        }
+        Timestamp(now)
+    }
+
+    /// The last time that `now ()` has returned since this was last asked.
+    pub(super) fn take_latest_time(&mut self) -> Option<i64> {
+        self.latest_time.take()
     }
 
     /// `random ()`: the next double in [0, 1) of the seed's sequence (SplitMix64).
@@ -235,7 +255,11 @@ pub fn sleep(seconds: f64, cx: &mut Context) {
         connector.let_leave();
     }
     if let Ok(duration) = Duration::try_from_secs_f64(seconds) {
-        crate::world::sleep(duration);
+        crate::thread::waits();
+        match crate::world::here() {
+            Some(world) => world.sleep(duration),
+            None => crate::limits::sleep(duration),
+        }
     }
 }
 

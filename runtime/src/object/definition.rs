@@ -272,6 +272,11 @@ impl Definitions {
         changed.filter_map(|(number, place)| Some((*number, self.all.get(*place)?.as_ref())))
     }
 
+    /// Whether the last definition of every stored class is that of this program.
+    pub fn are_all_own(&self) -> bool {
+        self.changed().next().is_none()
+    }
+
     /// What no definition has yet begins as in this program: another one may have left its own
     /// start values in a snapshot.
     pub fn unwritten(&self) -> Vec<(u32, Vec<Begun>)> {

@@ -135,6 +135,11 @@ impl Heap {
         Some((root, Server { id, class }))
     }
 
+    /// Whether every stored class has the same attributes in this program.
+    pub(super) fn has_same_classes(&self) -> bool {
+        self.definitions.are_all_own()
+    }
+
     /// The texts of all classes, in the order of their numbers.
     pub(crate) fn class_texts(&self) -> Vec<String> {
         self.classes.texts()

@@ -181,9 +181,8 @@ impl Replies {
 }
 
 impl Settled {
-    /// What stands before the objects in a snapshot.
-    pub(super) fn begin_snapshot(&self) -> Writer {
-        let mut out = Writer::new();
+    /// Appends what stands before the objects in a snapshot.
+    pub(super) fn append_to(&self, mut out: Writer) -> Writer {
         if !self.0.is_empty() {
             out.raw(&WITH_REPLIES);
             out.sequence(&self.0, |to, reply| reply.write(to));
@@ -196,7 +195,7 @@ impl Settled {
         if self.0.is_empty() {
             return objects;
         }
-        blake3::keyed_hash(&objects, self.begin_snapshot().as_slice()).into()
+        blake3::keyed_hash(&objects, self.append_to(Writer::new()).as_slice()).into()
     }
 }
 

@@ -8,6 +8,7 @@ use super::call::{Answer, Call, encode_raised, misread};
 use super::class::Class;
 use super::context::{Code, Context};
 use super::exception::{Cause, Outcome, Predefined, Raised};
+use super::header::{Header, Headers};
 use super::parameters::{self, Names};
 use super::reference::Ref;
 use super::refusal::{named, nowhere, stopped, too_large};
@@ -15,7 +16,7 @@ use super::replies::{Replies, Reply};
 use super::rules;
 use super::unknown::leaving;
 use super::{Damaged, EFFECT_BYTES_MAX, Environment, Execution, Frozen, Service, Summary, Verdict};
-use crate::call::read_only;
+use crate::call::{RESET_CLOCK, is_read_only, read_only};
 use crate::limits;
 use std::sync::Arc;
 
@@ -38,6 +39,7 @@ pub trait Served: Class {
 pub struct ServerObject<T> {
     context: Context,
     replies: Replies,
+    headers: Headers,
     /// No method was begun for the latest call.
     has_refused: bool,
     /// The inverses and invariants of the classes that the state can hold.
@@ -54,6 +56,7 @@ impl<T: Served> ServerObject<T> {
         ServerObject {
             context: Context::of_replica(code),
             replies: Replies::default(),
+            headers: Headers::default(),
             has_refused: false,
             rules: rules::of(&T::INFO, code.classes),
             is_reviewed: true,
@@ -67,6 +70,37 @@ impl<T: Served> ServerObject<T> {
         Box::new(ServerObject::<T>::blank(code))
     }
 
+    /// Runs a call, unless its request id has a reply already.
+    fn execute_once(&mut self, call: &[u8], environment: &Environment) -> Execution {
+        let (call, names) = parameters::split(call);
+        let id = environment.request_id;
+        if let Some(repeated) = id.and_then(|id| self.replies.repeated(id, call)) {
+            self.context.heap_mut().push_empty_record();
+            self.replies.push(None);
+            return repeated;
+        }
+        let mut execution = self.transaction(call, names, environment);
+        // What this program cannot begin, a later one may.
+        let id = id.filter(|_| !self.has_refused);
+        let mut reply = id.map(|id| Reply::add_to(&mut execution, id, call));
+        let bytes = execution.delta.len() + execution.reply.len();
+        if let Some(id) = id
+            && bytes > EFFECT_BYTES_MAX
+        {
+            // It has run, and may have called other servers: its id is used.
+            self.context.heap_mut().undo_newest();
+            self.context.heap_mut().push_empty_record();
+            execution = Execution {
+                delta: Vec::new(),
+                reply: too_large(call, bytes, environment),
+                verdict: Verdict::Raised,
+            };
+            reply = Some(Reply::add_to(&mut execution, id, call));
+        }
+        self.replies.push(reply);
+        execution
+    }
+
     /// Runs a call as one transaction.
     fn transaction(
         &mut self,
@@ -74,7 +108,8 @@ impl<T: Served> ServerObject<T> {
         names: Option<Names<'_>>,
         environment: &Environment,
     ) -> Execution {
-        self.context.enter(environment);
+        self.context
+            .enter(environment, self.headers.floor(environment.timing));
         self.context.is_legacy_call = names.is_none();
         self.context.heap_mut().start(names.map(|_| &*self.rules));
         let outcome = limits::within(environment.limits, || self.run(call, names, environment));
@@ -182,40 +217,49 @@ impl<T: Served> Service for ServerObject<T> {
     }
 
     fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution {
-        let (call, names) = parameters::split(call);
-        let id = environment.request_id;
-        if let Some(repeated) = id.and_then(|id| self.replies.repeated(id, call)) {
+        let method = call
+            .first_chunk()
+            .map_or(0, |bytes| u64::from_le_bytes(*bytes));
+        if method == RESET_CLOCK {
             self.context.heap_mut().push_empty_record();
             self.replies.push(None);
-            return repeated;
-        }
-        let mut execution = self.transaction(call, names, environment);
-        // What this program cannot begin, a later one may.
-        let id = id.filter(|_| !self.has_refused);
-        let mut reply = id.map(|id| Reply::add_to(&mut execution, id, call));
-        let bytes = execution.delta.len() + execution.reply.len();
-        if let Some(id) = id
-            && bytes > EFFECT_BYTES_MAX
-        {
-            // It has run, and may have called other servers: its id is used.
-            self.context.heap_mut().undo_newest();
-            self.context.heap_mut().push_empty_record();
-            execution = Execution {
-                delta: Vec::new(),
-                reply: too_large(call, bytes, environment),
-                verdict: Verdict::Raised,
+            let delta = self.headers.reset_time(environment);
+            return Execution {
+                delta,
+                reply: Vec::new(),
+                verdict: Verdict::Completed,
             };
-            reply = Some(Reply::add_to(&mut execution, id, call));
         }
-        self.replies.push(reply);
+        let mut execution = self.execute_once(call, environment);
+        let latest = self.context.take_latest_time();
+        self.headers.executed(
+            &mut execution.delta,
+            latest,
+            is_read_only(method),
+            environment,
+        );
         execution
     }
 
+    fn time_bound(&self) -> Option<i64> {
+        self.headers.live().time_bound
+    }
+
+    fn last_program(&self) -> Option<u64> {
+        self.headers.live().program
+    }
+
+    fn has_same_classes(&self) -> bool {
+        self.context.heap().has_same_classes()
+    }
+
     fn apply(&mut self, delta: &[u8]) -> Result<(), Damaged> {
+        let (header, delta) = Header::split(delta)?;
         let (reply, delta) = Reply::in_delta(delta)?;
         self.context.heap_mut().apply(delta)?;
         self.is_reviewed &= delta.is_empty();
         self.replies.push(reply);
+        self.headers.applied(header);
         self.context.heap_mut().collect_if_due();
         Ok(())
     }
@@ -235,11 +279,13 @@ impl<T: Served> Service for ServerObject<T> {
     fn undo(&mut self) {
         self.context.heap_mut().undo_newest();
         self.replies.undo();
+        self.headers.undo();
     }
 
     fn settle(&mut self) {
         self.context.heap_mut().settle_oldest();
         self.replies.settle();
+        self.headers.settle();
     }
 
     fn snapshot(&self) -> Vec<u8> {
@@ -249,14 +295,17 @@ impl<T: Served> Service for ServerObject<T> {
     fn freeze(&self) -> Frozen {
         let settled = self.context.heap().settled();
         let replies = self.replies.settled();
-        Box::new(move || settled.snapshot(replies.begin_snapshot()))
+        let header = self.headers.settled();
+        Box::new(move || settled.snapshot(replies.append_to(header.prefix())))
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), Damaged> {
+        let (header, snapshot) = Header::split(snapshot)?;
         let (replies, snapshot) = Replies::in_snapshot(snapshot)?;
         let heap = self.context.heap().with_snapshot(snapshot)?;
         *self.context.heap_mut() = heap;
         self.replies = replies;
+        self.headers = Headers::restored(header.unwrap_or_default());
         self.is_reviewed = false;
         Ok(())
     }

@@ -4,11 +4,11 @@ use super::inspect::{self, Look};
 use super::{Local, Program, Start, help, lifeline};
 use crate::client::{Connector, Reached};
 use crate::contact::Contact;
-use crate::kernel::backup;
 use crate::kernel::commands::{self, Command};
 use crate::kernel::compact::compact;
 use crate::kernel::driver;
 use crate::kernel::options::{self, KernelOptions};
+use crate::kernel::{backup, remedies};
 use crate::thread;
 use crate::wall::random_bits;
 use std::io::Write;
@@ -136,14 +136,24 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
         Some(Ok(Command::Restore { file, host })) => {
             return tell("kernel restore", backup::restore(program, &file, &host));
         }
+        Some(Ok(Command::Abandon { server, cluster })) => {
+            return tell("kernel abandon", remedies::abandon(&cluster, &server));
+        }
+        Some(Ok(Command::ResetClock(cluster))) => {
+            return tell("kernel reset-clock", remedies::reset_clock(&cluster));
+        }
         Some(Ok(Command::Compact(cluster))) => return tell("kernel compact", compact(&cluster)),
         Some(Err(why)) => Err((why, commands::USAGE)),
     };
-    let options = match options {
-        Ok(options) => options,
-        Err((why, usage)) => return misused(program, "kernel", &why, usage),
-    };
-    match driver::run(program, &options) {
+    match options {
+        Ok(options) => host(program, &options),
+        Err((why, usage)) => misused(program, "kernel", &why, usage),
+    }
+}
+
+/// Runs a host until it is told to end.
+fn host(program: &'static Program, options: &KernelOptions) -> i32 {
+    match driver::run(program, options) {
         Ok(()) => 0,
         Err(error) => complain(
             &format!("kernel {}", options.name),

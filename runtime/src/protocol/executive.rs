@@ -431,8 +431,8 @@ impl Protocol for Executive {
             Input::Reachable { devices } => self.handle_reachable(&devices),
             Input::MayLead(may_lead) => self.may_lead = may_lead,
             Input::Members { devices } => self.handle_members(devices, out),
-            // Its own commands say who its devices are.
-            Input::Group(_) => {}
+            // Its own commands say who its devices are, and its leader alone executes.
+            Input::Group(_) | Input::Clock(_) | Input::Abandon(_) | Input::Contradicted(_) => {}
         }
         self.give_way(out);
         self.end_step(ticked, out);

@@ -16,6 +16,7 @@
 #[macro_use]
 mod encode;
 
+mod abandon;
 mod batch;
 mod config;
 mod epoch;
@@ -39,7 +40,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub use super::offered::Piece;
-pub use batch::{Batch, Draw, Stamp};
+pub use batch::{Batch, Draw, Rules, Stamp};
 pub use config::{Config, Storage};
 pub use epoch::Heartbeat;
 pub use group::{Epoch, Group, Member, Proposal};
@@ -79,6 +80,8 @@ pub struct Logical {
     me: Member,
     random: Random,
     now: Time,
+    /// The distance of the system clock from `now`, in nanoseconds.
+    clock_offset: i64,
     store: Store,
     stable: Stable<Pending>,
     /// The serial number of the last record.
@@ -141,6 +144,7 @@ impl Logical {
             me: config.me,
             random: Random::new(seed),
             now,
+            clock_offset: 0,
             store: Store::new(),
             stable: Stable::default(),
             serial: Number(0),
@@ -270,7 +274,7 @@ impl Logical {
         }
         self.confirm_reads();
         self.plan_snapshot();
-        self.vote.run(self.now, out);
+        self.vote.run(out);
         let mut due = self.beat;
         if let Some(member) = &mut self.member {
             member.flush(self.vote.executed.mark, self.now, out);
@@ -338,6 +342,9 @@ impl Protocol for Logical {
                 self.stops = matches!(may_lead, MayLead::HandOver | MayLead::No);
                 self.send_heartbeat(out);
             }
+            Input::Clock(offset) => self.clock_offset = offset,
+            Input::Abandon(id) => self.handle_abandon(id, out),
+            Input::Contradicted(ticket) => self.vote.contradicted(ticket, out),
             Input::Members { devices } => self.epochs.wanted = devices,
             Input::Group(group) => self.handle_group(group, out),
         }

@@ -245,7 +245,8 @@ impl Sessions {
         idle.into_iter().map(|(_, id)| id).collect()
     }
 
-    /// Forgets the idlest sessions that share a limit with this one; returns whether there were any.
+    /// Forgets the idlest sessions that share a limit with this one; returns whether there were
+    /// any.
     fn forget_idle(&mut self, like: u128) -> bool {
         let idle = self.idlest(|id, _| is_server(id) == is_server(like));
         idle.iter().for_each(|id| self.forget(*id));

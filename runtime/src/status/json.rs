@@ -33,11 +33,13 @@ impl ClusterStatus {
         });
         let _ = write!(
             json,
-            ",\"version\":{},\"unheard_by\":{},\"writes\":{},\"carriers\":{carriers},\"disk\":{}}}",
+            ",\"version\":{},\"unheard_by\":{},\"writes\":{},\"carriers\":{carriers},\"disk\":{},\
+             \"clock_difference_seconds\":{}}}",
             or_null(answer.map(|answer| quoted(&answer.version))),
             self.names_json(answer.map_or(&[], |answer| &answer.unheard_by)),
             or_null(answer.map(|answer| writes_json(&answer.writes))),
             or_null(answer.and_then(|answer| answer.disk).map(disk_json)),
+            or_null(answer.map(|answer| format!("{:.3}", answer.clock_difference as f64 / 1e9))),
         );
         json
     }
@@ -84,7 +86,7 @@ impl ClusterStatus {
         format!(
             "{{\"host\":{},\"leads\":{},\"votes\":{},\"outdated\":{},\"ballot\":{},\"issued\":{},\
              \"leader_changes\":{},\"state_hash\":{},\"behind\":{},\"hears\":{},\"waiting\":{},\
-             \"running\":{}}}",
+             \"running\":{},\"interrupted\":{},\"stands_still_until\":{}}}",
             quoted(self.host_name(host)),
             replica.leads,
             replica.votes,
@@ -97,6 +99,8 @@ impl ClusterStatus {
             self.names_json(&replica.hears),
             replica.waiting,
             or_null(replica.running.as_ref().map(running_json)),
+            or_null(replica.interrupted.as_ref().map(running_json)),
+            or_null(replica.stands_still_until.as_deref().map(quoted)),
         )
     }
 

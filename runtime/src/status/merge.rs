@@ -42,6 +42,7 @@ impl ClusterStatus {
             let view = HostView {
                 version: report.version.clone(),
                 writes: report.writes,
+                clock_difference: report.clock_difference,
                 disk: report.disk,
                 unheard_by: unheard_by(*id, &reports),
                 carriers: report.carriers.clone(),

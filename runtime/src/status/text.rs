@@ -1,6 +1,8 @@
 //! The status of a cluster for people.
 
-use super::{Availability, ClusterStatus, HostView, ReplicaStatus, ServerView, hex, size_text};
+use super::{
+    Availability, ClusterStatus, HostView, ReplicaStatus, Running, ServerView, hex, size_text,
+};
 use crate::identity::{HostId, HostInfo, Replication};
 use crate::transport::Carrier;
 use std::fmt::Write as _;
@@ -12,6 +14,10 @@ const HASH_SHOWN: usize = 12;
 const SLOW_WRITE: Duration = Duration::from_secs(1);
 /// A method that runs for longer is shown.
 const LONG_RUN: Duration = Duration::from_millis(100);
+
+/// A smaller difference between clocks is not shown, in seconds: it may be the delay of a
+/// heartbeat.
+const CLOCK_DIFFERENCE_MIN: f64 = 0.25;
 
 impl ServerView {
     /// The class, and the name if there is one.
@@ -94,6 +100,11 @@ fn up(status: &ClusterStatus, answer: &HostView) -> String {
             slowest.as_secs_f64()
         );
     }
+    let seconds = answer.clock_difference as f64 / 1e9;
+    if seconds.abs() >= CLOCK_DIFFERENCE_MIN {
+        let side = if seconds > 0.0 { "ahead of" } else { "behind" };
+        let _ = write!(text, ", clock {:.1} s {side} most hosts", seconds.abs());
+    }
     if let Some(disk) = answer.disk {
         let (free, total) = (size_text(disk.free_bytes), size_text(disk.total_bytes));
         let _ = write!(text, ", {free} of {total} free");
@@ -135,6 +146,23 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
         view.issued,
         availability(status, view),
     );
+    let mut replicas = view.replicas.iter().map(|(_, replica)| replica);
+    if let Some(until) = replicas
+        .clone()
+        .find_map(|replica| replica.stands_still_until.as_ref())
+    {
+        let _ = writeln!(
+            text,
+            "    now () stands still until {until}, which it has returned before; see `kernel reset-clock`"
+        );
+    }
+    if let Some(Running { method, .. }) = replicas.find_map(|replica| replica.interrupted.as_ref())
+    {
+        let _ = writeln!(
+            text,
+            "    {method} was interrupted, and waits for the program that began it; see `kernel abandon`"
+        );
+    }
     for id in &about.hosts {
         let name = status.host_name(*id);
         let Some(replica) = view.replica(*id) else {
@@ -228,6 +256,7 @@ mod tests {
             me,
             program: ["former", "later"][usize::from(me.0)].to_owned(),
             version: "0.1.0".to_owned(),
+            clock_difference: 0,
             writes: WriteTimes {
                 slowest: Duration::from_millis(2500) * u32::from(me.0),
                 ..WriteTimes::default()
@@ -257,6 +286,8 @@ mod tests {
                 hears: HOSTS[..2].to_vec(),
                 has_quorum: true,
                 waiting: 2 * u64::from(me.0),
+                interrupted: None,
+                stands_still_until: None,
                 running: (me == HOSTS[1]).then(|| Running {
                     method: "add".to_owned(),
                     request: RequestId {

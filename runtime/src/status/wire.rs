@@ -81,6 +81,8 @@ impl Wire for ReplicaStatus {
         to.bool(self.has_quorum);
         to.u64(self.waiting);
         self.running.write(to);
+        self.interrupted.write(to);
+        self.stands_still_until.write(to);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
@@ -97,6 +99,8 @@ impl Wire for ReplicaStatus {
             has_quorum: from.bool()?,
             waiting: from.u64()?,
             running: from.value()?,
+            interrupted: from.value()?,
+            stands_still_until: from.value()?,
         })
     }
 }
@@ -142,6 +146,7 @@ impl Wire for HostStatus {
         to.str(&self.program);
         to.str(&self.version);
         self.writes.write(to);
+        to.i64(self.clock_difference);
         self.disk.write(to);
         self.hosts.write(to);
         self.servers.write(to);
@@ -155,6 +160,7 @@ impl Wire for HostStatus {
             program: from.value()?,
             version: from.value()?,
             writes: from.value()?,
+            clock_difference: from.i64()?,
             disk: from.value()?,
             hosts: from.value()?,
             servers: from.value()?,

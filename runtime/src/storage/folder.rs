@@ -92,7 +92,8 @@ impl Folder {
         if converts || renames()? {
             folder.write(CLASSES, &tenant.classes.join(BETWEEN_CLASSES))?;
         }
-        if converts {
+        // Earlier releases must refuse what this one is about to store.
+        if converts || (standing != Standing::New && has_earlier_format(path)) {
             folder.store(standing)?;
         }
         Ok((folder, standing))
@@ -414,6 +415,12 @@ fn logs(path: &Path, descriptors: &Descriptors) -> Result<Vec<String>, StorageEr
     }
     names.sort();
     Ok(names)
+}
+
+/// Whether an earlier release wrote the file that says whose this folder is.
+fn has_earlier_format(folder: &Path) -> bool {
+    let text = fs::read_to_string(folder.join(WHOSE)).unwrap_or_default();
+    !text.starts_with(&format!("format {}\n", whose::FORMAT))
 }
 
 /// Whether a replica has a log in its folder: an empty one is as good as none. A folder that cannot

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::multicast::{
-    Ack, Batch, Epoch, Fragment, Group, Install, Mark, Member, Message, Nak, Record, Stamp, Traffic,
+    Ack, Batch, Epoch, Fragment, Group, Install, Mark, Member, Message, Nak, Record, Rules, Stamp,
+    Traffic,
 };
 use cmsl_runtime::protocol::{Device, Number, Request};
 use cmsl_runtime::wire::Wire;
@@ -21,6 +22,7 @@ fn batch() -> Arc<Batch> {
             device: Device(1),
         },
         build: 3,
+        rules: Rules::Current,
         now: Time::from_nanos(4),
         seed: 5,
         requests: vec![request],

@@ -16,6 +16,7 @@ pub(super) fn status() -> HostStatus {
     HostStatus {
         program: "96d98a9a12ee5c66".to_owned(),
         version: "0.1.0".to_owned(),
+        clock_difference: -7,
         writes: WriteTimes {
             usual: Duration::from_millis(1),
             slowest: Duration::from_secs(2),
@@ -52,6 +53,8 @@ pub(super) fn status() -> HostStatus {
             hears: vec![HostId(1)],
             has_quorum: true,
             waiting: 9,
+            interrupted: None,
+            stands_still_until: Some("2031-01-02T03:04:05.678Z".to_owned()),
             running: Some(Running {
                 method: "add".to_owned(),
                 request: request().id,

@@ -91,10 +91,15 @@ impl Nested {
         }
     }
 
+    /// Whether the next draw is ordered.
+    pub(super) fn has_ordered_draw(&self) -> bool {
+        self.ordered
+            .is_some_and(|ordered| self.gate.drawn(ordered.taken).is_some())
+    }
+
     /// Whether the draw for which it waits is ordered.
     pub(super) fn is_overtaken(&self) -> bool {
-        self.ordered
-            .is_some_and(|ordered| ordered.waits && self.gate.drawn(ordered.taken).is_some())
+        self.ordered.is_some_and(|ordered| ordered.waits) && self.has_ordered_draw()
     }
 
     /// The method ends. The numbers of its last calls are kept with a draw that says nothing.

@@ -3,10 +3,66 @@
 //! A request that may have been executed fails with `OutcomeUnknown`, any other with
 //! `ServerFailed`. Its [stream](super::stream) knows which of the two it is.
 
-use super::stream::GivenUp;
+use super::stream::{GivenUp, Numbers};
+use super::{Outgoing, Session, find};
 use crate::client::{CallError, Reply, UnknownCall};
+use crate::clock::Time;
 use crate::identity::ServerId;
 use crate::message::{Refusal, ServerRequest};
+
+impl Session {
+    /// A server refuses a request.
+    pub(super) fn refuse(
+        &mut self,
+        request: ServerRequest,
+        why: Refusal,
+        now: Time,
+        out: &mut Vec<Outgoing>,
+    ) {
+        if let Some((key, stream)) = find(&mut self.streams, request) {
+            let unknown = stream.is_unknown(request.id.sequence, why);
+            // Whoever settles a call learns that nobody knows it any more.
+            let unknown = unknown.filter(|_| !matches!(key.numbers, Numbers::Of(_)));
+            self.take_answer(request, Err(refused(request, why, unknown)), now, out);
+        }
+    }
+
+    /// The server does not admit a request's session. Later requests have a new one, and so do the
+    /// waiting ones if none of them can have been executed.
+    pub(super) fn expire(
+        &mut self,
+        request: ServerRequest,
+        generation: u64,
+        now: Time,
+        out: &mut Vec<Outgoing>,
+    ) {
+        let Some((key, stream)) = find(&mut self.streams, request) else {
+            return;
+        };
+        match key.numbers {
+            // An earlier request may be about to commit. Its own answer decides.
+            Numbers::Own if !stream.is_first(request.id.sequence) => {
+                return stream.was_not_taken(request.id.sequence);
+            }
+            Numbers::Own => {
+                let generation = generation.max(self.generation);
+                if stream.begin_anew(generation) {
+                    return stream.send_all(key.server, now, out);
+                }
+                for given_up in stream.fail_all(generation) {
+                    let why = format!("{} has forgotten this session", key.server);
+                    self.answer(given_up.ticket, Err(failed(key.server, given_up, why)));
+                }
+                return;
+            }
+            Numbers::Journal(session) => {
+                self.expired.insert(key.server, (session, generation));
+            }
+            Numbers::Construction | Numbers::Of(_) => {}
+        }
+        self.refuse(request, Refusal::Forgotten, now, out);
+    }
+}
 
 /// What a request that was given up is told.
 pub(super) fn failed(server: ServerId, given_up: GivenUp, why: String) -> CallError {
@@ -33,7 +89,7 @@ pub(super) fn outcome_of(mut reply: Vec<u8>) -> Option<Result<Reply, CallError>>
     })
 }
 
-pub(super) fn refused(request: ServerRequest, why: Refusal, unknown: Option<u64>) -> CallError {
+fn refused(request: ServerRequest, why: Refusal, unknown: Option<u64>) -> CallError {
     let server = request.server;
     let why = match why {
         Refusal::Deleted | Refusal::Interrupted => format!("{server} was deleted"),

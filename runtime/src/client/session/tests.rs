@@ -149,6 +149,7 @@ fn a_server_whose_hosts_have_all_changed_is_found_at_another() {
         request: request(1),
         leader: None,
         hosts: vec![HERE],
+        is_untaken: true,
     };
     invoke(&mut session, &mut out);
     session.handle(HERE, before, at(1), &mut out);
@@ -293,7 +294,7 @@ fn a_call_is_settled_under_its_own_number() {
 fn settling_a_call_leaves_others_of_its_session_in_flight() {
     let (mut session, mut out) = (session(), Vec::new());
     let before = invoke(&mut session, &mut out);
-    session.adopt(1 << 100);
+
     let whose = (SERVER, request(2).id.session);
     let settled = session.settle(whose, (2, 0), b"nothing".to_vec(), at(1), &mut out);
     session.handle(HERE, reply(2), at(2), &mut out);
@@ -456,7 +457,12 @@ fn replies_after_a_settled_call_go_to_their_own_requests() {
     let (mut session, mut out) = (session(), Vec::new());
     let call = b"nothing".to_vec();
     let settled = session.settle((SERVER, 1 << 64), (1, 0), call.clone(), at(0), &mut out);
-    let later = session.invoke_as(SERVER, Some((2, 1)), call, at(0), &mut out);
+    let second = Numbered {
+        sequence: 2,
+        acknowledged: 1,
+        ..numbered(1, false)
+    };
+    let later = session.invoke_as(SERVER, second, call, at(0), &mut out);
     for seq in [2, 1] {
         session.handle(HERE, reply(seq), at(1), &mut out);
     }

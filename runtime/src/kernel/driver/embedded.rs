@@ -22,6 +22,9 @@ use tokio::sync::watch;
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
 pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
+/// Before that, methods that call other servers get this long to finish.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// How a kernel has ended; none while it runs.
 type Outcome = Option<Result<(), String>>;
 
@@ -104,9 +107,27 @@ impl Drop for Embedded {
     }
 }
 
+/// Returns when the methods that call other servers have finished, on all hosts that stop.
+pub(super) fn drain(driver: &Arc<Driver>) {
+    let deadline = Instant::now() + DRAIN_TIMEOUT;
+    loop {
+        let mut is_drained = true;
+        let ready = driver.handle(|host, now, effects| is_drained = host.drain(now, effects));
+        ready.into_iter().for_each(|job| driver.run_elsewhere(job));
+        if is_drained {
+            return;
+        }
+        if Instant::now() > deadline {
+            return driver.note("stops although a method that calls other servers still runs; only the same program text can finish it");
+        }
+        std::thread::sleep(LOOK_AGAIN);
+    }
+}
+
 /// Returns when other hosts lead all that this one did.
 fn hand_over(driver: &Arc<Driver>) {
     driver.say(Level::Info, "stops");
+    drain(driver);
     let deadline = Instant::now() + PATIENCE;
     while !driver.ending.is_over() && Instant::now() < deadline {
         // Again and again, for replicas that begin meanwhile.

@@ -1,6 +1,6 @@
 //! A kernel that is a process of its own: it ends with a signal, and the process with it.
 
-use super::embedded::{LOOK_AGAIN, PATIENCE};
+use super::embedded::{LOOK_AGAIN, PATIENCE, drain};
 use super::ending::Ending;
 use super::start::{StartError, launch};
 use super::{Driver, LimitSettings, logger};
@@ -32,6 +32,7 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     let (runtime, running) = launched.inspect_err(|_| logger::flush())?;
     output::print_for_host(format_args!("listening {}\n", running.listening.address()));
     runtime.block_on(told_to_end(options.with_parent));
+    drain(&running.driver);
     rest(&running.driver);
     drop(running);
     // Methods that never return must not keep the process.
@@ -53,7 +54,7 @@ fn rest(driver: &Arc<Driver>) {
         if Instant::now() > deadline {
             return driver.note(
                 "ends before its servers of protocol logical have saved their snapshots: only this \
-                 build can go on with their logs",
+                 program text can go on with their logs",
             );
         }
         std::thread::sleep(LOOK_AGAIN);

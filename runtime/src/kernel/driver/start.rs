@@ -262,6 +262,8 @@ fn driver(
             classes: program.classes,
             fingerprint: program.fingerprint,
             first_classes: first_classes(folder.as_ref())?,
+            assumes_unchanged: std::env::var_os("CMSL_ASSUME_UNCHANGED")
+                .is_some_and(|value| value == "1"),
             volatile: options.data.is_none(),
             standing,
             new_cluster: new_cluster(),

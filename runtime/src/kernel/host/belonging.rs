@@ -139,6 +139,9 @@ impl Host {
             owners,
             standing: self.founding.standing(),
             program: self.options.fingerprint.to_owned(),
+            code: self.program,
+            clock: self.clocks.system_time(self.seen.now),
+            stop: self.stopping.own,
             at: self.says_where(),
         }
         .write(&mut bytes);

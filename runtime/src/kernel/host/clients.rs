@@ -1,8 +1,8 @@
 //! What clients ask of this host: requests for its replicas, directions to others, its status.
 
 use super::{Effect, Host};
-use crate::call::Call;
 use crate::call::directory::DirectoryCall;
+use crate::call::{Call, RESET_CLOCK};
 use crate::clock::Time;
 use crate::identity::{Replication, ServerId};
 use crate::kernel::metrics::Figures;
@@ -85,6 +85,12 @@ impl Host {
                     Ok(())
                 })
             }
+            ToKernel::Abandon { request } => {
+                effects.push(to(client, ToClient::Working { request }));
+                self.with_replica(request.server, now, effects, |replica, around| {
+                    replica.abandon(request.id, around)
+                })
+            }
             ToKernel::Status => {
                 effects.push(self.status_for(client));
                 Ok(())
@@ -128,9 +134,14 @@ impl Host {
     /// What a client is told that asks for more than it may.
     fn is_refused(&self, client: ClientId, message: &ToKernel) -> Option<Effect> {
         let rights = *self.limited.get(&client)?;
+        let not_allowed = |request| {
+            let why = Refusal::NotAllowed;
+            to(client, ToClient::Refused { request, why })
+        };
         let (request, call) = match message {
             ToKernel::Request { request, call, .. } => (*request, call),
             ToKernel::Probe { .. } => return None,
+            ToKernel::Abandon { request } => return Some(not_allowed(*request)),
             _ if rights == Rights::Calls => return None,
             _ => return Some(Effect::DropClient(client)),
         };
@@ -141,14 +152,15 @@ impl Host {
         let may = match (rights, request.server) {
             (Rights::All, _) => true,
             (Rights::Calls, ServerId::DIRECTORY) => asked().is_none_or(|call| call.is_usual()),
-            (Rights::Calls, _) => true,
+            (Rights::Calls, _) => {
+                !Call::decode(call).is_ok_and(|call| call.method() == RESET_CLOCK)
+            }
             (Rights::Joins(own), ServerId::DIRECTORY) => {
                 matches!(asked(), Some(DirectoryCall::Join { host, .. }) if host == own)
             }
             (Rights::Joins(_), _) => false,
         };
-        let why = Refusal::NotAllowed;
-        (!may).then(|| to(client, ToClient::Refused { request, why }))
+        (!may).then(|| not_allowed(request))
     }
 
     /// Gives a client a piece of what a backup keeps of a server.
@@ -171,8 +183,8 @@ impl Host {
 
     /// The answer to a request that no replica of this host can take.
     fn not_here(&self, request: ServerRequest, call: &[u8]) -> Option<ToClient> {
-        let reenters = match Call::decode(call) {
-            Ok(call) => call.chain.contains(&request.server),
+        let (reenters, is_nested) = match Call::decode(call) {
+            Ok(call) => (call.chain.contains(&request.server), !call.chain.is_empty()),
             Err(_) => {
                 return Some(ToClient::Refused {
                     request,
@@ -188,6 +200,16 @@ impl Host {
         }
         if !self.has_room_for_request(request.server) {
             return Some(ToClient::Unknown { request });
+        }
+        // Before the clocks of the others are known, a method could read one that is far ahead.
+        let is_early = !self.clocks.are_known() && request.server != ServerId::DIRECTORY;
+        if is_early || (!is_nested && self.drains(request.server)) {
+            return Some(ToClient::Redirect {
+                request,
+                leader: None,
+                hosts: Vec::new(),
+                is_untaken: true,
+            });
         }
         self.elsewhere(request, true)
     }
@@ -258,6 +280,7 @@ impl Host {
             absence: self.absence(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             writes: self.write_times(),
+            clock_difference: self.clocks.difference(),
             hosts: self.hosts(),
             servers,
             // Only the driver knows these two.
@@ -302,6 +325,7 @@ impl Host {
             program: self.options.fingerprint,
             tally: self.seen.tally.clone(),
             writes: self.write_times(),
+            clock_difference: self.clocks.difference(),
             hosts: others.map(|host| (host.name, host.alive)).collect(),
             clients: self.clients.len(),
             replicas: self.list_replicas(),

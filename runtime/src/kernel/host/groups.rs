@@ -12,7 +12,7 @@ use crate::kernel::machine::LogicalOptions;
 use crate::kernel::replica::{ForHost, Replica};
 use crate::program::ServerClass;
 use crate::protocol::{Device, Input};
-use crate::wire::{Wire, checksum};
+use crate::wire::Wire;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,11 +28,7 @@ impl Host {
         Some(LogicalOptions {
             group: entry.group.clone()?,
             incarnation: self.options.incarnation,
-            build: class.code
-                ^ u64::from(checksum(&[
-                    self.options.fingerprint.as_bytes(),
-                    env!("CARGO_PKG_VERSION").as_bytes(),
-                ])),
+            build: super::code_of(self.options.fingerprint, [class]),
             volatile: self.is_volatile(entry),
             receive_packets: self.options.receive_packets,
         })
@@ -51,6 +47,7 @@ impl Host {
                 return Ok(());
             };
             let devices = entry.hosts.iter().map(|host| Device(host.0)).collect();
+            replica.step(Input::Clock(around.clocks.offset()), around)?;
             replica.step(Input::Members { devices }, around)?;
             replica.step(Input::Group(group), around)
         })
@@ -128,8 +125,8 @@ impl Host {
             .map(|host| self.name_of(host))
             .collect();
         let waits = if status.outdated {
-            "; the replica here waits, for another build of the program executes it. If no host \
-             runs that build any more, start it once and stop it with SIGTERM"
+            "; the replica here waits, because another program text has stored calls that it must execute. \
+             If no host runs that text any more, start it once and stop it with SIGTERM"
         } else {
             ""
         };

@@ -60,11 +60,7 @@ impl Replica {
                 Output::Journaled { ticket } => {
                     self.gate_of(ticket).into_iter().for_each(StepGate::open);
                 }
-                Output::Cancel { ticket } => {
-                    if let Some(gate) = self.gate_of(ticket) {
-                        gate.close();
-                    }
-                }
+                Output::Cancel { ticket } => self.cancel(ticket),
                 Output::Reply { id, reply } => {
                     let request = ServerRequest { server, id };
                     let reply = reply.to_vec();

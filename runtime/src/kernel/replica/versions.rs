@@ -1,25 +1,32 @@
 //! Which replica leads while hosts run different texts of the program.
 //!
 //! Hosts are started again one by one, with a text whose classes may be others. Every replica votes
-//! and stores all the time. The program that most hosts of the server run executes its methods: so
-//! the first host with a new text does not write what the others cannot read, and the last one with
-//! the former text does not need to read it.
+//! and stores all the time. A program that is new to a server executes its methods only once a
+//! majority of the server's hosts run it. So the first host with a new text does not write what the
+//! others cannot read, and the last one with the former text does not need to read it. Until then
+//! the *incumbent* goes on: the program that changed the state last.
 
 use super::{Inner, Replica, Surroundings};
 use crate::kernel::host::Effect;
-use crate::object::Damaged;
+use crate::kernel::membership::Share;
+use crate::object::{Damaged, Service};
 use crate::protocol::MayLead;
+use crate::status::Running;
 use std::collections::VecDeque;
 
 /// What a replica knows of its program and those of the others.
 #[derive(Debug, Default)]
 pub(super) struct Versions {
-    /// Another program runs on more hosts.
-    is_unusual: bool,
+    /// The share of the server's hosts that run this program.
+    share: Share,
+    /// The state was last changed by this program, as far as it says.
+    is_incumbent: bool,
+    /// The log has said that a call of release 0.2.0 is replayed.
+    has_noted_assumption: bool,
     /// The state is one that this program cannot read.
     is_outdated: bool,
     /// After that command a method waits to be ended that this program has no more as it was.
-    waits_after: Option<u64>,
+    waits_after: Option<(u64, Option<Running>)>,
     /// This host is about to stop.
     hands_over: bool,
     /// The last command that was stored when the replica started. The state is reviewed once that
@@ -34,12 +41,29 @@ impl Versions {
         self.is_outdated
     }
 
+    /// The command after which an interrupted method waited for another program.
+    pub(super) fn waits_after(&self) -> Option<u64> {
+        self.waits_after.as_ref().map(|(issued, _)| *issued)
+    }
+
+    /// That method.
+    pub(super) fn interrupted(&self) -> Option<&Running> {
+        self.waits_after.as_ref()?.1.as_ref()
+    }
+
+    /// Whether this program must not execute new calls yet.
+    fn is_too_new(&self) -> bool {
+        self.share != Share::Majority && !self.is_incumbent
+    }
+
     fn may_lead(&self, issued: u64) -> MayLead {
-        if self.is_outdated || self.waits_after == Some(issued) {
+        if self.is_outdated || self.waits_after() == Some(issued) {
             MayLead::No
         } else if self.hands_over {
             MayLead::HandOver
-        } else if self.is_unusual {
+        } else if self.is_too_new() {
+            MayLead::NotYet
+        } else if self.share == Share::Minority {
             MayLead::NotAgain
         } else {
             MayLead::Yes
@@ -48,13 +72,61 @@ impl Versions {
 }
 
 impl Replica {
-    /// Whether no other program runs on more hosts of the server.
-    pub(in crate::kernel) fn runs_the_usual_program(
+    /// This share of the server's hosts runs the program of this one.
+    pub(in crate::kernel) fn set_share(
         &mut self,
-        is_usual: bool,
+        share: Share,
         around: &mut Surroundings<'_>,
     ) -> Result<(), String> {
-        self.versions.is_unusual = !is_usual;
+        self.versions.share = share;
+        let mut inner = VecDeque::new();
+        self.tell_whether_it_may_lead(&mut inner);
+        self.drain(inner, around)
+    }
+
+    /// Notes whether this program has changed the state last. A state of an earlier release does
+    /// not record that, and then its classes decide.
+    pub(super) fn note_incumbent(
+        &mut self,
+        service: &dyn Service,
+        program: u64,
+        inner: &mut VecDeque<Inner>,
+    ) {
+        self.versions.is_incumbent = self.entry.group.is_some()
+            || match service.last_program() {
+                Some(last) => last == program,
+                None => service.has_same_classes(),
+            };
+        self.tell_whether_it_may_lead(inner);
+    }
+
+    /// Steps down in place of a new execution if this program must not execute yet; returns whether
+    /// it has. A replica that was behind learns that only when it leads.
+    pub(super) fn yields(&mut self, inner: &mut VecDeque<Inner>) -> bool {
+        let yields = self.versions.is_too_new();
+        if yields {
+            self.versions.told = MayLead::No;
+            inner.push_back(Inner::MayLead(MayLead::No));
+            self.tell_whether_it_may_lead(inner);
+        }
+        yields
+    }
+
+    /// Logs, once, that calls of release 0.2.0 are replayed.
+    pub(super) fn note_assumption(&mut self, around: &mut Surroundings<'_>) {
+        if !std::mem::replace(&mut self.versions.has_noted_assumption, true) {
+            around.effects.push(Effect::Note(format!(
+        "{} ({}): replays calls that release 0.2.0 stored, and assumes that the program text is unchanged",
+        self.entry.id, self.entry.class)));
+        }
+    }
+
+    /// Lets it lead again although an interrupted method waits: that is to be abandoned.
+    pub(super) fn retry_interrupted(
+        &mut self,
+        around: &mut Surroundings<'_>,
+    ) -> Result<(), String> {
+        self.versions.waits_after = None;
         let mut inner = VecDeque::new();
         self.tell_whether_it_may_lead(&mut inner);
         self.drain(inner, around)
@@ -147,13 +219,14 @@ impl Replica {
     /// as it was.
     pub(super) fn cannot_end_a_method(
         &mut self,
+        method: Option<Running>,
         around: &mut Surroundings<'_>,
     ) -> Result<(), String> {
-        self.versions.waits_after = Some(self.issued);
+        self.versions.waits_after = Some((self.issued, method));
         around.effects.push(Effect::Note(format!(
             "{} ({}): a method was interrupted after it had called other servers, and this program has \
              it no more as it was. Start a host with the former program: that ends the method, and \
-             then the server goes on",
+             then the server goes on. Or give the method up with `kernel abandon`",
             self.entry.id, self.entry.class
         )));
         let mut inner = VecDeque::new();

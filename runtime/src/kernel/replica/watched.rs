@@ -6,7 +6,7 @@ use crate::call::Call;
 use crate::clock::Time;
 use crate::identity::{HostId, RequestId, ServerId};
 use crate::kernel::host::Effect;
-use crate::kernel::log::Level;
+use crate::kernel::log::{Level, Rfc3339};
 use crate::protocol::{Bytes, Role, Step, Token};
 use crate::status::{ReplicaStatus, Running};
 use std::collections::VecDeque;
@@ -92,6 +92,12 @@ impl Replica {
             has_quorum: status.quorum_connected,
             waiting: status.waiting as u64,
             running: self.running(now),
+            interrupted: self
+                .versions
+                .interrupted()
+                .filter(|_| self.versions.waits_after() == Some(self.issued))
+                .cloned(),
+            stands_still_until: self.stands_until.map(|until| Rfc3339(until).to_string()),
         }
     }
 
@@ -123,7 +129,7 @@ impl Replica {
         known.map_or("?", |(name, _)| name)
     }
 
-    fn running(&self, now: Time) -> Option<Running> {
+    pub(super) fn running(&self, now: Time) -> Option<Running> {
         let (method, request, since) = self.watched.running?;
         Some(Running {
             method: self.name_of(method).to_owned(),

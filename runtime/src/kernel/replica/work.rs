@@ -5,11 +5,11 @@ use crate::call::Call;
 use crate::clock::Time;
 use crate::identity::{HostId, RequestId, ServerId};
 use crate::kernel::host::Effect;
-use crate::kernel::job::{Job, Journal};
+use crate::kernel::job::{Job, Journal, Outcome};
 use crate::limits::CallLimits;
 use crate::object::{Environment, Service};
 use crate::protocol::{
-    Bytes, Execution, Input, Journaled, Number, Output, Stamped, Step, Ticket, Verdict,
+    Bytes, Execution, Input, Journaled, Mode, Number, Output, Stamped, Step, Ticket, Verdict,
 };
 use crate::wire::Part;
 use std::collections::VecDeque;
@@ -23,23 +23,32 @@ const SNAPSHOT_BYTES_A_SECOND: u64 = 8 << 20;
 
 /// What is still to be done on the service.
 pub(super) enum Work {
-    Execute {
-        ticket: Ticket,
-        id: RequestId,
-        call: Bytes,
-        time: Time,
-        journaled: Option<Box<Journaled>>,
-        stamped: Option<Stamped>,
-    },
+    Execute(Execute),
     Apply(Bytes),
     Undo,
     Settle,
     Issued(Number),
-    Install {
-        number: Number,
-        state: Part,
-    },
+    Install { number: Number, state: Part },
     TakeSnapshot(Number),
+}
+
+/// The fields of [`Output::Execute`].
+pub(super) struct Execute {
+    ticket: Ticket,
+    id: RequestId,
+    call: Bytes,
+    time: Time,
+    journaled: Option<Box<Journaled>>,
+    stamped: Option<Stamped>,
+}
+
+impl Execute {
+    /// Whether an earlier leader has begun it.
+    fn is_open(&self) -> bool {
+        self.journaled
+            .as_ref()
+            .is_some_and(|told| !told.draws.is_empty())
+    }
 }
 
 impl Work {
@@ -53,14 +62,14 @@ impl Work {
                 time,
                 journaled,
                 stamped,
-            } => Work::Execute {
+            } => Work::Execute(Execute {
                 ticket,
                 id,
                 call,
                 time,
                 journaled,
                 stamped,
-            },
+            }),
             Output::Apply { delta, .. } => Work::Apply(delta),
             Output::Undo => Work::Undo,
             Output::Settle => Work::Settle,
@@ -113,34 +122,14 @@ impl Replica {
                 break;
             };
             match work {
-                Work::Execute { ticket, .. } if self.versions.is_outdated() => {
+                Work::Execute(Execute { ticket, .. }) if self.versions.is_outdated() => {
                     // It has stopped leading, and nothing is done with this.
                     inner.push_back(Inner::Executed(ticket, nothing()));
                 }
                 Work::Apply(_) | Work::Undo | Work::Settle | Work::TakeSnapshot(_)
                     if self.versions.is_outdated() => {}
-                Work::Execute {
-                    ticket,
-                    id,
-                    call,
-                    time,
-                    journaled,
-                    stamped,
-                } => {
-                    let is_open = journaled
-                        .as_ref()
-                        .is_some_and(|told| !told.draws.is_empty());
-                    let mut job = self.job(ticket, (call, is_open), time, service, around);
-                    job.caller = self.waiting.get(&id).map(|(client, _)| *client);
-                    self.make_repeatable(&mut job, journaled, stamped);
-                    if self.entry.id == ServerId::DIRECTORY {
-                        let finished = job.run();
-                        self.service = Some(finished.service);
-                        inner.push_back(Inner::Executed(ticket, finished.execution));
-                    } else {
-                        self.watch(&job.call, id, around);
-                        around.effects.push(Effect::Run(Box::new(job)));
-                    }
+                Work::Execute(execute) => {
+                    self.execute(execute, service, around, inner);
                     continue;
                 }
                 Work::Apply(delta) => self.reads(service.apply(&delta), around, inner)?,
@@ -159,6 +148,11 @@ impl Replica {
             }
             self.service = Some(service);
         }
+        if let Some(service) = self.service.take() {
+            self.note_incumbent(service.as_ref(), around.program, inner);
+            self.service = Some(service);
+        }
+        self.watch_time(around);
         self.after_work(around, inner)
     }
 
@@ -179,21 +173,67 @@ impl Replica {
         }
     }
 
+    /// Begins an execution. The service comes back when it has ended.
+    fn execute(
+        &mut self,
+        execute: Execute,
+        mut service: Box<dyn Service>,
+        around: &mut Surroundings<'_>,
+        inner: &mut VecDeque<Inner>,
+    ) {
+        let Execute { ticket, id, .. } = execute;
+        self.note_incumbent(service.as_ref(), around.program, inner);
+        if !execute.is_open() && self.yields(inner) {
+            // An empty delta fits every state, and pushes the record that is undone next.
+            let _ = service.apply(&[]);
+            self.service = Some(service);
+            return inner.push_back(Inner::Executed(ticket, nothing()));
+        }
+        let mut job = self.job(&execute, service, around);
+        self.make_repeatable(&mut job, execute.journaled, execute.stamped);
+        if self.entry.id == ServerId::DIRECTORY {
+            let finished = job.run();
+            self.interrupts.end();
+            self.service = Some(finished.service);
+            inner.push_back(Inner::Executed(ticket, finished.execution));
+        } else {
+            self.watch(&job.call, id, around);
+            around.effects.push(Effect::Run(Box::new(job)));
+        }
+    }
+
     fn job(
-        &self,
-        ticket: Ticket,
-        (call, is_open): (Bytes, bool),
-        time: Time,
+        &mut self,
+        execute: &Execute,
         service: Box<dyn Service>,
         around: &mut Surroundings<'_>,
     ) -> Job {
+        let Execute {
+            ticket,
+            id,
+            time,
+            stamped,
+            ..
+        } = *execute;
         let translated = self
             .first_calls
             .as_ref()
-            .and_then(|first| first.translated(&call));
-        let is_left_open = is_open && matches!(translated, Some(None));
-        let call = translated.flatten().map_or(call, Bytes::from);
+            .and_then(|first| first.translated(&execute.call));
+        let mode = stamped.map(|stamped| stamped.mode);
+        let outcome = match (mode, &translated) {
+            (Some(Mode::Legacy), _) => Outcome::AssumedUnchanged,
+            (_, Some(None)) if execute.is_open() => Outcome::LeftOpen,
+            _ => Outcome::Executed,
+        };
+        let call = translated
+            .flatten()
+            .map_or_else(|| Bytes::clone(&execute.call), Bytes::from);
         let method = Call::decode(&call).map_or(0, |call| call.method());
+        let (now, timing) = self.timing(time, stamped, around);
+        let interrupt = self.interrupts.begin(ticket, id);
+        if mode == Some(Mode::Abandoned) {
+            interrupt.raise();
+        }
         Job {
             server: self.entry.id,
             life: self.life.clone(),
@@ -202,7 +242,9 @@ impl Replica {
             call,
             service,
             environment: Environment {
-                now: time.nanos(),
+                now: now.nanos(),
+                timing,
+                program: self.entry.group.is_none().then_some(around.program),
                 seed: around.seeds.draw(),
                 host: around.me,
                 server: self.entry.id,
@@ -212,11 +254,13 @@ impl Replica {
                 request_id: None,
             },
             inline: !self.may_block && self.quickness.proved(method),
-            caller: None,
+            caller: self.waiting.get(&id).map(|(client, _)| *client),
             journal: None,
             calls_rust: self.calls_rust,
             code: self.code,
-            is_left_open,
+            outcome,
+            assumes_unchanged: around.assumes_unchanged,
+            interrupt,
         }
     }
 
@@ -227,7 +271,7 @@ impl Replica {
         told: Option<Box<Journaled>>,
         stamped: Option<Stamped>,
     ) {
-        if let Some(Stamped { seed, device }) = stamped {
+        if let Some(Stamped { seed, device, .. }) = stamped {
             (job.environment.seed, job.environment.host) = (seed, HostId(device.0));
             job.environment.limits = CallLimits::EVERYWHERE;
         }

@@ -82,7 +82,8 @@ impl Executive {
 mod tests {
     use super::*;
     use crate::clock::Time;
-    use crate::protocol::executive::bench::{Bench, bytes, command, id, up_to};
+    use crate::identity::RequestId;
+    use crate::protocol::executive::bench::{Bench, bytes, command, up_to};
     use crate::protocol::executive::{Config, Message, Recovered};
     use crate::protocol::{Input, Protocol, Refusal, Request, Role};
 
@@ -136,15 +137,19 @@ mod tests {
                 }
             }
         }
+        let id = RequestId {
+            session: Caller::Program.session(2, 7),
+            sequence: 1,
+        };
         let request = Request {
-            id: id(1),
+            id,
             acknowledged: 0,
             call: bytes("call"),
         };
         out.clear();
         device.step(Input::Request(request), at, &mut out);
         let refused = Output::Refused {
-            id: id(1),
+            id,
             why: Refusal::UnknownSession,
         };
         assert!(out.contains(&refused), "{out:?}");

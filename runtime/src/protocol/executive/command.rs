@@ -258,7 +258,8 @@ pub struct Command {
     pub id: CommandId,
     /// The command on whose state its executions ran; its number is one lower.
     pub precedent: CommandId,
-    /// The leader's time of the last execution; never before that of the precedent.
+    /// The leader's time in releases 0.1.0 and 0.2.0. Later commands pass on that of their
+    /// precedent.
     pub time: Time,
     /// The executions, in order.
     pub entries: Vec<Entry>,

@@ -521,7 +521,8 @@ impl Executive {
         if self.may_lead() == MayLead::NotAgain && self.now.since(since) > patience {
             self.leads_until = self.now + patience;
         }
-        self.may_lead() == MayLead::Yes
+        let is_needed = self.journal.open().is_some() && self.now.since(since) > patience;
+        self.may_lead() == MayLead::Yes || (self.may_lead() == MayLead::NotYet && is_needed)
     }
 
     /// A leader that may not lead any more stops, as soon as it can.
@@ -535,7 +536,7 @@ impl Executive {
         let is_done = !is_busy && self.executor.unproposed() == 0;
         let gives_way = match self.may_lead() {
             MayLead::Yes => false,
-            MayLead::NotAgain => is_done,
+            MayLead::NotAgain | MayLead::NotYet => is_done,
             MayLead::HandOver => is_done && !self.hand_over(out),
             MayLead::No => true,
         };

@@ -385,10 +385,7 @@ impl Executive {
             .journal
             .open()
             .is_some_and(|open| open.id == request.id);
-        let time = self
-            .now
-            .max(leader.tail_time())
-            .max(self.executor.batch_time);
+        let time = leader.tail_time();
         let ticket = self.executor.next_ticket();
         out.push(Output::Execute {
             ticket,

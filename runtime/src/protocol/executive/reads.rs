@@ -176,7 +176,7 @@ impl Executive {
             return false;
         };
         let state = leader.tail_number();
-        let time = self.now.max(leader.tail_time());
+        let time = leader.tail_time();
         let reads = &mut leader.reads;
         if reads.held_bytes >= self.config.window_bytes {
             return false;

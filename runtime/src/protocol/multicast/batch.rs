@@ -15,6 +15,19 @@ pub struct Stamp {
     pub device: Device,
 }
 
+/// The rules by which the requests of a batch are executed, in every later release too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rules {
+    /// Those of release 0.2.0. The build of such a batch is a hash of generated Rust, which no
+    /// later release can compute.
+    Legacy,
+    /// Those since release 0.3.0.
+    Current,
+}
+
+/// Precedes a batch with the current rules. A legacy batch begins with its stamp, which is never 0.
+const CURRENT_RULES: u8 = 0;
+
 /// What one member sends to all. Once delivered it is a command, and has a number.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Batch {
@@ -22,7 +35,9 @@ pub struct Batch {
     pub stamp: Stamp,
     /// The build of the source.
     pub build: u64,
-    /// The time of the source, for `now()`.
+    /// The rules of its release.
+    pub rules: Rules,
+    /// The system clock of the source, for `now()`.
     pub now: Time,
     /// For `random()`.
     pub seed: u64,
@@ -68,6 +83,17 @@ impl Batch {
 }
 
 impl Draw {
+    /// The draw that abandons an execution. No other has an empty step.
+    pub(super) fn abandonment(execution: (Number, u64)) -> Self {
+        Self {
+            execution,
+            step: Step::default(),
+        }
+    }
+
+    pub(super) fn is_abandonment(&self) -> bool {
+        self.step.draws.is_empty()
+    }
     /// How many draws of the same execution come before it.
     pub(super) fn index(&self) -> Option<usize> {
         let index = Reader::new(&self.step.draws).varint().ok()?;
@@ -148,4 +174,38 @@ impl Wire for Draw {
     }
 }
 
-fields!(Batch, 29, { stamp, build, now, seed, requests, draw });
+impl Wire for Batch {
+    const BYTES_MIN: usize = 29;
+    fn write(&self, to: &mut Writer) {
+        if self.rules == Rules::Current {
+            to.u8(CURRENT_RULES);
+        }
+        self.stamp.write(to);
+        self.build.write(to);
+        self.now.write(to);
+        self.seed.write(to);
+        self.requests.write(to);
+        self.draw.write(to);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        let (rules, stamp) = match from.value()? {
+            Number(time) if time == u64::from(CURRENT_RULES) => (Rules::Current, from.value()?),
+            Number(time) => (
+                Rules::Legacy,
+                Stamp {
+                    time,
+                    device: from.value()?,
+                },
+            ),
+        };
+        Ok(Self {
+            stamp,
+            rules,
+            build: from.value()?,
+            now: from.value()?,
+            seed: from.value()?,
+            requests: from.value()?,
+            draw: from.value()?,
+        })
+    }
+}

@@ -40,19 +40,23 @@ pub struct Heartbeat {
     pub mark: Mark,
     /// Whether its storage is no copy.
     pub is_trusted: bool,
-    /// Whether its own build has stamped all that it has yet to execute.
+    /// Whether it can execute all requests that it has yet to.
     pub can_execute: bool,
     /// Whether its writes take so long that it would hold the others up.
     pub is_slow: bool,
     /// Whether its host is about to stop.
     pub stops: bool,
+    /// The execution that it runs or will run next: a command, and the place of a request in it.
+    pub execution: (Number, u64),
+    /// Whether it has suspended that execution in order to abandon it.
+    pub is_suspended: bool,
     /// The devices that it hears.
     pub hears: Vec<Device>,
 }
 
 fields!(Heartbeat, 58, {
     member, group, build, holds, delivered, length, mark, is_trusted, can_execute, is_slow, stops,
-    hears,
+    execution, is_suspended, hears,
 });
 
 /// The layer at one device.

@@ -9,7 +9,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::Logical;
-use super::batch::{Batch, Draw, Stamp};
+use super::batch::{Batch, Draw, Rules, Stamp};
+use crate::clock::Time;
 use crate::protocol::executive::Config;
 use crate::protocol::{Number, Output, Refusal, Request};
 
@@ -131,7 +132,9 @@ impl Logical {
         let group = &self.epochs.group;
         let stays =
             group.active.members.contains(&self.me) && group.latest().members.contains(&self.me);
-        stays && !self.stops && !self.is_in_doubt()
+        // A request of this build behind legacy ones would keep the right program text from going
+        // on.
+        stays && !self.stops && !self.is_in_doubt() && !self.has_legacy_requests()
     }
 
     fn elsewhere(&self) -> Refusal {
@@ -177,11 +180,13 @@ impl Logical {
         let batch = Arc::new(Batch {
             stamp: member.order.stamp(),
             build: self.config.build,
-            now: self.now,
+            rules: Rules::Current,
+            now: Time::from_nanos(self.now.nanos().saturating_add(self.clock_offset)),
             seed: self.random.bits(),
             requests,
             draw,
         });
+        self.vote.first_own.get_or_insert(batch.stamp);
         member.send(&batch);
         self.intake.stamped.push_back(Arc::clone(&batch));
         let place = member.place;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::batch::{Batch, Stamp};
+use super::batch::{Batch, Rules, Stamp};
 use super::config::Config;
 use super::group::{Epoch, Member};
 use super::hashes::Mark;
@@ -183,7 +183,10 @@ impl Logical {
                 let source = fragment.source;
                 for bytes in member.link.receive(fragment, self.now) {
                     match Batch::from_bytes(&bytes) {
-                        Ok(batch) if batch.build == self.config.build => {
+                        Ok(batch)
+                            if batch.build == self.config.build
+                                && batch.rules == Rules::Current =>
+                        {
                             self.hold(source, Arc::new(batch))
                         }
                         Ok(_) | Err(_) => self.withdraw(),

@@ -22,7 +22,7 @@ pub(super) struct Executed {
     pub mark: Mark,
     /// The stamp of the last of them.
     pub last: Stamp,
-    /// The latest `now()` of their methods.
+    /// The latest `now()` of those that release 0.2.0 stamped.
     pub time: Time,
     pub sessions: Sessions,
     pub journal: Journal,

@@ -8,14 +8,15 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::batch::{Batch, Draw};
+use super::batch::{Batch, Draw, Rules, Stamp};
 use super::hashes::Hashes;
 use super::snapshot::Executed;
-use crate::clock::Time;
+
 use crate::protocol::executive::{Config, Random};
 use crate::protocol::sessions::{Answer, Eviction, Known};
 use crate::protocol::{
-    Bytes, Execution, Number, Output, Refusal, Request, RequestId, Stamped, Step, Ticket, Verdict,
+    Bytes, Execution, Mode, Number, Output, Refusal, Request, RequestId, Stamped, Step, Ticket,
+    Verdict,
 };
 use crate::wire::checksum_from;
 
@@ -23,6 +24,14 @@ use crate::wire::checksum_from;
 #[derive(Debug, Clone)]
 pub(super) struct Vote {
     build: u64,
+    /// Whether it executes the requests of release 0.2.0: until one contradicts what is stored.
+    accepts_legacy: bool,
+    /// The first stamp of this device since it was started.
+    pub first_own: Option<Stamp>,
+    /// The current execution is stopped until it is abandoned or resumed.
+    pub is_suspended: bool,
+    /// The executions that are abandoned and not yet passed.
+    abandoned: BTreeSet<(Number, u64)>,
     pub executed: Executed,
     pub hashes: Hashes,
     /// The requests for which somebody waits here.
@@ -60,6 +69,10 @@ impl Vote {
     pub(super) fn new(build: u64, executed: Executed) -> Self {
         Self {
             build,
+            accepts_legacy: true,
+            first_own: None,
+            is_suspended: false,
+            abandoned: BTreeSet::new(),
             hash: executed.mark.hash,
             hashes: Hashes::new(executed.mark),
             executed,
@@ -80,15 +93,65 @@ impl Vote {
 
     /// Gives up what it was doing, to go on from a snapshot.
     pub(super) fn skip_to(&mut self, executed: Executed, out: &mut Vec<Output>) {
-        let ticket = self.ticket;
-        if self.running.is_some() {
-            out.extend([Output::Cancel { ticket }, Output::Undo]);
-        }
+        self.cancel(out);
         self.refuse_all(Refusal::Busy, out);
         *self = Self {
-            ticket,
+            ticket: self.ticket,
+            first_own: self.first_own,
             ..Self::new(self.build, executed)
         };
+    }
+
+    /// Ends the method that runs, and takes it back.
+    fn cancel(&mut self, out: &mut Vec<Output>) {
+        if self.running.take().is_some() {
+            let ticket = self.ticket;
+            out.extend([Output::Cancel { ticket }, Output::Undo]);
+        }
+        self.drawn = None;
+    }
+
+    /// The request of the command whose method runs.
+    pub(super) fn running_command(&self) -> Option<RequestId> {
+        match &self.running {
+            Some(Running::Command(request)) => Some(request.id),
+            Some(Running::Read { .. }) | None => None,
+        }
+    }
+
+    /// Whether the current execution is abandoned.
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.abandoned.contains(&self.execution())
+    }
+
+    /// Stops the current execution.
+    pub(super) fn suspend(&mut self, out: &mut Vec<Output>) {
+        self.cancel(out);
+        self.is_suspended = true;
+    }
+
+    /// The execution of a legacy request did not repeat what is stored of it.
+    pub(super) fn contradicted(&mut self, ticket: Ticket, out: &mut Vec<Output>) {
+        if ticket == self.ticket && self.running.is_some() {
+            self.cancel(out);
+            self.accepts_legacy = false;
+        }
+    }
+
+    /// Whether it can execute a batch. Draws alone are the same for every build.
+    pub(super) fn accepts(&self, batch: &Batch) -> bool {
+        batch.requests.is_empty()
+            || match batch.rules {
+                Rules::Legacy => self.accepts_legacy,
+                Rules::Current => batch.build == self.build,
+            }
+    }
+
+    /// Whether the next command is one of release 0.2.0.
+    fn replays_legacy(&self) -> bool {
+        self.commands
+            .front()
+            .is_some_and(|batch| batch.rules == Rules::Legacy)
     }
 
     /// Nobody gets an answer here.
@@ -110,7 +173,7 @@ impl Vote {
     }
 
     /// The execution that runs, or is the next.
-    fn execution(&self) -> (Number, u64) {
+    pub(super) fn execution(&self) -> (Number, u64) {
         (self.number().next(), self.place as u64)
     }
 
@@ -121,6 +184,15 @@ impl Vote {
         let Some(draw) = batch.draw.as_ref().filter(|draw| draw.execution >= current) else {
             return;
         };
+        if draw.is_abandonment() {
+            if self.abandoned.insert(draw.execution) && draw.execution == current {
+                if self.running_command().is_some() {
+                    self.cancel(out);
+                }
+                (self.is_suspended, self.drawn) = (false, None);
+            }
+            return;
+        }
         let steps = self.draws.entry(draw.execution).or_default();
         if draw.index() != Some(steps.len()) {
             return;
@@ -142,6 +214,11 @@ impl Vote {
                 // Otherwise the one that counts is on its way to the method.
                 self.drawn =
                     Some(Draw { execution, step }).filter(|draw| draw.index() == Some(ordered));
+                // A later method has drawn, so this one had ended without another draw.
+                let had_ended = self.draws.keys().next_back() > Some(&execution);
+                if self.drawn.is_some() && had_ended && self.replays_legacy() {
+                    self.contradicted(ticket, out);
+                }
             }
             Some(Running::Read { calls_servers, .. }) => {
                 *calls_servers = true;
@@ -152,17 +229,18 @@ impl Vote {
     }
 
     /// Goes on until a method runs, or nothing can.
-    pub(super) fn run(&mut self, now: Time, out: &mut Vec<Output>) {
-        while self.running.is_none() {
+    pub(super) fn run(&mut self, out: &mut Vec<Output>) {
+        while self.running.is_none() && !self.is_suspended {
             let number = self.number();
-            if self.place == 0 && self.taking.is_none() && std::mem::take(&mut self.wants_snapshot)
-            {
+            // Nothing of a legacy replay is saved before all of it has been seen to fit.
+            let is_between = self.place == 0 && !self.replays_legacy();
+            if is_between && self.taking.is_none() && std::mem::take(&mut self.wants_snapshot) {
                 (self.taking, self.bytes) = (Some(self.executed.clone()), 0);
                 out.push(Output::TakeSnapshot { number });
             }
             if let Some((_, read)) = self.reads.pop_front_if(|(after, _)| *after <= number) {
                 self.read_bytes -= read.call.len();
-                self.execute(&read, now.max(self.executed.time), None, out);
+                self.execute(&read, None, out);
                 self.running = Some(Running::Read {
                     id: read.id,
                     calls_servers: false,
@@ -172,7 +250,7 @@ impl Vote {
             let Some(batch) = self
                 .commands
                 .front()
-                .filter(|batch| batch.build == self.build)
+                .filter(|batch| self.accepts(batch))
                 .cloned()
             else {
                 return;
@@ -206,12 +284,25 @@ impl Vote {
             self.place += 1;
             return self.answer(request.id, known, out);
         }
-        self.executed.time = self.executed.time.max(batch.now);
+        let is_own = self
+            .first_own
+            .is_some_and(|first| first.device == batch.stamp.device && first <= batch.stamp);
+        let mode = match batch.rules {
+            _ if self.is_abandoned() => Mode::Abandoned,
+            Rules::Legacy => Mode::Legacy,
+            Rules::Current if is_own => Mode::Own,
+            Rules::Current => Mode::Foreign,
+        };
+        if batch.rules == Rules::Legacy {
+            self.executed.time = self.executed.time.max(batch.now);
+        }
         let stamped = Stamped {
             seed: Random::new(batch.seed ^ self.place as u64).bits(),
             device: batch.stamp.device,
+            now: batch.now,
+            mode,
         };
-        self.execute(request, self.executed.time, Some(stamped), out);
+        self.execute(request, Some(stamped), out);
         self.running = Some(Running::Command(request.clone()));
         for step in self.draws.get(&self.execution()).into_iter().flatten() {
             let (ticket, step) = (self.ticket, step.clone());
@@ -219,20 +310,14 @@ impl Vote {
         }
     }
 
-    fn execute(
-        &mut self,
-        request: &Request,
-        time: Time,
-        stamped: Option<Stamped>,
-        out: &mut Vec<Output>,
-    ) {
+    fn execute(&mut self, request: &Request, stamped: Option<Stamped>, out: &mut Vec<Output>) {
         assert!(self.running.is_none(), "one execution at a time");
         self.ticket.0 += 1;
         out.push(Output::Execute {
             ticket: self.ticket,
             id: request.id,
             call: Bytes::clone(&request.call),
-            time,
+            time: self.executed.time,
             journaled: self.executed.journal.tell(request.id),
             stamped,
         });
@@ -247,6 +332,8 @@ impl Vote {
         self.commands.pop_front();
         self.place = 0;
         self.bytes += batch.size();
+        // Only the same program text can execute it again, and nothing would prove that it is.
+        self.wants_snapshot |= batch.rules == Rules::Legacy;
         (self.executed.mark.number, self.executed.last) = (number, batch.stamp);
         self.executed.mark.hash = self.hash;
         self.hashes.push(self.executed.mark);
@@ -281,6 +368,12 @@ impl Vote {
                 id, acknowledged, ..
             })) => {
                 let steps = self.draws.remove(&self.execution()).unwrap_or_default();
+                let is_abandoned = self.abandoned.remove(&self.execution());
+                let eviction = if self.replays_legacy() {
+                    Eviction::Sessions
+                } else {
+                    Eviction::Replies
+                };
                 self.drawn = None;
                 self.place += 1;
                 self.hash = hash(self.hash, &execution);
@@ -292,6 +385,10 @@ impl Vote {
                 steps
                     .iter()
                     .for_each(|step| self.executed.journal.count(step));
+                if is_abandoned {
+                    // Calls may have left whose numbers no draw has recorded.
+                    self.executed.journal.begin_session();
+                }
                 // A restart executes it again, which takes long if it changed much.
                 self.bytes += execution.delta.len();
                 let answer = Answer {
@@ -303,7 +400,7 @@ impl Vote {
                     self.number().next(),
                     &answer,
                     limits.sessions,
-                    Eviction::Replies,
+                    eviction,
                 );
                 self.answer(id, Ok(answer.reply), out);
             }

@@ -2,8 +2,10 @@
 //! differ, and what the directory is asked because of these.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::Logical;
+use super::batch::{Batch, Rules};
 use super::config::Storage;
 use super::epoch::{Heartbeat, PATIENCE};
 use super::group::Member;
@@ -36,6 +38,8 @@ impl Logical {
             can_execute: self.can_execute(),
             is_slow: self.stable.is_writing() && self.stable.takes(self.now) > PATIENCE / 2,
             stops: self.stops,
+            execution: self.vote.execution(),
+            is_suspended: self.vote.is_suspended,
             hears: self
                 .epochs
                 .others()
@@ -62,6 +66,7 @@ impl Logical {
         }
         self.epochs.hear(other, self.now);
         self.handle_group(&group, out);
+        self.follow_abandonment(out);
         self.catch_up(out);
         // One that was not heard before does not know yet that it is.
         if !is_new {
@@ -82,16 +87,27 @@ impl Logical {
         self.offer_cut(out);
         self.catch_up(out);
         self.bar_the_slow();
+        self.follow_abandonment(out);
         self.propose(out);
     }
 
-    /// Whether its own build has stamped all that it has yet to execute. Another build begins with
-    /// a snapshot, so its commands are at one end of those.
+    /// The batches with requests that it has yet to execute, as far as they may differ in their
+    /// build. Another build begins with a snapshot, so its commands are at one end of the history.
+    fn unexecuted(&self) -> impl Iterator<Item = &Arc<Batch>> {
+        let has_requests = |batch: &&Arc<Batch>| !batch.requests.is_empty();
+        let mut history = self.store.after(self.vote.number()).filter(has_requests);
+        let ends = history.next().into_iter().chain(history.next_back());
+        ends.chain(self.store.held.values().filter(has_requests))
+    }
+
+    /// Whether it can execute all requests that it has yet to.
     pub(super) fn can_execute(&self) -> bool {
-        let mut unexecuted = self.store.after(self.vote.number());
-        let ends = unexecuted.next().into_iter().chain(unexecuted.next_back());
-        ends.chain(self.store.held.values())
-            .all(|batch| batch.build == self.config.build)
+        self.unexecuted().all(|batch| self.vote.accepts(batch))
+    }
+
+    /// Whether it has yet to execute requests of release 0.2.0.
+    pub(super) fn has_legacy_requests(&self) -> bool {
+        self.unexecuted().any(|batch| batch.rules == Rules::Legacy)
     }
 
     /// The members that have too much to execute, and what they have executed.

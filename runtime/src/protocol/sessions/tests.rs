@@ -134,7 +134,8 @@ fn the_table_survives_its_encoding() {
     table.enter(Number(2), &entry(7, 1, 0), at_most(1), Eviction::Sessions);
     assert_eq!(Sessions::from_bytes(&table.to_bytes()), Ok(table));
     let empty = Sessions::default();
-    assert_eq!(empty.to_bytes().len(), Sessions::BYTES_MIN);
+    // An empty table of release 0.2.0.
+    assert_eq!(Sessions::from_bytes(&[0; Sessions::BYTES_MIN]), Ok(empty));
 }
 
 fn program(generation: u64) -> u128 {

@@ -101,6 +101,7 @@ impl SimulatedHost {
         self.life += 1;
         let options = HostOptions {
             first_classes: Vec::new(),
+            assumes_unchanged: false,
             me: self.me,
             peers: (0..hosts)
                 .map(|host| {

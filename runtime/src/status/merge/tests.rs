@@ -22,6 +22,7 @@ fn report(me: u16, hears: &[u16], leads: bool) -> HostStatus {
         version: String::new(),
         writes: super::super::WriteTimes::default(),
         disk: None,
+        clock_difference: 0,
         hosts: hosts.collect(),
         carriers: Vec::new(),
         servers: vec![ServerStatus {

@@ -133,12 +133,12 @@ fn a_newer_or_damaged_folder_is_refused_and_not_touched() {
     drop(member(folder.path()));
     let path = folder.path().join(WHOSE);
     let text = fs::read_to_string(&path).unwrap();
-    let newer = text.replace("format 2", "format 3");
+    let newer = text.replace("format 3", "format 4");
     let changed = text.replace("host a", "host c");
     for (text, expected) in [
         (
             newer.as_str(),
-            "is of format 3, and this program knows formats up to 2",
+            "is of format 4, and this program knows formats up to 3",
         ),
         (changed.as_str(), "is damaged at byte 0"),
         ("", "belongs to , not to cluster"),

@@ -41,6 +41,8 @@ fn healthy(device: u16) -> Heartbeat {
         can_execute: true,
         is_slow: false,
         stops: false,
+        execution: (Number(1), 0),
+        is_suspended: false,
         hears: [0, 1, 2].map(Device).into(),
     }
 }

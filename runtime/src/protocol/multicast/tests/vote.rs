@@ -5,9 +5,10 @@ use crate::protocol::executive::{Config, Configuration};
 use crate::protocol::multicast::hashes::Hashes;
 use crate::protocol::multicast::snapshot::Executed;
 use crate::protocol::multicast::vote::Vote;
-use crate::protocol::multicast::{Batch, Draw, Mark};
+use crate::protocol::multicast::{Batch, Draw, Mark, Rules};
 use crate::protocol::{
-    Bytes, Device, Execution, Number, Output, Refusal, Request, RequestId, Step, Ticket, Verdict,
+    Bytes, Device, Execution, Mode, Number, Output, Refusal, Request, RequestId, Step, Ticket,
+    Verdict,
 };
 use std::sync::Arc;
 
@@ -30,6 +31,15 @@ fn step(index: u8, value: u8) -> Step {
 
 /// Delivers these requests, and a draw of the first execution.
 fn deliver(vote: &mut Vote, sequences: &[u64], step: Option<Step>) -> Vec<Output> {
+    let draw = step.map(|step| Draw {
+        execution: (Number(1), 0),
+        step,
+    });
+    deliver_as(vote, Rules::Current, sequences, draw)
+}
+
+/// Delivers a batch. A legacy one is of a build that the replica does not know.
+fn deliver_as(vote: &mut Vote, rules: Rules, sequences: &[u64], draw: Option<Draw>) -> Vec<Output> {
     let request = |sequence: &u64| Request {
         id: id(*sequence),
         acknowledged: 0,
@@ -37,18 +47,16 @@ fn deliver(vote: &mut Vote, sequences: &[u64], step: Option<Step>) -> Vec<Output
     };
     let batch = Batch {
         stamp: stamp(vote.delivered().0 + 1, 1),
-        build: BUILD,
+        build: BUILD + u64::from(rules == Rules::Legacy),
+        rules,
         now: at(40),
         seed: 1,
         requests: sequences.iter().map(request).collect(),
-        draw: step.map(|step| Draw {
-            execution: (Number(1), 0),
-            step,
-        }),
+        draw,
     };
     let mut out = Vec::new();
     vote.deliver(&Arc::new(batch), &mut out);
-    vote.run(at(99), &mut out);
+    vote.run(&mut out);
     out
 }
 
@@ -61,7 +69,7 @@ fn end_first(vote: &mut Vote) -> Vec<Output> {
     };
     let mut out = Vec::new();
     vote.end(Ticket(1), execution, &limits, &mut out);
-    vote.run(at(99), &mut out);
+    vote.run(&mut out);
     out
 }
 
@@ -69,10 +77,16 @@ fn end_first(vote: &mut Vote) -> Vec<Output> {
 fn a_copy_is_not_executed_and_a_request_before_its_turn_is_passed_over() {
     let mut vote = Vote::new(BUILD, Executed::default());
     vote.waiting.extend([id(1), id(3)]);
-    let [Output::Execute { time, stamped, .. }] = deliver(&mut vote, &[1, 1, 3], None)[..] else {
+    let [
+        Output::Execute {
+            stamped: Some(stamped),
+            ..
+        },
+    ] = deliver(&mut vote, &[1, 1, 3], None)[..]
+    else {
         panic!("one execution begins");
     };
-    assert_eq!((time, stamped.unwrap().device), (at(40), Device(1)));
+    assert_eq!((stamped.now, stamped.device), (at(40), Device(1)));
     let expected = [
         Output::Settle,
         Output::Reply {
@@ -137,4 +151,62 @@ fn a_difference_is_a_doubt_until_a_majority_agrees() {
     assert!(doubts(&hashes, 3));
     hashes.heard(Device(2), mark(5));
     assert!(!doubts(&hashes, 3) && doubts(&hashes, 2));
+}
+
+/// The mode of the execution that these outputs begin.
+fn begun(out: &[Output]) -> Option<Mode> {
+    out.iter().find_map(|output| match output {
+        Output::Execute { stamped, .. } => Some(stamped.as_ref()?.mode),
+        _ => None,
+    })
+}
+
+fn takes_snapshot(out: &[Output]) -> bool {
+    out.iter()
+        .any(|output| matches!(output, Output::TakeSnapshot { .. }))
+}
+
+#[test]
+fn legacy_calls_are_replayed_and_saved_only_when_all_of_them_have_run() {
+    let mut vote = Vote::new(BUILD, Executed::default());
+    assert_eq!(
+        begun(&deliver_as(&mut vote, Rules::Legacy, &[1], None)),
+        Some(Mode::Legacy)
+    );
+    let mut longer = vote.clone();
+    assert!(takes_snapshot(&end_first(&mut vote)));
+    deliver_as(&mut longer, Rules::Legacy, &[2], None);
+    assert!(!takes_snapshot(&end_first(&mut longer)));
+}
+
+#[test]
+fn a_legacy_method_that_draws_more_than_it_did_stops_the_replay() {
+    let mut vote = Vote::new(BUILD, Executed::default());
+    deliver_as(&mut vote, Rules::Legacy, &[1], None);
+    let later = Draw {
+        execution: (Number(2), 0),
+        step: step(0, 1),
+    };
+    deliver_as(&mut vote, Rules::Legacy, &[2], None);
+    deliver_as(&mut vote, Rules::Legacy, &[], Some(later));
+    let mut out = Vec::new();
+    vote.draw(Ticket(1), step(0, 2), &mut out);
+    vote.run(&mut out);
+    assert_eq!(out, [Output::Cancel { ticket: Ticket(1) }, Output::Undo]);
+    assert_eq!((vote.drawn.is_some(), vote.number()), (false, Number(0)));
+}
+
+#[test]
+fn an_abandoned_method_is_cancelled_and_then_passed_over() {
+    let mut vote = Vote::new(BUILD, Executed::default());
+    assert_eq!(begun(&deliver(&mut vote, &[1], None)), Some(Mode::Foreign));
+    let abandonment = Some(Draw::abandonment((Number(1), 0)));
+    let out = deliver_as(&mut vote, Rules::Current, &[], abandonment.clone());
+    assert_eq!(
+        out[..2],
+        [Output::Cancel { ticket: Ticket(1) }, Output::Undo]
+    );
+    assert_eq!(begun(&out), Some(Mode::Abandoned));
+    // Each member stamps such a draw.
+    assert_eq!(deliver_as(&mut vote, Rules::Current, &[], abandonment), []);
 }

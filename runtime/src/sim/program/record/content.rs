@@ -150,7 +150,8 @@ pub(in crate::sim::program) fn of_client(message: &ToKernel, names: &Names) -> O
         ToKernel::Status
         | ToKernel::ReplicaState { .. }
         | ToKernel::Backup { .. }
-        | ToKernel::Compact => None,
+        | ToKernel::Compact
+        | ToKernel::Abandon { .. } => None,
     }
 }
 

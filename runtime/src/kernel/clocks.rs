@@ -1,0 +1,151 @@
+//! The system clocks of all hosts, as offsets from this host's monotonic time.
+//!
+//! Each heartbeat carries the clock of its sender. A server's time never goes back, so one call at
+//! a host whose clock is far ahead would stop that time for long. Such a host uses the time of the
+//! others instead.
+
+use crate::clock::Time;
+use crate::identity::HostId;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A clock that is further ahead of most others is not used, in nanoseconds.
+const AHEAD_MAX: i64 = 5_000_000_000;
+/// Smaller changes of an offset are noise of its measurement, in nanoseconds.
+const NOISE: u64 = 1_000_000;
+/// The clock of a silent host counts for this long.
+const MEMORY: Duration = Duration::from_secs(60);
+/// A host that starts waits this long at most for the clocks of the others.
+const START: Duration = Duration::from_millis(500);
+
+/// The offsets, in nanoseconds.
+#[derive(Debug, Default)]
+pub struct Clocks {
+    own: i64,
+    /// Those of the other hosts, and when each was measured.
+    others: BTreeMap<HostId, (i64, Time)>,
+    /// The one that methods use.
+    used: i64,
+    are_known: bool,
+}
+
+impl Clocks {
+    /// The system clock is `system` at the monotonic time `now`. Returns whether the offset for
+    /// methods has changed.
+    pub fn set_own(&mut self, system: Time, now: Time) -> bool {
+        let offset = system.nanos().saturating_sub(now.nanos());
+        if offset.abs_diff(self.own) <= NOISE {
+            return false;
+        }
+        self.own = offset;
+        self.choose()
+    }
+
+    /// Another host has sent its clock. Returns whether the offset for methods has changed.
+    pub fn heard(&mut self, host: HostId, clock: Time, now: Time) -> bool {
+        let offset = clock.nanos().saturating_sub(now.nanos());
+        self.others.insert(host, (offset, now));
+        self.choose()
+    }
+
+    /// Forgets silent hosts, in a cluster of this size and after this uptime. Returns whether the
+    /// offset for methods has changed.
+    pub fn tick(&mut self, hosts: usize, uptime: Duration, now: Time) -> bool {
+        self.others
+            .retain(|_, (_, heard)| now.since(*heard) < MEMORY);
+        self.are_known |= uptime >= START || 2 * (self.others.len() + 1) > hosts;
+        self.choose()
+    }
+
+    /// The median of all offsets. In a tie the earlier clock counts, because only a later one does
+    /// lasting harm.
+    fn median(&self) -> i64 {
+        let others = self.others.values().map(|(offset, _)| *offset);
+        let mut all: Vec<i64> = others.chain([self.own]).collect();
+        all.sort_unstable();
+        all.get((all.len() - 1) / 2).copied().unwrap_or(self.own)
+    }
+
+    fn choose(&mut self) -> bool {
+        let median = self.median();
+        let is_ahead = self.own.saturating_sub(median) > AHEAD_MAX;
+        let chosen = if is_ahead { median } else { self.own };
+        let has_changed = chosen.abs_diff(self.used) > if is_ahead { NOISE } else { 0 };
+        if has_changed {
+            self.used = chosen;
+        }
+        has_changed
+    }
+
+    /// Whether it has heard enough clocks since it started, or has waited for them.
+    #[must_use]
+    pub fn are_known(&self) -> bool {
+        self.are_known
+    }
+
+    /// The offset of the time that methods use.
+    #[must_use]
+    pub fn offset(&self) -> i64 {
+        self.used
+    }
+
+    /// The time for methods at the monotonic time `now`.
+    #[must_use]
+    pub fn time(&self, now: Time) -> Time {
+        Time::from_nanos(now.nanos().saturating_add(self.used))
+    }
+
+    /// The system clock at the monotonic time `now`.
+    #[must_use]
+    pub fn system_time(&self, now: Time) -> Time {
+        Time::from_nanos(now.nanos().saturating_add(self.own))
+    }
+
+    /// The distance from the system clock to the time for methods; 0 unless the clock is far ahead.
+    #[must_use]
+    pub fn correction(&self) -> i64 {
+        self.used.saturating_sub(self.own)
+    }
+
+    /// The distance by which the system clock is ahead of the median of all clocks.
+    #[must_use]
+    pub fn difference(&self) -> i64 {
+        self.own.saturating_sub(self.median())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(seconds: i64) -> Time {
+        Time::from_nanos(seconds * 1_000_000_000)
+    }
+
+    /// The time for methods at a host with the first of these clocks.
+    fn used(seconds: &[i64]) -> Time {
+        let mut clocks = Clocks::default();
+        clocks.set_own(at(seconds[0]), at(0));
+        for (host, clock) in (1..).zip(&seconds[1..]) {
+            clocks.heard(HostId(host), at(*clock), at(0));
+        }
+        clocks.time(at(0))
+    }
+
+    #[test]
+    fn only_a_clock_far_ahead_of_most_is_replaced() {
+        assert_eq!(used(&[105, 100, 100]), at(105));
+        assert_eq!(used(&[106, 100, 99]), at(100));
+        assert_eq!(used(&[106, 100]), at(100));
+        assert_eq!(used(&[106, 104, 7]), at(106));
+        assert_eq!(used(&[7, 100, 100]), at(7));
+    }
+
+    #[test]
+    fn a_step_of_the_system_clock_counts_at_once() {
+        let mut clocks = Clocks::default();
+        assert!(clocks.set_own(at(3600), at(1)));
+        assert!(!clocks.set_own(at(3601), at(2)));
+        assert_eq!(clocks.time(at(2)), at(3601));
+    }
+}

@@ -1,0 +1,87 @@
+//! Keeping the replicas of a host informed of the time that their methods are to see.
+
+use super::{Effect, Host};
+use crate::clock::Time;
+use crate::identity::{HostId, ServerId};
+use crate::protocol::Input;
+
+impl Host {
+    /// Tells the host its system clock. Without this, the `now` of events is taken for it.
+    pub fn set_system_time(&mut self, system: Time, now: Time, effects: &mut Vec<Effect>) {
+        let correction = self.clocks.correction();
+        if self.clocks.set_own(system, now)
+            && let Err(why) = self.clock_changed(correction, now, effects)
+        {
+            effects.push(Effect::Fail(why));
+        }
+    }
+
+    /// A heartbeat has brought the system clock of another host.
+    pub(super) fn peer_clock(
+        &mut self,
+        host: HostId,
+        clock: Time,
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), String> {
+        let correction = self.clocks.correction();
+        let has_changed = self.clocks.heard(host, clock, now);
+        if has_changed | self.tick_clocks(now) {
+            self.clock_changed(correction, now, effects)?;
+        }
+        Ok(())
+    }
+
+    /// Called at each heartbeat.
+    pub(super) fn tend_clocks(
+        &mut self,
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), String> {
+        let correction = self.clocks.correction();
+        if self.tick_clocks(now) {
+            self.clock_changed(correction, now, effects)?;
+        }
+        let servers: Vec<ServerId> = self.replicas.keys().copied().collect();
+        servers.into_iter().try_for_each(|server| {
+            self.with_replica(server, now, effects, |replica, around| {
+                replica.watch_time(around);
+                Ok(())
+            })
+        })
+    }
+
+    fn tick_clocks(&mut self, now: Time) -> bool {
+        self.clocks
+            .tick(self.peers.len(), now.since(self.started), now)
+    }
+
+    fn clock_changed(
+        &mut self,
+        former_correction: i64,
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), String> {
+        match (former_correction, self.clocks.correction()) {
+            (0, correction) if correction != 0 => effects.push(Effect::Note(format!(
+                "the clock here is {:.1} s ahead of most hosts, so now () uses their time",
+                -correction as f64 / 1e9
+            ))),
+            (former, 0) if former != 0 => effects.push(Effect::Note(
+                "now () uses the clock of this host again".to_owned(),
+            )),
+            _ => {}
+        }
+        let offset = self.clocks.offset();
+        let logical = self
+            .replicas
+            .iter()
+            .filter(|(_, replica)| replica.entry.group.is_some());
+        let servers: Vec<ServerId> = logical.map(|(server, _)| *server).collect();
+        servers.into_iter().try_for_each(|server| {
+            self.with_replica(server, now, effects, |replica, around| {
+                replica.step(Input::Clock(offset), around)
+            })
+        })
+    }
+}

@@ -1,0 +1,140 @@
+//! An upgrade strands no server, and an operator can end a method that would block one for good.
+
+use crate::compiled::{EDITED, Hosts, ORIGINAL, PROTOCOLS, kill, output_of};
+use crate::harness::until;
+use rustix::process::Signal;
+
+const ALL: [usize; 3] = [0, 1, 2];
+
+/// The new host has never heard the third one, so it sees one host of each program.
+#[test]
+fn a_new_program_on_one_host_of_three_executes_nothing() {
+    let mut hosts = Hosts::with_servers("executive");
+    assert_eq!(hosts.says("add"), "1");
+    hosts.kill_all();
+    hosts.start(0, &EDITED);
+    for count in 2..8 {
+        hosts.start(2, &ORIGINAL);
+        assert_eq!(hosts.says("add"), count.to_string());
+        assert_eq!(hosts.leader("counter"), 2);
+        hosts.end(&[2], Signal::KILL);
+    }
+    hosts.end(&[0], Signal::KILL);
+    hosts.start_all(&ORIGINAL);
+    assert_eq!(hosts.says("add"), "8");
+}
+
+/// Kills all hosts in the middle of `relay::forward`, and starts the edited program.
+fn interrupted_and_edited() -> Hosts {
+    let mut hosts = Hosts::with_servers("executive");
+    let client = hosts.begin("forward 2");
+    hosts.await_output("get", "1");
+    hosts.kill_all();
+    kill(client);
+    hosts.start_all(&EDITED);
+    assert_eq!(hosts.says("add"), "2");
+    hosts.await_log("a method was interrupted");
+    hosts
+}
+
+#[test]
+fn a_host_with_the_old_program_starts_and_completes_its_interrupted_method() {
+    let mut hosts = interrupted_and_edited();
+    // A second change makes sure that the first is known to be committed at a restart.
+    assert_eq!(hosts.says("add"), "3");
+    assert_eq!(hosts.says("add"), "4");
+    hosts.end(&[0], Signal::TERM);
+    hosts.start(0, &ORIGINAL);
+    hosts.await_output("forwarded", "1");
+    assert_eq!(hosts.says("get"), "5");
+}
+
+#[test]
+fn an_operator_abandons_an_interrupted_method() {
+    let hosts = interrupted_and_edited();
+    let abandoned = hosts.operate(&EDITED, "abandon relay").expect_status(0);
+    assert!(abandoned.stdout.contains("forward"), "{}", abandoned.stdout);
+    assert_eq!(hosts.says("forwarded"), "0");
+    assert_eq!(hosts.says("forward 0"), "executed");
+    assert_eq!(hosts.says("get"), "4");
+    let refused = hosts.operate(&EDITED, "abandon relay").expect_status(125);
+    assert!(refused.stderr.contains("no method"), "{}", refused.stderr);
+}
+
+#[test]
+fn an_operator_abandons_an_endless_method() {
+    for protocol in PROTOCOLS {
+        let mut hosts = Hosts::with_servers(protocol);
+        for (class, word) in [("counter", "spin"), ("relay", "relay-spin")] {
+            let client = hosts.begin(word);
+            hosts.await_method(class);
+            if class == "relay" {
+                hosts.await_output("get", "1");
+            }
+            let abandon = format!("abandon {class}");
+            let _ = hosts.operate(&ORIGINAL, &abandon).expect_status(0);
+            let said = output_of(client);
+            assert!(said.contains("abandoned"), "{protocol}: {said}");
+        }
+        assert_eq!(hosts.says("forward 0"), "executed", "{protocol}");
+        // A replay passes over the abandoned methods.
+        hosts.kill_all();
+        hosts.start_all(&ORIGINAL);
+        assert_eq!(hosts.says("forward 0"), "executed", "{protocol}");
+        assert_eq!(hosts.says("get"), "5", "{protocol}");
+    }
+}
+
+#[test]
+fn an_endless_logical_method_is_abandoned_after_a_restart() {
+    let mut hosts = Hosts::with_servers("logical");
+    let client = hosts.begin("spin");
+    hosts.await_method("counter");
+    hosts.kill_all();
+    kill(client);
+    hosts.start_all(&ORIGINAL);
+    hosts.await_method("counter");
+    let _ = hosts.operate(&ORIGINAL, "abandon counter").expect_status(0);
+    assert_eq!(hosts.says("add"), "1");
+}
+
+#[test]
+fn hosts_that_all_get_sigterm_let_a_nested_call_finish() {
+    for protocol in PROTOCOLS {
+        let mut hosts = Hosts::with_servers(protocol);
+        let client = hosts.begin("forward 1");
+        hosts.await_output("get", "1");
+        hosts.end(&ALL, Signal::TERM);
+        assert_eq!(output_of(client), "executed", "{protocol}");
+        hosts.start_all(&EDITED);
+        assert_eq!(hosts.says("forwarded"), "1", "{protocol}");
+        assert_eq!(hosts.says("get"), "2", "{protocol}");
+    }
+}
+
+/// The last host with the old program is the last member of both logical servers.
+#[test]
+fn the_last_member_of_caller_and_callee_finishes_its_method_at_sigterm() {
+    let mut hosts = Hosts::with_servers("logical");
+    let members = |hosts: &Hosts, class: &str| -> Vec<usize> {
+        let replicas = hosts.view(class).replicas.into_iter();
+        let members = replicas.filter(|(_, replica)| replica.leads);
+        members.map(|(host, _)| usize::from(host.0)).collect()
+    };
+    let last = until("member of both", || {
+        let callers = members(&hosts, "relay");
+        let mut callees = members(&hosts, "counter").into_iter();
+        callees.find(|host| callers.contains(host))
+    });
+    for host in ALL.into_iter().filter(|host| *host != last) {
+        hosts.end(&[host], Signal::TERM);
+        hosts.start(host, &EDITED);
+        assert_eq!(hosts.says("forwarded"), "0");
+    }
+    let client = hosts.begin("forward 1");
+    hosts.await_output("get", "1");
+    hosts.end(&[last], Signal::TERM);
+    hosts.start(last, &EDITED);
+    assert_eq!(output_of(client), "executed");
+    assert_eq!(hosts.says("forwarded"), "1");
+}
