@@ -8,7 +8,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
 const HELLO: u8 = 1;
-pub const PROTOCOL_VERSION: u16 = 2;
+pub const PROTOCOL_VERSION: u16 = 3;
 const KERNEL: u8 = 1;
 pub const CLIENT: u8 = 2;
 
@@ -107,10 +107,10 @@ fn mischief(known: &Known) -> Vec<(Vec<u8>, &'static str)> {
         (header(VERSION, u32::MAX), "beyond its limit"),
         (altered, "checksum"),
         (frame(77, b"hello").unwrap(), "kind 77"),
-        (frame(HELLO, &[2, 0, 3]).unwrap(), "introduction is wrong"),
+        (frame(HELLO, &[3, 0, 3]).unwrap(), "introduction is wrong"),
         (
             hello(PROTOCOL_VERSION + 1, known, KERNEL, "host2"),
-            "speaks version 3",
+            "speaks version 4",
         ),
         (
             hello(PROTOCOL_VERSION, &other, KERNEL, "host2"),

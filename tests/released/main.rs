@@ -4,8 +4,9 @@
 //! `README.md` beside this file says what is in the folder of a release, and how to make the next
 //! one's.
 
+use cmsl_runtime::call::method;
 use cmsl_runtime::client::ServerSpec;
-use cmsl_tests::cluster::harness::{Cluster, free_addresses, ledger};
+use cmsl_tests::cluster::harness::{Cluster, all, free_addresses, ledger, until};
 use cmsl_tests::{Cmsl, build, copy_folder, repository, run};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -305,7 +306,17 @@ fn no_released_key_of_the_status_is_gone() {
         name: Some("ledger".to_owned()),
         ..ledger(1)
     };
-    cluster.client().create(&named).unwrap();
+    let mut client = cluster.client();
+    let target = client.create(&named).unwrap()[0];
+    // Some keys are there only while a method runs that has called another server.
+    let class = "caller".to_owned();
+    let caller = client.create(&ServerSpec { class, ..ledger(1) }).unwrap()[0];
+    let (rounds, pause_ms) = (1_000_000, 10);
+    let arguments = [target.0, rounds, pause_ms].map(u64::to_le_bytes).concat();
+    client.invoke(caller, method("relay"), &arguments).unwrap();
+    until("nested call", || {
+        (!all(&mut client, target).is_empty()).then_some(())
+    });
     let outcome = Cmsl::new(["status", "--json", "--cluster"])
         .arg(cluster.addresses[0].to_string())
         .run()
