@@ -19,5 +19,6 @@ mod replicate;
 mod run;
 mod sim;
 mod stored;
+mod time;
 mod usage;
 mod versions;
