@@ -488,14 +488,7 @@ pub fn find_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome<Ref<T>> {
 /// The same, without an exception if there is none.
 #[track_caller]
 pub(crate) fn running_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome<Option<Ref<T>>> {
-    let derived = cx
-        .classes()
-        .iter()
-        .filter(|class| class.derives_from::<T>());
-    let mut classes: Vec<&ClassInfo> = derived.collect();
-    // One of the class itself comes before those of derived classes.
-    classes.sort_by_key(|class| class.name != T::INFO.name);
-    let classes: Vec<&str> = classes.into_iter().flat_map(ClassInfo::names).collect();
+    let classes = searched_classes::<T>(cx);
     let found = raising(cx.connector()?.with(|client| client.find(&classes, name)))?;
     let Some((class, id)) = found else {
         return Ok(None);
@@ -512,6 +505,23 @@ pub(crate) fn running_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome
         Some((root, own)) if own.id == id => Ref::local(Arc::clone(root)),
         Some(_) | None => Ref::running(Server { id, class }),
     }))
+}
+
+/// The names of the classes among which `find<T>` searches, in order.
+fn searched_classes<T: Class>(cx: &Context) -> Vec<&'static str> {
+    let derived = cx
+        .classes()
+        .iter()
+        .filter(|class| class.derives_from::<T>());
+    let mut classes: Vec<&ClassInfo> = derived.collect();
+    // The journal keeps a digest of the request, and the fingerprint of the code ignores the order
+    // of declarations. Only the digests of release 0.2.0 depend on that order.
+    if !cx.is_legacy_call {
+        classes.sort_by_key(|class| class.stored_name());
+    }
+    // One of the class itself comes before those of derived classes.
+    classes.sort_by_key(|class| class.name != T::INFO.name);
+    classes.into_iter().flat_map(ClassInfo::names).collect()
 }
 
 /// The number of a class in this program.
@@ -553,3 +563,6 @@ pub fn delete<T>(reference: &Ref<T>, cx: &mut Context) -> Outcome<()> {
     }
     raising(cx.connector()?.with(|client| client.delete(&servers)))
 }
+
+#[cfg(test)]
+mod tests;
