@@ -104,6 +104,9 @@ impl fmt::Display for Exceeded {
 const OBJECT_BYTES: usize = 160;
 /// The bytes that were made are compared with the limit in portions of this size.
 const PORTION_BYTES: usize = 1 << 18;
+/// Maximum number of collections while a call allocates as much as its limit. Each of them visits
+/// the whole heap.
+const COLLECTIONS_PER_LIMIT_MAX: usize = 64;
 /// Rounds of loops between two looks at the clock.
 const ROUNDS: u32 = 64;
 
@@ -116,6 +119,8 @@ const TIMED: usize = 1 << 30;
 struct Meter {
     held: Cell<usize>,
     held_max: Cell<usize>,
+    /// Garbage is to be collected when more bytes than this are held.
+    collect_above: Cell<usize>,
     /// Bytes made since the last full portion.
     fresh: Cell<usize>,
     /// Bytes made before that.
@@ -133,6 +138,7 @@ thread_local! {
         Meter {
             held: Cell::new(0),
             held_max: Cell::new(usize::MAX),
+            collect_above: Cell::new(usize::MAX),
             fresh: Cell::new(0),
             made: Cell::new(0),
             made_max: Cell::new(u64::MAX),
@@ -190,6 +196,16 @@ pub(crate) fn take_object<T: ?Sized>(object: &T) {
 /// An object is freed.
 pub(crate) fn release_object<T: ?Sized>(object: &T) {
     release(OBJECT_BYTES + size_of_val(object));
+}
+
+/// Runs `collect` if the held bytes have grown by much since the last time, because garbage counts
+/// as held until it is collected. Does nothing in a counted call.
+#[inline]
+pub(crate) fn relieve(collect: impl FnOnce()) {
+    if METER.with(|meter| meter.held.get() > meter.collect_above.get()) {
+        collect();
+        METER.with(Meter::plan_collection);
+    }
 }
 
 /// An element of a collection, which counts as the size of a `W` for as long as it exists. The
@@ -293,6 +309,7 @@ impl Meter {
         } else {
             let bytes = usize::try_from(limits.memory_bytes);
             self.held_max.set(bytes.unwrap_or(usize::MAX));
+            self.plan_collection();
         }
         if let Some(time) = limits.time {
             WATCHERS.fetch_or(TIMED, Ordering::Relaxed);
@@ -303,8 +320,16 @@ impl Meter {
     /// What is made from here on is no call's.
     fn end(&self) {
         self.held_max.set(usize::MAX);
+        self.collect_above.set(usize::MAX);
         self.made_max.set(u64::MAX);
         self.ends.set(None);
+    }
+
+    /// The next collection is due when half of the remaining memory is used.
+    fn plan_collection(&self) {
+        let (held, limit) = (self.held.get(), self.held_max.get());
+        let step = (limit.saturating_sub(held) / 2).max(limit / COLLECTIONS_PER_LIMIT_MAX);
+        self.collect_above.set(held.saturating_add(step));
     }
 
     fn check(&self) {

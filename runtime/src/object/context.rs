@@ -131,6 +131,10 @@ impl Context {
     /// Adds an object and gives the reference to it.
     pub fn create<T: Class>(&mut self, object: T) -> Ref<T> {
         self.heap.collect_if_due();
+        crate::limits::relieve(|| {
+            self.heap.collect_at = 0;
+            self.heap.collect_if_due();
+        });
         Ref::local(self.heap.create(Arc::new(object)))
     }
 
@@ -290,3 +294,6 @@ pub fn host(name: &Text, cx: &mut Context) -> Outcome<Host> {
         None => Err(Raised::no_such_element(format!("no host \"{name}\""))),
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,62 @@
+//! Garbage and the memory limit of a call.
+
+use super::{Code, Context};
+use crate::limits::{CallLimits, Exceeded, within};
+use crate::object::class::{Class, ClassInfo};
+use crate::value::Text;
+
+#[derive(Clone, Default)]
+struct Blob {
+    _text: Text,
+}
+
+impl Class for Blob {
+    const INFO: ClassInfo = ClassInfo::of::<Blob>("blob");
+}
+
+static CODE: Code = Code {
+    classes: &[Blob::INFO],
+    positions: &[],
+};
+
+const LIMITS: CallLimits = CallLimits {
+    memory_bytes: 4 << 20,
+    time: None,
+    is_counted: false,
+};
+
+/// Creates 1,000 objects of 10 kB in one call and keeps the first `kept`. Returns the number of
+/// objects in the heap.
+fn churn(limits: CallLimits, kept: usize) -> Result<usize, Exceeded> {
+    let mut cx = Context::of_replica(&CODE);
+    let text = "a".repeat(10_000);
+    within(limits, || {
+        let mut blobs = Vec::new();
+        for id in 1..=1000 {
+            let _text = Text::from(text.as_str());
+            let blob = cx.create(Blob { _text });
+            assert_eq!(blob.handle().ok().map(|handle| handle.id), Some(id));
+            blobs.push(blob);
+            blobs.truncate(kept);
+        }
+        cx.objects()
+    })
+}
+
+#[test]
+fn garbage_does_not_exhaust_the_memory_of_a_call() {
+    for kept in [0, 380] {
+        let outcome = churn(LIMITS, kept);
+        assert!(outcome.is_ok(), "{kept}: {outcome:?}");
+    }
+    assert!(matches!(churn(LIMITS, 1000), Err(Exceeded::Held { .. })));
+}
+
+#[test]
+fn the_memory_of_a_counted_call_causes_no_collection() {
+    let limits = CallLimits {
+        memory_bytes: 12 << 20,
+        ..CallLimits::EVERYWHERE
+    };
+    assert_eq!(churn(limits, 0), Ok(1000));
+}
