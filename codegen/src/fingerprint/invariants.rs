@@ -1,6 +1,7 @@
 //! The fingerprints of invariants, by which an edited program recognises those that are new.
 //!
 //! The fingerprint covers the condition and the functions, methods and constants that it uses.
+//! A method brings in its overrides, since a call may run any of them.
 //! Attributes and classes count under their oldest names, so that a rename with `was` is no change.
 
 use cmsl_parser::{Span, ast};
@@ -19,6 +20,11 @@ pub(super) fn of_classes(checker: &Checker<'_>, text: &Text<'_>) -> Vec<Vec<u64>
     let methods = checker.method_sources.iter();
     let code = methods.chain(&checker.function_sources);
     let mut nodes: Vec<Node> = code.map(|source| graph.node(spans_of(source))).collect();
+    for (index, method) in program.methods.iter().enumerate() {
+        if let Some(base) = method.overrides.and_then(|id| nodes.get_mut(id.index())) {
+            base.uses.push(index);
+        }
+    }
     let globals = checker.global_sources.iter();
     nodes.extend(globals.map(|source| graph.node([source.declarator.span])));
     let hashes = transitive_hashes(nodes);
@@ -34,7 +40,9 @@ pub(super) fn of_classes(checker: &Checker<'_>, text: &Text<'_>) -> Vec<Vec<u64>
         let declared = declared.filter_map(|id| conditions.get(id.index()));
         let fingerprints = declared.flatten().map(|condition| {
             let used = condition.uses.iter();
-            let used = used.filter_map(|&node| hashes.get(graph.overridden(node, class)));
+            // The call may be on this object or on another one.
+            let used = used.flat_map(|&node| [node, graph.overridden(node, class)]);
+            let used = used.filter_map(|node| hashes.get(node));
             let mut hash = condition.hash;
             hash.set(used.copied().collect());
             hash.finish()
