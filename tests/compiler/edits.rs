@@ -206,3 +206,33 @@ fn an_editor_finds_the_same_invariants_as_the_compiler() {
     let analysis = cmsl_codegen::analyse(&loaded.sources, &loaded.files, &loaded.diagnostics);
     assert_eq!(schema(&analysis.program), schema(&compiled(DEPLOYED)));
 }
+
+#[test]
+fn an_invariant_changes_with_the_overrides_that_it_calls() {
+    let text = "
+        class base { public: int limit () const { return 1; } boolean fits () const { return limit () > 0; } }
+        class derived : base { public: int limit () const { return 22; } invariant (fits ()); }
+        class part { public: boolean valid () const { return true; } }
+        class bolt : part { }
+        class screw : bolt { public: boolean valid () const { return 33 > 0; } }
+        server class shop { relation derived one; relation part item; invariant (item->valid ()); }
+        void main () { }";
+    let deployed = schema(&compiled(text));
+    let found = ["22", "33"].map(|number| {
+        let program = compiled(&text.replace(number, "0"));
+        codes(&cmsl::misfits(&program, &deployed))
+    });
+    assert_eq!(found, ["W0804", "W0804"]);
+}
+
+/// The next program may know only this name: `c was b` can follow `b was a`.
+#[test]
+fn a_renamed_relation_is_recorded_under_its_present_name() {
+    let program = edited(&[
+        ("team likes;", "team loves was likes;"),
+        ("player::likes", "player::loves"),
+    ]);
+    let inverses = program.fields.iter().filter_map(|field| field.inverse);
+    let names: Vec<String> = inverses.map(|id| program.relation_name(id)).collect();
+    assert_eq!(names, ["player::loves", "team::fans"]);
+}

@@ -44,11 +44,12 @@ impl Program {
         oldest.map_or(&field.name, |(name, _)| name)
     }
 
-    /// A name of a relation that stays the same when it or its class is renamed with `was`.
+    /// The name of a relation as states record it: the oldest name of its class and its own present
+    /// name, which is the one that the `was` of the next program must give.
     #[must_use]
     pub fn relation_name(&self, id: FieldId) -> String {
         let class = self.stored_class_name(self.field(id).class);
-        format!("{class}::{}", self.oldest_field_name(id))
+        format!("{class}::{}", self.field(id).name)
     }
 
     /// Whether an attribute has an initial value that may differ from the zero of its type.

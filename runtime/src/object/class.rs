@@ -104,8 +104,8 @@ pub struct ClassInfo {
     pub was: &'static [&'static str],
     /// The places of the state variables whose initial value is not zero.
     pub initialised: &'static [usize],
-    /// Its relations that have an inverse: the place and the oldest name of each, and the oldest
-    /// name of the inverse.
+    /// Its relations that have an inverse: the place and the name of each, and the name of the
+    /// inverse. A name is `class::attribute`, with the stored name of the class.
     pub inverses: &'static [(usize, &'static str, &'static str)],
     /// The fingerprints and texts of its invariants, including those of the bases.
     pub invariants: &'static [(u64, &'static str)],

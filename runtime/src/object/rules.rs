@@ -96,9 +96,9 @@ impl Heap {
     /// The state has relations that contradict an inverse which is new in this program.
     pub(super) fn review(&mut self, rules: &str) -> Result<(), Damaged> {
         let recorded = self.definitions.rules().map(str::to_owned);
-        let known: BTreeSet<&str> = recorded.iter().flat_map(|text| text.lines()).collect();
+        let known = self.with_present_names(recorded.as_deref().unwrap_or_default());
         let outdated = self.definitions.warnings();
-        let mut new = rules.lines().skip(1).filter(|line| !known.contains(line));
+        let mut new = rules.lines().skip(1).filter(|line| !known.contains(*line));
         let has_new = new.any(|line| recorded.is_some() || line.contains(" inverse "));
         if !has_new && outdated.is_empty() {
             return Ok(());
@@ -138,6 +138,28 @@ impl Heap {
         Err(Damaged::unfit(format!(
             "{what}: remove `inverse`, or first make both sides agree with the previous program"
         )))
+    }
+
+    /// The lines of recorded rules, and their inverses again under the names that this program has
+    /// for the relations.
+    fn with_present_names(&self, recorded: &str) -> BTreeSet<String> {
+        let inverses = recorded.lines().filter_map(|line| {
+            let (class, relations) = line.split_once(" inverse ")?;
+            let class = self.class_at(self.class_number(class)?)?;
+            Some((class, relations.split_once(' ')?))
+        });
+        // Both sides of an inverse have a line, so this finds the names of both.
+        let names = inverses.clone();
+        let names = names.filter_map(|(class, (own, _))| Some((own, class.present_name(own)?)));
+        let names: BTreeMap<&str, String> = names.collect();
+        let inverses = inverses.filter_map(|(class, (own, other))| {
+            Some(inverse_line(class, names.get(own)?, names.get(other)?))
+        });
+        recorded
+            .lines()
+            .map(str::to_owned)
+            .chain(inverses)
+            .collect()
     }
 
     /// The objects that the root leads to. Garbage may contradict any rule.
@@ -188,3 +210,6 @@ impl Heap {
         broken.map(|(relation, _)| *relation)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -4,7 +4,22 @@
 //! type names the class that declares the attributes below it.
 
 use crate::object::class::ClassInfo;
-use crate::schema::{Declared, Present};
+use crate::schema::{Declared, Place, Present, places};
+
+impl ClassInfo {
+    /// The present `class::attribute` of an attribute that was stored under this name, and may have
+    /// been renamed or moved to another class since.
+    pub(in crate::object) fn present_name(&self, stored: &str) -> Option<String> {
+        let (class, name) = stored.rsplit_once("::")?;
+        let present = present(self);
+        let is = "";
+        let [Place::At(place)] = places(&present, &[Declared { class, name, is }])[..] else {
+            return None;
+        };
+        let now = present.attributes.get(place)?;
+        Some(format!("{}::{}", now.class, now.name))
+    }
+}
 
 /// A class of this program.
 pub(super) fn present(class: &ClassInfo) -> Present<'static> {
