@@ -71,6 +71,14 @@ pub trait Store: Send {
     /// If the disk fails; then the store takes nothing more.
     fn begin_snapshot(&mut self) -> Result<Box<dyn Snapshot>, StorageError>;
 
+    /// Makes every record so far durable, and fixes them as those that the next snapshot stands
+    /// for. Records that follow are kept, even if they precede [`Store::begin_snapshot`]. This may
+    /// be called while an earlier snapshot is being written.
+    ///
+    /// # Errors
+    /// If the disk fails; then the store takes nothing more.
+    fn reserve_snapshot(&mut self) -> Result<(), StorageError>;
+
     /// The snapshot that was begun is written: puts it in the place of what it stands for, and
     /// gives the files that are gone. They take room until they are closed; [`DiskFile::free`]
     /// does it without delaying others.
@@ -143,6 +151,9 @@ impl Store for Volatile {
     }
     fn begin_snapshot(&mut self) -> Result<Box<dyn Snapshot>, StorageError> {
         Ok(Box::new(Self))
+    }
+    fn reserve_snapshot(&mut self) -> Result<(), StorageError> {
+        Ok(())
     }
     fn end_snapshot(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError> {
         Ok(Vec::new())

@@ -60,6 +60,8 @@ pub struct Log {
     pending: Vec<u8>,
     /// The first number after the snapshot that is being written.
     snapshot: Option<u64>,
+    /// The first record that the next snapshot does not stand for, if that is fixed already.
+    reserved: Option<u64>,
     segment_bytes: usize,
     failed: Option<String>,
 }
@@ -132,6 +134,7 @@ impl Log {
             durable: found.next - 1,
             pending: Vec::new(),
             snapshot: None,
+            reserved: None,
             segment_bytes,
             failed: None,
         };
@@ -190,12 +193,23 @@ impl Log {
         Ok(())
     }
 
-    /// Begins a snapshot of all records so far: those that follow are in segments of their own.
-    fn begin(&mut self) -> Result<snapshot::Unfinished, StorageError> {
+    /// Reserves all records so far for a snapshot: those that follow are in segments of their own.
+    fn reserve(&mut self) -> Result<(), StorageError> {
         self.write_and_sync()?;
         self.begin_segment()?;
-        self.snapshot = Some(self.next);
-        snapshot::begin(self.disk.as_mut(), self.owner, self.next)
+        self.reserved = Some(self.next);
+        Ok(())
+    }
+
+    /// Begins a snapshot of the reserved records, or else of all records so far.
+    fn begin(&mut self) -> Result<snapshot::Unfinished, StorageError> {
+        match self.reserved {
+            Some(_) => self.write_and_sync()?,
+            None => self.reserve()?,
+        }
+        let first = self.reserved.take().unwrap_or(self.next);
+        self.snapshot = Some(first);
+        snapshot::begin(self.disk.as_mut(), self.owner, first)
     }
 
     fn end(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError> {
@@ -238,6 +252,10 @@ impl Store for Log {
     fn begin_snapshot(&mut self) -> Result<Box<dyn Snapshot>, StorageError> {
         let begun = self.guarded(Self::begin)?;
         Ok(Box::new(begun))
+    }
+
+    fn reserve_snapshot(&mut self) -> Result<(), StorageError> {
+        self.guarded(Self::reserve)
     }
 
     fn end_snapshot(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError> {

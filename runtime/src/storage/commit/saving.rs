@@ -2,7 +2,8 @@
 //!
 //! If something depends on the snapshot, all that is asked of the same store later waits for it.
 //! Otherwise records may follow at once, and become durable first. A store writes one snapshot at a
-//! time: one more, on which nothing depends, is left out unless it is a compaction.
+//! time: one more, on which nothing depends, is left out unless it is a compaction. That one
+//! reserves its place in the log and is written next, so records need not wait for it.
 
 use super::{Completed, Request, Shared, StoreId, Touched, Writer};
 use crate::storage::disk::DiskFile;
@@ -26,6 +27,8 @@ pub(super) struct Saving {
     purpose: Purpose,
     /// What is to be told when it is durable, if something depends on it.
     token: Option<u64>,
+    /// The compaction that is written next. The store has reserved its place.
+    compaction: Option<Vec<Part>>,
     /// What was asked of the store since and has to wait, in order.
     held: Vec<Request>,
 }
@@ -34,16 +37,16 @@ impl Saving {
     /// Whether this snapshot, or one that waits for it, is a compaction.
     pub(super) fn compacts(&self) -> bool {
         let compacts = |request: &Request| matches!(request, Request::Snapshot { purpose, .. } if *purpose == Purpose::Compaction);
-        self.purpose == Purpose::Compaction || self.held.iter().any(compacts)
+        self.purpose == Purpose::Compaction
+            || self.compaction.is_some()
+            || self.held.iter().any(compacts)
     }
 
     /// Whether this has to wait for the snapshot.
     fn holds(&self, request: &Request) -> bool {
         let is_free = match request {
             Request::Append { .. } => self.token.is_none(),
-            Request::Snapshot { token, purpose, .. } => {
-                token.is_none() && *purpose == Purpose::Routine
-            }
+            Request::Snapshot { token, .. } => token.is_none(),
             Request::Saved(_) | Request::AfterCompactions(_) => true,
             Request::Add { .. } | Request::Remove(_) | Request::Share(_) => false,
         };
@@ -63,24 +66,30 @@ impl<F: FnMut(Completed)> Writer<F> {
         }
     }
 
-    /// Begins a snapshot of a store, unless one is being written. Everything before it is durable
-    /// then; says so.
+    /// Begins a snapshot of a store, or leaves it out or defers it if one is being written.
+    /// Returns whether everything before it is durable now.
     pub(super) fn begin_snapshot(
         &mut self,
         id: StoreId,
         (token, purpose): (Option<u64>, Purpose),
         parts: Vec<Part>,
     ) -> Result<bool, StorageError> {
-        if self.saving.contains_key(&id) {
-            return Ok(false);
-        }
         let Some((_, store)) = self.stores.get_mut(&id) else {
             return Ok(false);
         };
+        if let Some(saving) = self.saving.get_mut(&id) {
+            if purpose == Purpose::Routine {
+                return Ok(false);
+            }
+            store.reserve_snapshot()?;
+            saving.compaction = Some(parts);
+            return Ok(true);
+        }
         let begun = store.begin_snapshot()?;
         let saving = Saving {
             purpose,
             token,
+            compaction: None,
             held: Vec::new(),
         };
         self.saving.insert(id, saving);
@@ -102,6 +111,9 @@ impl<F: FnMut(Completed)> Writer<F> {
         };
         for request in saving.held.into_iter().rev() {
             next.push_front((id, request));
+        }
+        if let Some(parts) = saving.compaction {
+            next.push_front((id, Request::snapshot(None, parts, Purpose::Compaction)));
         }
         written?;
         if let Some((_, store)) = self.stores.get_mut(&id) {

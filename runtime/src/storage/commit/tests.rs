@@ -42,6 +42,9 @@ impl Store for Gated {
     fn begin_snapshot(&mut self) -> Result<Box<dyn Snapshot>, StorageError> {
         self.log.begin_snapshot()
     }
+    fn reserve_snapshot(&mut self) -> Result<(), StorageError> {
+        self.log.reserve_snapshot()
+    }
     fn end_snapshot(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError> {
         self.log.end_snapshot()
     }
@@ -126,6 +129,9 @@ impl Store for Patient {
             None => begun,
         })
     }
+    fn reserve_snapshot(&mut self) -> Result<(), StorageError> {
+        self.log.reserve_snapshot()
+    }
     fn end_snapshot(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError> {
         self.log.end_snapshot()
     }
@@ -190,6 +196,28 @@ fn a_compaction_waits_for_an_earlier_snapshot_and_is_not_left_out() {
         files.iter().filter(|name| name.starts_with("log-")).count(),
         1
     );
+    drop(commit);
+    let (_, found) = Log::open(Box::new(disk), OWNER).unwrap();
+    assert_eq!(found.snapshot, Some(part("small")));
+    assert_eq!(found.records, [record("after")]);
+}
+
+#[test]
+fn appends_go_on_while_a_compaction_waits_and_are_not_dropped_by_it() {
+    let disk = Simulated::new();
+    let ((open, gate), (done, rounds)) = (channel(), channel());
+    let commit = GroupCommit::start(move |completed| done.send(completed).unwrap()).unwrap();
+    let (log, _) = Log::open(Box::new(disk.clone()), OWNER).unwrap();
+    let gate = Some(gate);
+    let id = commit.add(2, Box::new(Patient { log, gate }));
+    commit.save_snapshot(id, None, vec![part("large")]);
+    commit.append(id, 1, vec![record("shrink")]);
+    commit.compact(id, None, vec![part("smaller")]);
+    commit.append(id, 2, vec![record("clear")]);
+    commit.compact(id, None, vec![part("small")]);
+    commit.append(id, 3, vec![record("after")]);
+    while rounds.recv_timeout(TIMEOUT).unwrap().durable != [(id, 3)] {}
+    open.send(()).unwrap();
     drop(commit);
     let (_, found) = Log::open(Box::new(disk), OWNER).unwrap();
     assert_eq!(found.snapshot, Some(part("small")));
@@ -374,7 +402,8 @@ fn write_rounds(disk: &Simulated, all: &mut [Written], dice: &mut Dice, life: us
             if dice.below(8) == 0 {
                 let parts = vec![token.to_le_bytes().to_vec().into()];
                 let token = (dice.below(2) == 0).then_some(token);
-                requests.push((id, Request::snapshot(token, parts, Purpose::Routine)));
+                let purpose = [Purpose::Routine, Purpose::Compaction][dice.below(2)];
+                requests.push((id, Request::snapshot(token, parts, purpose)));
             }
         }
         let mut completed = writer.round(requests);
