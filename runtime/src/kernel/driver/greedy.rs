@@ -62,8 +62,12 @@ impl Driver {
             let sender = Some(sender).filter(|_| !state.is_released);
             state.idle.extend(sender);
             drop(state);
-            self.dispatch(move |host, now, effects| {
-                host.handle(Event::Executed { finished, took }, now, effects);
+            // A thread that dispatches may serve the core for long, and an offered job would wait.
+            let driver = Arc::clone(self);
+            self.beside(move || {
+                driver.dispatch(move |host, now, effects| {
+                    host.handle(Event::Executed { finished, took }, now, effects);
+                });
             });
             let Ok(job) = jobs.recv() else {
                 return;
