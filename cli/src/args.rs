@@ -205,6 +205,13 @@ pub struct Run {
     /// The program that wrote the data, if release 0.1.0 did and this one was edited since.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::AnyPath, requires = "data")]
     pub written_by: Option<PathBuf>,
+    /// In place of running main: list the data that a later version of the program has added, and
+    /// that going back to this one drops.
+    #[arg(long, requires = "data", conflicts_with_all = ["kill", "restart", "arguments"])]
+    pub rollback: bool,
+    /// With --rollback: drop that data.
+    #[arg(long, requires = "rollback")]
+    pub yes: bool,
     /// Keep the logs and data of this run, and say where they are.
     #[arg(long)]
     pub keep: bool,

@@ -11,7 +11,7 @@ mod lifeline;
 mod supervise;
 
 use crate::cache::{self, Cache};
-use crate::failure::Failure;
+use crate::failure::{Failure, STATUS_AROUND};
 use crate::{build, say, status};
 use cmsl_runtime::schema::Schema;
 pub use folder::Folder;
@@ -19,6 +19,7 @@ use host::Host;
 use signal_hook::consts::signal::SIGCHLD;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
@@ -116,6 +117,17 @@ impl Cluster {
             cluster.folder.keep_after_failure();
         }
         started.map(|()| cluster)
+    }
+
+    /// Runs `kernel rollback` with this flag, and ends the cluster. Returns the exit status.
+    pub fn roll_back(mut self, flag: Option<&str>) -> Result<u8, Failure> {
+        let status = Command::new(&self.executable)
+            .args(["kernel", "rollback", "--cluster", &self.address_list()])
+            .args(flag)
+            .status();
+        self.end(None);
+        let status = status.map_err(|why| Failure::file("start", &self.executable, &why))?;
+        Ok(if status.success() { 0 } else { STATUS_AROUND })
     }
 
     fn start_hosts(&mut self) -> Result<(), Failure> {

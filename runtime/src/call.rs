@@ -27,6 +27,10 @@ pub const WITH_REQUEST_ID: u64 = READ_ONLY - 2;
 /// The number of no method: lets the server's `now ()` follow the clock again, even backwards.
 pub const RESET_CLOCK: u64 = READ_ONLY - 3;
 
+/// The number of no method: drops the stored attributes that the executing program lacks. Its
+/// argument lists those that it may drop.
+pub const ROLL_BACK: u64 = READ_ONLY - 4;
+
 /// The number under which a method or constructor is called: it follows from the name and the types
 /// alone, so that programs of other texts mean the same by it.
 #[must_use]

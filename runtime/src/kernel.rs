@@ -17,5 +17,6 @@ pub mod metrics;
 pub mod options;
 pub mod remedies;
 pub mod replica;
+pub mod rollback;
 pub mod tally;
 pub mod watching;

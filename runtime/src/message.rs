@@ -214,6 +214,9 @@ pub enum Refusal {
     NeedsCommand,
     /// The program may not ask for this.
     NotAllowed,
+    /// The program of this host cannot read the server's state. This is no final answer: a
+    /// redirection follows, because another host may be able to.
+    Unreadable,
 }
 
 /// Who sends a message to another kernel; it stands before each.

@@ -35,6 +35,8 @@ mod replies;
 mod rules;
 mod server;
 mod stack;
+mod stranger;
+mod surplus;
 mod tracer;
 mod unknown;
 mod warnings;
@@ -68,6 +70,8 @@ pub use remote::{
 };
 pub(crate) use remote::{raising, running_server, start_encoded};
 pub use server::{Served, ServerObject};
+pub(crate) use stranger::Stranger;
+pub use surplus::Surplus;
 pub use tracer::Tracer;
 pub use unknown::OutcomeUnknown;
 pub(crate) use unknown::settle;
@@ -245,6 +249,16 @@ pub trait Service: Send {
     /// [`Damaged`], as unfit, if the state would have another meaning in this program.
     fn review(&mut self) -> Result<(), Damaged> {
         Ok(())
+    }
+
+    /// From now on, attributes that a later program has added do not make a state unfit. They are
+    /// skipped, and the caller must heed [`Service::surplus`].
+    fn skip_surplus(&mut self) {}
+
+    /// The stored attributes that were skipped. While there are any, the state here is incomplete:
+    /// no snapshot may be taken of it, and it executes nothing but the call that drops them.
+    fn surplus(&self) -> Option<Surplus> {
+        None
     }
 
     /// Lines for the host's log about data and calls of another version of the program. Each is

@@ -219,6 +219,8 @@ pub enum Input<'a> {
         /// The service's state after that command.
         state: Part,
     },
+    /// The driver cannot take the snapshot that [`Output::TakeSnapshot`] asked for.
+    SnapshotSkipped,
     /// Somebody wants a snapshot of all that is issued by now: [`Protocol::snapshot`] gives it when
     /// it is taken.
     WantSnapshot,

@@ -34,6 +34,8 @@ pub struct ReplicaStatus {
     pub votes: bool,
     /// Whether its program cannot read the state: then it votes and stores, and cannot lead.
     pub outdated: bool,
+    /// The reason for that.
+    pub unreadable: Option<Unreadable>,
     /// The round of the highest ballot that it promised.
     pub ballot: u64,
     /// The number of its last issued command.
@@ -57,6 +59,23 @@ pub struct ReplicaStatus {
     pub interrupted: Option<Running>,
     /// The time, in RFC 3339, until which `now ()` stands still because it is ahead of the clock.
     pub stands_still_until: Option<String>,
+}
+
+/// The reason why the program of a replica cannot go on with its server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unreadable {
+    /// A message for the operator.
+    pub reason: String,
+    /// The stored attributes that the program lacks, if nothing else is in the way.
+    pub surplus: Vec<String>,
+    /// The number of the last command that the replica stores.
+    pub stored: u64,
+}
+
+impl Unreadable {
+    /// The reason of a replica under `protocol logical` that waits for a snapshot.
+    pub const OTHER_BUILD: &str =
+        "another program text has executed calls that no snapshot here covers";
 }
 
 /// A method that runs.

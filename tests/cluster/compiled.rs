@@ -22,13 +22,18 @@ pub static EDITED: LazyLock<PathBuf> = LazyLock::new(|| {
         .replace("return ++count; } // add", "extra++; return ++count; }")
         .replace("// attributes", "attribute long extra;")
         .replace("sleep (pause); // pause", "sleep (pause / 2.0);");
-    let source = beside_tests("edited-relay/relay.cmsl");
-    write_if_changed(&source, &text);
+    built("edited-relay/relay.cmsl", &text)
+});
+
+/// The executable of this text, which is written to a file with this name beside the tests.
+pub fn built(name: &str, text: &str) -> PathBuf {
+    let source = beside_tests(name);
+    write_if_changed(&source, text);
     let executable = source.with_extension("");
     let build = Cmsl::new(["build", "-o"]).arg(&executable).arg(source);
     let _ = build.run().expect_status(0);
     executable
-});
+}
 
 /// Hosts of these programs. They are killed when this is dropped.
 pub struct Hosts {
@@ -120,8 +125,13 @@ impl Hosts {
 
     /// The command that runs `main` of the original program.
     pub fn client(&self, words: &str) -> Command {
+        self.client_of(&ORIGINAL, words)
+    }
+
+    /// The command that runs `main` of a program.
+    pub fn client_of(&self, program: &Path, words: &str) -> Command {
         let addresses: Vec<String> = self.addresses.iter().map(ToString::to_string).collect();
-        let mut command = Command::new(&*ORIGINAL);
+        let mut command = Command::new(program);
         command.args(words.split(' '));
         command.env("CMSL_CLUSTER", addresses.join(","));
         command

@@ -119,6 +119,10 @@ fn only_who_has_a_listed_key_reaches_a_cluster() {
     let refused = "a program's key is not enough";
     assert!(invalid(client.invite("d", None, None)).contains(refused));
     assert!(invalid(client.remove_host("c")).contains(refused));
+    let rollback = client
+        .invoke(server, cmsl_runtime::call::ROLL_BACK, &[0])
+        .unwrap();
+    assert!(invalid(client.reply(rollback)).contains(refused));
 
     // An invitation is for one host, once.
     let file = hosts.at("b.join");

@@ -23,6 +23,7 @@ mod nested;
 mod private;
 mod prometheus;
 mod reads;
+mod rollback;
 mod rude;
 mod seeing;
 mod servers;

@@ -50,6 +50,24 @@ fn a_host_with_the_old_program_starts_and_completes_its_interrupted_method() {
 }
 
 #[test]
+fn a_host_with_the_old_program_starts_and_replays_its_logical_log() {
+    let mut hosts = Hosts::with_servers("mixed");
+    assert_eq!(hosts.says("forward 0"), "executed");
+    let member = usize::from(hosts.view("relay").about.hosts[0].0);
+    hosts.kill_all();
+    hosts.start_all(&EDITED);
+    for count in 3..6 {
+        assert_eq!(hosts.says("add"), count.to_string());
+    }
+    hosts.await_log("the replica here waits");
+    hosts.end(&[member], Signal::TERM);
+    hosts.start(member, &ORIGINAL);
+    assert_eq!(hosts.says("forward 0"), "executed");
+    assert_eq!(hosts.says("forwarded"), "2");
+    assert_eq!(hosts.says("get"), "7");
+}
+
+#[test]
 fn an_operator_abandons_an_interrupted_method() {
     let hosts = interrupted_and_edited();
     let abandoned = hosts.operate(&EDITED, "abandon relay").expect_status(0);

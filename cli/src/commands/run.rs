@@ -61,6 +61,9 @@ fn attempt(arguments: &Run) -> Result<u8, Failure> {
         cache: &cache,
         name: &subject.name(),
     })?;
+    if arguments.rollback {
+        return cluster.roll_back(arguments.yes.then_some("--yes"));
+    }
     cluster.run_main(&arguments.arguments, subject.folder(), steps)
 }
 

@@ -6,6 +6,7 @@ mod running;
 
 use super::host::Peer;
 use super::options::KernelOptions;
+use super::rollback::Consent;
 use super::watching::{LOG, METRICS, Watching};
 use crate::contact::Contact;
 use crate::identity::{HostId, Secret, Standing};
@@ -37,6 +38,7 @@ Usage: BIN kernel init --data FOLDER --listen ADDRESS [--name NAME]
        BIN kernel compact --data FOLDER
        BIN kernel abandon SERVER --data FOLDER
        BIN kernel reset-clock --data FOLDER
+       BIN kernel rollback --data FOLDER [--yes]
 ";
 
 /// What each of them does.
@@ -57,6 +59,8 @@ pub const HELP: &str = "
             program cannot finish. SERVER is a name, a class or a number.
   reset-clock
             Let now () follow the clock again, in the servers where it stands still.
+  rollback  Go back to this program after a later one has added attributes or server classes. All hosts
+            must run this program again. Lists the data that it drops, and does so only with --yes.
 
   --data FOLDER            The data folder of this host.
   --listen ADDRESS         Where it listens, HOST:PORT.
@@ -152,10 +156,15 @@ pub enum Command {
     },
     /// To reset `now ()` where it stands still.
     ResetClock(Box<Contact>),
+    /// To drop the data that a later program has added.
+    Rollback(Box<Contact>, Consent),
 }
 
 /// Stands for all that have no key.
 const PLAIN: &str = "--plain";
+
+/// Confirms that data may be dropped.
+const YES: &str = "--yes";
 
 /// Lets `main` run, with the arguments behind `--`.
 const MAIN: &str = "--main";
@@ -208,6 +217,7 @@ pub fn parse(program: &str, arguments: &[String]) -> Option<Result<Command, Stri
         "compact" => compact(rest),
         "abandon" => abandon(rest),
         "reset-clock" => reset_clock(rest),
+        "rollback" => rollback(rest),
         _ => return None,
     })
 }
@@ -268,6 +278,15 @@ fn reset_clock(arguments: &[String]) -> Result<Command, String> {
     let arguments = Arguments::parse(arguments, &["--data", "--cluster"])?;
     arguments.no_words()?;
     Ok(Command::ResetClock(Box::new(cluster(&arguments)?)))
+}
+
+fn rollback(arguments: &[String]) -> Result<Command, String> {
+    let arguments = Arguments::parse(arguments, &["--data", "--cluster", YES])?;
+    arguments.no_words()?;
+    Ok(Command::Rollback(
+        Box::new(cluster(&arguments)?),
+        arguments.consent,
+    ))
 }
 
 fn compact(arguments: &[String]) -> Result<Command, String> {

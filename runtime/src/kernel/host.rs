@@ -13,6 +13,7 @@ mod members;
 mod moves;
 mod noticed;
 mod orphans;
+mod programs;
 mod refused;
 mod replicas;
 mod space;
@@ -37,6 +38,7 @@ pub use events::{Effect, Event};
 pub use members::{Peer, Stranger};
 use noticed::Seen;
 use orphans::Presence;
+use programs::Record;
 use space::Space;
 use stopping::Stopping;
 
@@ -61,6 +63,11 @@ pub struct HostOptions {
     pub first_classes: Vec<String>,
     /// The operator has declared the program text to be the one that release 0.2.0 ran.
     pub assumes_unchanged: bool,
+    /// The ids of the programs that have run on this data.
+    pub programs: Vec<u64>,
+    /// The operator has declared this program to be a previous version of the one that wrote the
+    /// data.
+    pub is_previous: bool,
     /// Nothing is kept on disk.
     pub volatile: bool,
     /// How far it has come in belonging to a cluster.
@@ -117,6 +124,7 @@ pub struct Host {
     /// A hash of the program's fingerprint and of the code of its server classes.
     program: u64,
     clocks: Clocks,
+    record: Record,
     stopping: Stopping,
     space: Space,
 }
@@ -142,6 +150,7 @@ impl Host {
         let seeds = Seeds(options.incarnation);
         let founding = Founding::new(options.me, hosts, options.standing);
         let mut host = Self {
+            record: Record::of(program, &options),
             options,
             peers,
             told_members: BTreeSet::new(),
@@ -186,6 +195,7 @@ impl Host {
         if let Err(why) = self.follow_directory(now, effects) {
             effects.push(Effect::Fail(why));
         }
+        self.record_program(effects);
     }
 
     fn follow_directory(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
@@ -494,6 +504,7 @@ impl Host {
             clocks: &self.clocks,
             program: self.program,
             assumes_unchanged: self.options.assumes_unchanged,
+            has_run: self.record.has_run(),
         };
         operation(replica, &mut around)
     }

@@ -15,7 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time for a host to confirm a message.
 const ANSWER: Duration = Duration::from_secs(2);
 
-fn status_of(cluster: &Contact, access: &Access) -> Result<ClusterStatus, String> {
+pub(super) fn status_of(cluster: &Contact, access: &Access) -> Result<ClusterStatus, String> {
     status::ask_with(&cluster.addresses, access).map_err(|why| format!("no host answers: {why}"))
 }
 

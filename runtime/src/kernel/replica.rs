@@ -13,6 +13,7 @@ mod oversized;
 mod show;
 mod space;
 mod time;
+mod unreadable;
 mod versions;
 mod watched;
 mod work;
@@ -26,6 +27,7 @@ pub(super) use outputs::ForHost;
 use oversized::Oversized;
 use show::Shown;
 use space::Space;
+pub(super) use unreadable::IF_PREVIOUS;
 use versions::Versions;
 use watched::Watched;
 use work::Work;
@@ -69,6 +71,8 @@ pub(super) struct Surroundings<'a> {
     pub program: u64,
     /// The operator has declared the program text to be the one that release 0.2.0 ran.
     pub assumes_unchanged: bool,
+    /// This program has run on the data of this host before.
+    pub has_run: bool,
 }
 
 /// A sequence of seeds that follows from the first (splitmix64).
@@ -90,6 +94,8 @@ impl Seeds {
 enum Inner {
     Executed(Ticket, Execution),
     SnapshotTaken(Number, Part),
+    SnapshotSkipped,
+    WantSnapshot,
     Durable(protocol::Token),
     MayLead(MayLead),
     Construct,
@@ -234,9 +240,10 @@ impl Replica {
     ) -> Result<(), String> {
         self.outputs = recovered;
         let mut inner = VecDeque::new();
+        self.review(around, &mut inner)?;
         self.distribute(around, &mut inner);
         self.perform(around, &mut inner)?;
-        self.begins = false;
+        self.has_begun(around)?;
         self.drain(inner, around)
     }
 
@@ -272,6 +279,8 @@ impl Replica {
             let input = match event {
                 Inner::Executed(ticket, execution) => Input::Executed { ticket, execution },
                 Inner::SnapshotTaken(number, state) => Input::SnapshotTaken { number, state },
+                Inner::SnapshotSkipped => Input::SnapshotSkipped,
+                Inner::WantSnapshot => Input::WantSnapshot,
                 Inner::Durable(token) => Input::Durable { token },
                 Inner::MayLead(may_lead) => Input::MayLead(may_lead),
                 Inner::Construct => {
@@ -362,6 +371,9 @@ impl Replica {
                 to: client,
                 message,
             });
+            return Ok(());
+        }
+        if self.turns_away(client, &request, around)? {
             return Ok(());
         }
         let blank = self.issued == 0 && self.entry.id != ServerId::DIRECTORY;

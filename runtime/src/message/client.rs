@@ -15,6 +15,7 @@ impl Wire for Refusal {
             Self::NeedsCommand => 5,
             Self::Interrupted => 6,
             Self::NotAllowed => 7,
+            Self::Unreadable => 8,
         });
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -27,6 +28,7 @@ impl Wire for Refusal {
             5 => Ok(Self::NeedsCommand),
             6 => Ok(Self::Interrupted),
             7 => Ok(Self::NotAllowed),
+            8 => Ok(Self::Unreadable),
             _ => Err(WireError::BadTag("refusal")),
         }
     }

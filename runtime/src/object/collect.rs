@@ -37,7 +37,8 @@ impl Inside {
 impl Heap {
     /// Collects if enough objects were made since the last time.
     pub(crate) fn collect_if_due(&mut self) {
-        if self.made >= self.collect_at {
+        // Later commands may edit objects that only skipped values refer to.
+        if self.made >= self.collect_at && self.surplus().is_none() {
             self.collect();
         }
     }

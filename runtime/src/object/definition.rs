@@ -19,6 +19,7 @@ mod types;
 use super::Damaged;
 use super::class::ClassInfo;
 use super::graph::Decoder;
+use super::surplus::Surplus;
 use crate::schema::{Attribute, Misfit, Place, Schema, places, steps};
 pub(super) use crate::schema::{Step, Type};
 use crate::wire::{Reader, Writer};
@@ -43,6 +44,8 @@ pub(super) struct Definition {
     number: Result<u32, String>,
     /// How its objects are read, or why they cannot be; none if the class is as it was.
     reading: Result<Option<Reading>, String>,
+    /// The types of its attributes, if this program lacks the class.
+    foreign: Option<Vec<Type>>,
 }
 
 /// How objects of a class are read that was another one.
@@ -54,6 +57,8 @@ pub(super) struct Reading {
     pub new: Vec<Begun>,
     /// The differences that the host logs if it meets such an object.
     pub warnings: Vec<String>,
+    /// The attributes that this program lacks, if the stored class has all the others.
+    pub surplus: Option<Surplus>,
 }
 
 /// Where objects come from.
@@ -99,6 +104,13 @@ impl Definition {
         let name = lines.next().unwrap_or_default();
         let number = classes.number(name);
         let class = number.and_then(|number| classes.at(number));
+        let types = || {
+            stored(name, lines.clone())
+                .iter()
+                .map(|it| Type::parse(it.is))
+                .collect()
+        };
+        let foreign = class.map_or_else(types, |_| None);
         let reading = class.map(|class| Reading::new(class, lines, source));
         let missing = || match source {
             Source::State => format!(
@@ -111,6 +123,7 @@ impl Definition {
             text: text.to_owned(),
             number: number.ok_or_else(missing),
             reading: reading.transpose(),
+            foreign,
             translated: (translated != text).then_some(translated),
         }
     }
@@ -123,6 +136,11 @@ impl Definition {
     pub fn reading(&self) -> Result<Option<&Reading>, Damaged> {
         let reading = self.reading.as_ref().map(Option::as_ref);
         reading.map_err(|why| Damaged::unfit(why.as_str()))
+    }
+
+    /// The types of its attributes, if this program lacks the class.
+    pub fn foreign(&self) -> Option<&[Type]> {
+        self.foreign.as_deref()
     }
 
     /// What this program calls the class.
@@ -146,7 +164,9 @@ impl Reading {
             _ => None,
         });
         let mut warnings: Vec<String> = ignored.collect();
+        let surplus = surplus(class, &steps).filter(|_| source == Source::State);
         let steps = steps.into_iter().map(|step| match source {
+            Source::State if surplus.is_some() => step.or_else(in_message),
             Source::State => {
                 step.map_err(|misfit| format!("{}: {}", misfit.what(), misfit.advice()))
             }
@@ -174,8 +194,25 @@ impl Reading {
             new: new.collect(),
             steps,
             warnings,
+            surplus,
         })
     }
+}
+
+/// The attributes that were added to a class; none if it was also changed in another way.
+fn surplus(class: &ClassInfo, steps: &[Result<Step, Misfit>]) -> Option<Surplus> {
+    let misfits: Vec<&Misfit> = steps.iter().filter_map(|it| it.as_ref().err()).collect();
+    let first = misfits.first()?;
+    let attributes = misfits.iter().map(|misfit| match misfit {
+        Misfit::Gone { class, name, was } => Some(format!("{was} {class}::{name}")),
+        Misfit::Changed { .. } | Misfit::Unknown { .. } => None,
+    });
+    // Otherwise an attribute may have been renamed.
+    let has_all = steps.iter().flatten().filter_map(Step::place).count() == class.attributes.len();
+    has_all.then_some(Surplus {
+        reason: format!("{}: {}", first.what(), first.advice()),
+        attributes: attributes.collect::<Option<_>>()?,
+    })
 }
 
 /// An attribute that begins anew: its place, and its value as it is written.
@@ -272,6 +309,19 @@ impl Definitions {
         changed.filter_map(|(number, place)| Some((*number, self.all.get(*place)?.as_ref())))
     }
 
+    /// The definitions of a class from the last one among the first `count` on, the newest first.
+    pub fn current(&self, class: u32, count: usize) -> Vec<&Definition> {
+        let all = self.all.iter().enumerate().rev();
+        let mut found = Vec::new();
+        for (place, definition) in all.filter(|(_, it)| it.number.as_ref() == Ok(&class)) {
+            found.push(definition.as_ref());
+            if place < count {
+                break;
+            }
+        }
+        found
+    }
+
     /// Whether the last definition of every stored class is that of this program.
     pub fn are_all_own(&self) -> bool {
         self.changed().next().is_none()
@@ -290,13 +340,23 @@ impl Definitions {
     /// Says which classes of the state are others in this program: their objects follow this
     /// definition from here on.
     pub fn write_changed(&mut self, mark: u8, to: &mut Writer) {
-        let changed = self.changed();
-        let changed = changed.filter_map(|(number, _)| self.classes.definition(number));
-        let changed: Vec<Arc<Definition>> = changed.collect();
-        for definition in changed {
-            to.u8(mark);
-            to.str(&definition.text);
-            self.push(definition);
+        let changed: Vec<u32> = self.changed().map(|(number, _)| number).collect();
+        self.write_own(mark, &changed, to);
+    }
+
+    /// The same for those of these classes that the state has not defined yet.
+    pub fn write_undefined(&mut self, mark: u8, mut classes: Vec<u32>, to: &mut Writer) {
+        classes.retain(|class| !self.last.contains_key(class));
+        self.write_own(mark, &classes, to);
+    }
+
+    fn write_own(&mut self, mark: u8, classes: &[u32], to: &mut Writer) {
+        for class in classes {
+            if let Some(definition) = self.classes.definition(*class) {
+                to.u8(mark);
+                to.str(&definition.text);
+                self.push(definition);
+            }
         }
     }
 

@@ -147,6 +147,12 @@ impl Encoder {
         self.definitions.write_changed(mark, &mut self.out);
     }
 
+    /// Appends, each behind a mark, those of these classes that the state has not defined yet.
+    pub(super) fn undefined_classes(&mut self, mark: u8, classes: Vec<u32>) {
+        self.definitions
+            .write_undefined(mark, classes, &mut self.out);
+    }
+
     /// Appends, behind a mark, the rules of this program unless the state has them already.
     pub(super) fn changed_rules(&mut self, mark: u8, rules: &str) {
         self.definitions.write_rules(mark, rules, &mut self.out);

@@ -12,11 +12,12 @@
 use super::Damaged;
 use super::arena::{Arena, Shared, own};
 use super::class::{Attribute, Class as _, ClassInfo, Object};
-use super::definition::{Classes, Definition, Definitions, Source};
+use super::definition::{Classes, Definition, Definitions, Source, pass};
 use super::exception::{PREDEFINED, Predefined};
 use super::graph::{Decoder, END_OF_VALUES, Encoder, MESSAGE_BYTES_MAX};
 use super::ids::Ids;
 use super::reference::{Cell, Handle, Item, Ref, Server, Target};
+use super::surplus::Skipped;
 use super::unknown::{self, OutcomeUnknown};
 use super::warnings::Warnings;
 use crate::identity::ServerId;
@@ -71,6 +72,7 @@ pub struct Heap {
     /// A collection is worth its time when `made` reaches this.
     pub(crate) collect_at: usize,
     pub(super) warnings: Warnings,
+    pub(super) skipped: Skipped,
 }
 
 impl Heap {
@@ -99,6 +101,7 @@ impl Heap {
             made: 0,
             collect_at: super::collect::OBJECTS_MIN,
             warnings: Warnings::default(),
+            skipped: Skipped::default(),
         }
     }
 
@@ -298,6 +301,18 @@ impl Heap {
         });
     }
 
+    /// Performs the command that drops the surplus, and gives its delta.
+    pub(super) fn drop_surplus(&mut self, rules: &str) -> Result<Vec<u8>, String> {
+        self.start(Some(rules));
+        if let Some(recording) = &mut self.recording {
+            recording
+                .edits
+                .undefined_classes(CLASS, self.skipped.classes());
+            recording.changed = true;
+        }
+        self.complete()
+    }
+
     /// Ends a command that completed and gives its delta.
     pub(crate) fn complete(&mut self) -> Result<Vec<u8>, String> {
         let Some(mut recording) = self.recording.take() else {
@@ -407,6 +422,10 @@ impl Heap {
         id: u64,
         (class, field): (Option<&Definition>, usize),
     ) -> Result<(), Damaged> {
+        if let Some(ty) = class.and_then(|class| class.foreign()?.get(field)) {
+            return pass(ty, true, decoder);
+        }
+        class.map_or(Ok(()), |class| decoder.heap().skipped.note(class))?;
         let reading = class.map_or(Ok(None), Definition::reading)?;
         let missing = || Damaged::new("an edit of an object that is not there");
         let handle = decoder.heap().object_with_id(id).ok_or_else(missing)?;
@@ -492,6 +511,7 @@ impl Heap {
     ) -> Result<Heap, Damaged> {
         let mut heap = Heap::with(Arc::clone(&self.classes));
         heap.first = Arc::clone(&self.first);
+        heap.skipped.is_allowed = self.skipped.is_allowed;
         let mut decoder = Decoder::state(settled, definitions.is_some(), &mut heap);
         let root = decoder.reference::<()>()?;
         if decoder.reader().u8()? != END_OF_VALUES {

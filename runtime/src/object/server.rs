@@ -15,9 +15,12 @@ use super::refusal::{named, nowhere, stopped, too_large};
 use super::replies::{Replies, Reply};
 use super::rules;
 use super::unknown::leaving;
-use super::{Damaged, EFFECT_BYTES_MAX, Environment, Execution, Frozen, Service, Summary, Verdict};
-use crate::call::{RESET_CLOCK, is_read_only, read_only};
+use super::{
+    Damaged, EFFECT_BYTES_MAX, Environment, Execution, Frozen, Service, Summary, Surplus, Verdict,
+};
+use crate::call::{RESET_CLOCK, ROLL_BACK, is_read_only, read_only};
 use crate::limits;
+use crate::wire::Wire;
 use std::sync::Arc;
 
 /// What the compiler generates for each server class.
@@ -68,6 +71,37 @@ impl<T: Served> ServerObject<T> {
     #[must_use]
     pub fn boxed(code: &'static Code) -> Box<dyn Service> {
         Box::new(ServerObject::<T>::blank(code))
+    }
+
+    /// Drops the surplus if the arguments list all of it.
+    fn roll_back(&mut self, arguments: &[u8]) -> Execution {
+        let listed = Vec::<String>::from_bytes(arguments).unwrap_or_default();
+        let is_listed = |it: Surplus| it.attributes.iter().all(|one| listed.contains(one));
+        if !self.surplus().is_none_or(is_listed) {
+            return self.without_effect("it has other attributes to drop");
+        }
+        match self.context.heap_mut().drop_surplus(&self.rules) {
+            Ok(delta) => {
+                self.replies.push(None);
+                Execution {
+                    delta,
+                    reply: Vec::new(),
+                    verdict: Verdict::Completed,
+                }
+            }
+            Err(why) => self.without_effect(&why),
+        }
+    }
+
+    /// An execution that raises `server_failed` without running a method.
+    fn without_effect(&mut self, why: &str) -> Execution {
+        self.context.heap_mut().push_empty_record();
+        self.replies.push(None);
+        Execution {
+            delta: Vec::new(),
+            reply: super::raised(why),
+            verdict: Verdict::Raised,
+        }
     }
 
     /// Runs a call, unless its request id has a reply already.
@@ -230,7 +264,13 @@ impl<T: Served> Service for ServerObject<T> {
                 verdict: Verdict::Completed,
             };
         }
-        let mut execution = self.execute_once(call, environment);
+        let mut execution = match self.surplus() {
+            _ if method == ROLL_BACK => {
+                self.roll_back(call.get(size_of::<u64>()..).unwrap_or_default())
+            }
+            Some(surplus) => self.without_effect(&surplus.reason),
+            None => self.execute_once(call, environment),
+        };
         let latest = self.context.take_latest_time();
         self.headers.executed(
             &mut execution.delta,
@@ -270,6 +310,14 @@ impl<T: Served> Service for ServerObject<T> {
             self.is_reviewed = true;
         }
         Ok(())
+    }
+
+    fn skip_surplus(&mut self) {
+        self.context.heap_mut().skipped.is_allowed = true;
+    }
+
+    fn surplus(&self) -> Option<Surplus> {
+        self.context.heap().surplus()
     }
 
     fn take_warnings(&mut self) -> Vec<String> {

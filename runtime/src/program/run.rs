@@ -8,6 +8,7 @@ use crate::kernel::commands::{self, Command};
 use crate::kernel::compact::compact;
 use crate::kernel::driver;
 use crate::kernel::options::{self, KernelOptions};
+use crate::kernel::rollback::rollback;
 use crate::kernel::{backup, remedies};
 use crate::thread;
 use crate::wall::random_bits;
@@ -141,6 +142,9 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
         }
         Some(Ok(Command::ResetClock(cluster))) => {
             return tell("kernel reset-clock", remedies::reset_clock(&cluster));
+        }
+        Some(Ok(Command::Rollback(cluster, consent))) => {
+            return tell("kernel rollback", rollback(program, &cluster, consent));
         }
         Some(Ok(Command::Compact(cluster))) => return tell("kernel compact", compact(&cluster)),
         Some(Err(why)) => Err((why, commands::USAGE)),

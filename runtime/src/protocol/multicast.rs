@@ -99,6 +99,8 @@ pub struct Logical {
     saved: Number,
     /// Its host is about to stop.
     stops: bool,
+    /// Its program cannot read the state.
+    is_outdated: bool,
     /// What it waits for, and since when.
     awaited: (Awaited, Time),
     /// The members whose other results were reported.
@@ -158,6 +160,7 @@ impl Logical {
             saving: Number(0),
             saved: Number(0),
             stops: false,
+            is_outdated: false,
             awaited: (Awaited::default(), now),
             differing: BTreeSet::new(),
             beat: now,
@@ -325,6 +328,7 @@ impl Protocol for Logical {
             Input::SnapshotTaken { number, state } => {
                 self.handle_snapshot_taken(number, state, out)
             }
+            Input::SnapshotSkipped => self.vote.taking = None,
             Input::WantSnapshot => self.vote.wants_snapshot |= self.vote.taking.is_none(),
             Input::TrimHistory => self.store.compact(self.offered.number(), 0),
             Input::Tick => {
@@ -340,6 +344,7 @@ impl Protocol for Logical {
             }
             Input::MayLead(may_lead) => {
                 self.stops = matches!(may_lead, MayLead::HandOver | MayLead::No);
+                self.is_outdated = may_lead == MayLead::No;
                 self.send_heartbeat(out);
             }
             Input::Clock(offset) => self.clock_offset = offset,

@@ -86,7 +86,7 @@ impl ClusterStatus {
         format!(
             "{{\"host\":{},\"leads\":{},\"votes\":{},\"outdated\":{},\"ballot\":{},\"issued\":{},\
              \"leader_changes\":{},\"state_hash\":{},\"behind\":{},\"hears\":{},\"waiting\":{},\
-             \"running\":{},\"interrupted\":{},\"stands_still_until\":{}}}",
+             \"running\":{},\"interrupted\":{},\"stands_still_until\":{},\"unreadable\":{}}}",
             quoted(self.host_name(host)),
             replica.leads,
             replica.votes,
@@ -101,6 +101,7 @@ impl ClusterStatus {
             or_null(replica.running.as_ref().map(running_json)),
             or_null(replica.interrupted.as_ref().map(running_json)),
             or_null(replica.stands_still_until.as_deref().map(quoted)),
+            or_null(replica.unreadable.as_ref().map(|it| quoted(&it.reason))),
         )
     }
 

@@ -163,6 +163,7 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
             "    {method} was interrupted, and waits for the program that began it; see `kernel abandon`"
         );
     }
+    text.push_str(&unreadable(view));
     for id in &about.hosts {
         let name = status.host_name(*id);
         let Some(replica) = view.replica(*id) else {
@@ -182,6 +183,24 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
             work(view, replica),
         );
     }
+}
+
+/// The line for a server that does not answer because its hosts run another program than the one
+/// that wrote its state.
+fn unreadable(view: &ServerView) -> String {
+    let reports = view
+        .replicas
+        .iter()
+        .filter_map(|(_, it)| it.unreadable.as_ref());
+    let report = reports.max_by_key(|report| report.stored);
+    let report = report.filter(|_| view.availability != Availability::Available);
+    report.map_or_else(String::new, |report| {
+        format!(
+            "    the program here cannot read its state ({}); start the one that wrote it, or see `kernel \
+             rollback`\n",
+            report.reason
+        )
+    })
 }
 
 fn role(view: &ServerView, host: HostId, replica: &ReplicaStatus) -> &'static str {
@@ -278,6 +297,7 @@ mod tests {
                 leads: me == HOSTS[1],
                 votes: me == HOSTS[1],
                 outdated: false,
+                unreadable: None,
                 ballot: 7,
                 issued: 40 + u64::from(me.0),
                 leader_changes: 2,

@@ -1,6 +1,6 @@
 //! How a host's report is written down.
 
-use super::{DiskSpace, HostStatus, ReplicaStatus, Running, ServerStatus, WriteTimes};
+use super::{DiskSpace, HostStatus, ReplicaStatus, Running, ServerStatus, Unreadable, WriteTimes};
 use crate::identity::{Replication, RequestId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 use std::time::Duration;
@@ -31,6 +31,22 @@ impl Wire for Running {
             },
             age: read_duration(from)?,
             calls: from.value()?,
+        })
+    }
+}
+
+impl Wire for Unreadable {
+    const BYTES_MIN: usize = 10;
+    fn write(&self, to: &mut Writer) {
+        to.str(&self.reason);
+        self.surplus.write(to);
+        to.u64(self.stored);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Self {
+            reason: from.value()?,
+            surplus: from.value()?,
+            stored: from.u64()?,
         })
     }
 }
@@ -83,6 +99,7 @@ impl Wire for ReplicaStatus {
         self.running.write(to);
         self.interrupted.write(to);
         self.stands_still_until.write(to);
+        self.unreadable.write(to);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
@@ -101,6 +118,7 @@ impl Wire for ReplicaStatus {
             running: from.value()?,
             interrupted: from.value()?,
             stands_still_until: from.value()?,
+            unreadable: from.value()?,
         })
     }
 }

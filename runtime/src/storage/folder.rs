@@ -1,9 +1,10 @@
 //! A host's data folder.
 //!
 //! It holds `lock`, which the running kernel has locked; `cluster`, which says [whose](Tenant) it
-//! is; `replicas`, which says which replicas have voted; `shared`, the [log that they
-//! share](super::shared); and one folder a replica. A lock of the operating system, not the file's
-//! existence, keeps others out, so nothing is left over when a kernel is killed.
+//! is; `replicas`, which says which replicas have voted; `programs`, which lists those that have
+//! run here; `shared`, the [log that the replicas share](super::shared); and one folder a replica.
+//! A lock of the operating system, not the file's existence, keeps others out, so nothing is left
+//! over when a kernel is killed.
 
 use std::fs::{self, File, Metadata, TryLockError};
 use std::io::{self, Read, Write};
@@ -114,6 +115,38 @@ impl Folder {
                 Ok(classes.map(str::to_owned).collect())
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            Err(error) => Err(StorageError::io("read", path.display().to_string(), &error)),
+        }
+    }
+
+    /// The ids of the programs that have run on this folder, the oldest first.
+    ///
+    /// # Errors
+    /// If they cannot be read.
+    pub fn programs(&self) -> Result<Vec<u64>, StorageError> {
+        let text = self.read(PROGRAMS)?;
+        let ids = text.lines().map(|line| u64::from_str_radix(line, 16));
+        Ok(ids.flatten().collect())
+    }
+
+    /// Makes it durable that a program has run on this folder.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn record_program(&self, id: u64) -> Result<(), StorageError> {
+        let ids = self.programs()?;
+        let forgotten = (ids.len() + 1).saturating_sub(PROGRAMS_MAX);
+        let lines = ids.into_iter().chain([id]).skip(forgotten);
+        let text: String = lines.map(|id| format!("{id:016x}\n")).collect();
+        self.write(PROGRAMS, &text)
+    }
+
+    /// The text of a file; empty if there is none.
+    fn read(&self, name: &str) -> Result<String, StorageError> {
+        let path = self.path.join(name);
+        match self.descriptors.run(|| fs::read(&path)) {
+            Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
             Err(error) => Err(StorageError::io("read", path.display().to_string(), &error)),
         }
     }
@@ -319,6 +352,10 @@ const SHARED: &str = "shared";
 const CLASSES: &str = "classes";
 const BETWEEN_CLASSES: &str = "\n\n";
 
+/// The file with the ids of the programs that have run here, one a line, and their maximum number.
+const PROGRAMS: &str = "programs";
+const PROGRAMS_MAX: usize = 1000;
+
 /// The file that says whose a folder is.
 const WHOSE: &str = "cluster";
 
@@ -327,7 +364,7 @@ fn is_ours(name: &str) -> bool {
     let name = name.strip_suffix(".new").unwrap_or(name);
     let replica = name.strip_prefix(super::LOG_PREFIX);
     replica.is_some_and(|number| number.parse::<u128>().is_ok())
-        || ["lock", "replicas", SHARED, CLASSES, WHOSE].contains(&name)
+        || ["lock", "replicas", SHARED, CLASSES, PROGRAMS, WHOSE].contains(&name)
 }
 
 /// Locks a data folder. Returns the lock file and the folder's [`place`].

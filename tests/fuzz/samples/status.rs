@@ -44,7 +44,12 @@ pub(super) fn status() -> HostStatus {
             server: ServerId(3),
             leads: true,
             votes: false,
-            outdated: false,
+            outdated: true,
+            unreadable: Some(cmsl_runtime::status::Unreadable {
+                reason: "why".to_owned(),
+                surplus: vec!["long store::extra".to_owned()],
+                stored: 10,
+            }),
             ballot: 4,
             issued: 5,
             leader_changes: 6,

@@ -3,6 +3,7 @@
 //! A request that may have been executed fails with `OutcomeUnknown`, any other with
 //! `ServerFailed`. Its [stream](super::stream) knows which of the two it is.
 
+use super::silence::UNREADABLE;
 use super::stream::{GivenUp, Numbers};
 use super::{Outgoing, Session, find};
 use crate::client::{CallError, Reply, UnknownCall};
@@ -20,6 +21,10 @@ impl Session {
         out: &mut Vec<Outgoing>,
     ) {
         if let Some((key, stream)) = find(&mut self.streams, request) {
+            if why == Refusal::Unreadable {
+                stream.is_unreadable = true;
+                return;
+            }
             let unknown = stream.is_unknown(request.id.sequence, why);
             // Whoever settles a call learns that nobody knows it any more.
             let unknown = unknown.filter(|_| !matches!(key.numbers, Numbers::Of(_)));
@@ -97,6 +102,7 @@ fn refused(request: ServerRequest, why: Refusal, unknown: Option<u64>) -> CallEr
             format!("{server} lost its state, which was not durable, when its host restarted")
         }
         Refusal::Reentrant => return CallError::Reentrant(server),
+        Refusal::Unreadable => UNREADABLE.to_owned(),
         Refusal::Forgotten => format!("{server} has forgotten this call"),
         Refusal::NotAllowed => {
             let why = "a program's key is not enough for this: do it on a host";

@@ -3,6 +3,10 @@
 use super::stream::Stream;
 use crate::identity::{HostId, HostInfo};
 
+/// The reason for a server whose hosts run a previous version of the program.
+pub(super) const UNREADABLE: &str = "hosts run a program that cannot read its state. Start the program that \
+     wrote it, or go back with `kernel rollback` (on one machine, `cmsl run --rollback`)";
+
 /// What a call waited for in vain: the leader that was last named, and the hosts of replicas that
 /// are not heard.
 pub(super) fn reason(stream: &Stream, known: &[HostInfo]) -> String {
@@ -14,6 +18,7 @@ pub(super) fn reason(stream: &Stream, known: &[HostInfo]) -> String {
         lost => format!("; not heard: {}", lost.join(", ")),
     };
     match stream.leader.map(|leader| name(leader, known)) {
+        None if stream.is_unreadable => format!("{UNREADABLE}{lost}"),
         Some(leader) => format!("{leader} was to lead it, and did not answer{lost}"),
         None => format!("it has no leader{lost}"),
     }

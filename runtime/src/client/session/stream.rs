@@ -128,6 +128,8 @@ pub(super) struct Stream {
     pub alive: Time,
     /// When the target last was sent something anew or said something.
     pub spoken: Time,
+    /// Since a leader last spoke, a host has said that its program cannot read the state.
+    pub is_unreadable: bool,
     /// Whether the target was asked since.
     pub probed: bool,
     /// For how long it had been silent when the last request was given up: that counts on, or
@@ -156,6 +158,7 @@ impl Stream {
             tried: BTreeSet::new(),
             leader: None,
             retry_at: None,
+            is_unreadable: false,
             pause: RETRY_MIN,
             redirected: 0,
             alive: now,
@@ -358,6 +361,7 @@ impl Stream {
             Refusal::Reentrant
             | Refusal::TooLarge
             | Refusal::NeedsCommand
+            | Refusal::Unreadable
             | Refusal::NotAllowed => false,
         };
         unknown.then_some(first)
@@ -365,6 +369,7 @@ impl Stream {
 
     /// A leader spoke.
     pub(super) fn heard(&mut self, now: Time) {
+        self.is_unreadable = false;
         self.alive = now;
         self.spoken = now;
         self.probed = false;

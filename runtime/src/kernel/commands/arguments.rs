@@ -1,6 +1,6 @@
 //! The arguments of a command, taken apart.
 
-use super::{MAIN, PLAIN, Shown};
+use super::{Consent, MAIN, PLAIN, Shown, YES};
 use crate::contact::{address, is_address};
 use crate::kernel::options::REPLACE_AFTER;
 use std::collections::BTreeMap;
@@ -13,6 +13,7 @@ pub(super) struct Arguments<'a> {
     pub(super) with_parent: bool,
     pub(super) main: Option<Vec<String>>,
     pub(super) plain: bool,
+    pub(super) consent: Consent,
     pub(super) shown: Shown,
 }
 
@@ -24,6 +25,7 @@ impl<'a> Arguments<'a> {
             with_parent: false,
             main: None,
             plain: false,
+            consent: Consent::Missing,
             shown: Shown::Text,
         };
         let mut rest = arguments.iter().map(String::as_str);
@@ -36,6 +38,8 @@ impl<'a> Arguments<'a> {
                 parsed.main = Some(rest.by_ref().map(str::to_owned).collect());
             } else if argument == PLAIN && flags.contains(&PLAIN) {
                 parsed.plain = true;
+            } else if argument == YES && flags.contains(&YES) {
+                parsed.consent = Consent::Given;
             } else if flags.contains(&argument) && ["--json", "--ready"].contains(&argument) {
                 parsed.shown = match argument {
                     "--json" => Shown::Json,

@@ -95,6 +95,7 @@ impl Driver {
                     }
                 }
                 Effect::Votes { server, again } => self.votes(server, again),
+                Effect::RecordProgram(id) => self.store(move |folder| folder.record_program(id)),
                 Effect::Found(standing) => self.found(standing),
                 Effect::Note(line) => self.note(line),
                 Effect::Log(level, line) => self.say(level, line),

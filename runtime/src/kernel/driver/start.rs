@@ -262,8 +262,9 @@ fn driver(
             classes: program.classes,
             fingerprint: program.fingerprint,
             first_classes: first_classes(folder.as_ref())?,
-            assumes_unchanged: std::env::var_os("CMSL_ASSUME_UNCHANGED")
-                .is_some_and(|value| value == "1"),
+            assumes_unchanged: is_set("CMSL_ASSUME_UNCHANGED"),
+            programs: programs(folder.as_ref())?,
+            is_previous: is_set("CMSL_PREVIOUS_PROGRAM"),
             volatile: options.data.is_none(),
             standing,
             new_cluster: new_cluster(),
@@ -355,6 +356,16 @@ impl Driver {
 fn first_classes(folder: Option<&Folder>) -> Result<Vec<String>, StartError> {
     let classes = folder.map_or(Ok(Vec::new()), Folder::first_classes);
     classes.map_err(StartError::Storage)
+}
+
+/// The ids of the programs that have run on the data folder, if there is one.
+fn programs(folder: Option<&Folder>) -> Result<Vec<u64>, StartError> {
+    let programs = folder.map_or(Ok(Vec::new()), Folder::programs);
+    programs.map_err(StartError::Storage)
+}
+
+fn is_set(variable: &str) -> bool {
+    std::env::var_os(variable).is_some_and(|value| value == "1")
 }
 
 /// `CMSL_ORPHAN_SECONDS`, or the usual time.

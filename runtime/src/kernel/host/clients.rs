@@ -2,7 +2,7 @@
 
 use super::{Effect, Host};
 use crate::call::directory::DirectoryCall;
-use crate::call::{Call, RESET_CLOCK};
+use crate::call::{Call, RESET_CLOCK, ROLL_BACK};
 use crate::clock::Time;
 use crate::identity::{Replication, ServerId};
 use crate::kernel::metrics::Figures;
@@ -152,9 +152,8 @@ impl Host {
         let may = match (rights, request.server) {
             (Rights::All, _) => true,
             (Rights::Calls, ServerId::DIRECTORY) => asked().is_none_or(|call| call.is_usual()),
-            (Rights::Calls, _) => {
-                !Call::decode(call).is_ok_and(|call| call.method() == RESET_CLOCK)
-            }
+            (Rights::Calls, _) => !Call::decode(call)
+                .is_ok_and(|call| [RESET_CLOCK, ROLL_BACK].contains(&call.method())),
             (Rights::Joins(own), ServerId::DIRECTORY) => {
                 matches!(asked(), Some(DirectoryCall::Join { host, .. }) if host == own)
             }

@@ -182,6 +182,8 @@ pub enum Effect {
     },
     /// Make durable how far this host has come in belonging to a cluster; then [`Event::Founded`].
     Found(Standing),
+    /// Make durable that the program with this id has run on this data.
+    RecordProgram(u64),
     /// The hosts of the cluster are these from now on: connect to them, and to no others.
     Peers(BTreeMap<HostId, Peer>),
     /// These keys count from now on, and no others.

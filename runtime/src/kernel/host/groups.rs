@@ -12,6 +12,7 @@ use crate::kernel::machine::LogicalOptions;
 use crate::kernel::replica::{ForHost, Replica};
 use crate::program::ServerClass;
 use crate::protocol::{Device, Input};
+use crate::status::Unreadable;
 use crate::wire::Wire;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,12 +24,12 @@ impl Host {
     pub(super) fn logical_options(
         &self,
         entry: &Entry,
-        class: &ServerClass,
+        class: Option<&ServerClass>,
     ) -> Option<LogicalOptions> {
         Some(LogicalOptions {
             group: entry.group.clone()?,
             incarnation: self.options.incarnation,
-            build: super::code_of(self.options.fingerprint, [class]),
+            build: super::code_of(self.options.fingerprint, class),
             volatile: self.is_volatile(entry),
             receive_packets: self.options.receive_packets,
         })
@@ -124,7 +125,8 @@ impl Host {
             .into_iter()
             .map(|host| self.name_of(host))
             .collect();
-        let waits = if status.outdated {
+        let reason = status.unreadable.as_ref().map(|it| it.reason.as_str());
+        let waits = if reason == Some(Unreadable::OTHER_BUILD) {
             "; the replica here waits, because another program text has stored calls that it must execute. \
              If no host runs that text any more, start it once and stop it with SIGTERM"
         } else {

@@ -6,7 +6,8 @@ use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
 use crate::kernel::directory::{Directory, Entry};
 use crate::kernel::machine::{MachineOptions, machine};
-use crate::kernel::replica::Replica;
+use crate::kernel::replica::{IF_PREVIOUS, Replica};
+use crate::object::{Service, Stranger};
 use crate::program::ServerClass;
 use crate::protocol::Device;
 use std::sync::Arc;
@@ -126,20 +127,15 @@ impl Host {
     ) -> Result<(), String> {
         self.opening.remove(&server);
         let (entry, service, class) = if server == ServerId::DIRECTORY {
-            let service: Box<dyn crate::object::Service> = Box::new(self.directory());
+            let service: Box<dyn Service> = Box::new(self.directory());
             (Arc::new(self.directory_here()), service, None)
         } else {
             let Some(entry) = self.shared().settled.entry(server).cloned() else {
                 effects.push(Effect::Remove(server));
                 return Ok(());
             };
-            let Some(class) = self.class_of(&entry, stored.is_empty(), effects)? else {
-                self.opening.insert(server);
-                return Ok(());
-            };
-            let mut service = (class.blank)();
-            service.was_written_with(&self.options.first_classes);
-            (entry, service, Some(class))
+            let (service, class) = self.service_of(&entry, &stored)?;
+            (entry, service, class)
         };
         note_kept(&entry, kept, effects);
         if kept == Kept::Lost && entry.all_hosts().len() == 1 {
@@ -156,7 +152,7 @@ impl Host {
             seed: self.seeds.draw(),
             kept,
             configure: Arc::clone(&self.options.configure),
-            logical: class.and_then(|class| self.logical_options(&entry, class)),
+            logical: self.logical_options(&entry, class),
         };
         let (machine, outputs) = machine(options, stored, now)
             .map_err(|why| format!("{server}: what is on disk cannot be used: {why}"))?;
@@ -192,25 +188,25 @@ impl Host {
         }
     }
 
-    /// The class of a server; none if another program created it, which most hosts run by now.
-    fn class_of(
+    /// A blank service for a server, and its class unless this program lacks that.
+    fn service_of(
         &self,
         entry: &Entry,
-        is_new: bool,
-        effects: &mut Vec<Effect>,
-    ) -> Result<Option<&'static ServerClass>, String> {
+        stored: &Stored,
+    ) -> Result<(Box<dyn Service>, Option<&'static ServerClass>), String> {
         let mut classes = self.options.classes.iter();
         if let Some(class) = classes.find(|class| class.is_called(&entry.class)) {
-            return Ok(Some(class));
+            let mut service = (class.blank)();
+            service.was_written_with(&self.options.first_classes);
+            service.skip_surplus();
+            return Ok((service, Some(class)));
         }
         let (server, class) = (entry.id, &entry.class);
         let why = format!("{server} is of class `{class}`, which this program does not have");
-        if !is_new {
-            return Err(why);
+        if !stored.is_empty() && !self.record.has_run() {
+            return Err(format!("{why}. {IF_PREVIOUS}"));
         }
-        let until = "there is no replica here until this host is started with one that has it";
-        effects.push(Effect::Note(format!("{why}: {until}")));
-        Ok(None)
+        Ok((Box::new(Stranger(why)), None))
     }
 
     /// What the directory would say of itself.

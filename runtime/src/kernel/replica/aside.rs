@@ -196,6 +196,7 @@ impl Replica {
             result: Ok(()),
             begins: self.begins,
         };
+        self.versions.fit.is_reading = true;
         self.do_aside(What::Read(reading), around);
     }
 
@@ -222,12 +223,16 @@ impl Replica {
             Came::Shown(client, shown) => self.begin_to_show(client, shown, around),
             Came::Dropped => {}
             Came::Read(mut reading) => {
-                self.service = Some(reading.service);
                 reading.work.append(&mut self.work);
                 self.work = reading.work;
                 self.begins = reading.begins;
-                self.reads(reading.result, around, &mut inner)?;
-                self.begins = false;
+                self.versions.fit.is_reading = false;
+                self.restores(reading.result, around, &mut inner)?;
+                self.note_surplus(reading.service.as_ref(), around, &mut inner);
+                self.service = Some(reading.service);
+                if self.begins {
+                    self.has_begun(around)?;
+                }
                 self.tell_whether_it_may_lead(&mut inner);
                 self.perform(around, &mut inner)?;
             }

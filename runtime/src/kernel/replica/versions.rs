@@ -6,10 +6,11 @@
 //! others cannot read, and the last one with the former text does not need to read it. Until then
 //! the *incumbent* goes on: the program that changed the state last.
 
+use super::unreadable::Fit;
 use super::{Inner, Replica, Surroundings};
 use crate::kernel::host::Effect;
 use crate::kernel::membership::Share;
-use crate::object::{Damaged, Service};
+use crate::object::Service;
 use crate::protocol::MayLead;
 use crate::status::Running;
 use std::collections::VecDeque;
@@ -23,8 +24,7 @@ pub(super) struct Versions {
     is_incumbent: bool,
     /// The log has said that a call of release 0.2.0 is replayed.
     has_noted_assumption: bool,
-    /// The state is one that this program cannot read.
-    is_outdated: bool,
+    pub(super) fit: Fit,
     /// After that command a method waits to be ended that this program has no more as it was.
     waits_after: Option<(u64, Option<Running>)>,
     /// This host is about to stop.
@@ -36,9 +36,9 @@ pub(super) struct Versions {
 }
 
 impl Versions {
-    /// Whether the state is one that this program cannot read: then it is not kept here.
+    /// Whether this program cannot read the state, or not all of it.
     pub(super) fn is_outdated(&self) -> bool {
-        self.is_outdated
+        self.fit.is_outdated()
     }
 
     /// The command after which an interrupted method waited for another program.
@@ -57,7 +57,9 @@ impl Versions {
     }
 
     fn may_lead(&self, issued: u64) -> MayLead {
-        if self.is_outdated || self.waits_after() == Some(issued) {
+        let gives_up_rollback =
+            self.is_outdated() && (self.hands_over || self.share == Share::Minority);
+        if self.fit.excludes() || gives_up_rollback || self.waits_after() == Some(issued) {
             MayLead::No
         } else if self.hands_over {
             MayLead::HandOver
@@ -103,7 +105,8 @@ impl Replica {
     /// Steps down in place of a new execution if this program must not execute yet; returns whether
     /// it has. A replica that was behind learns that only when it leads.
     pub(super) fn yields(&mut self, inner: &mut VecDeque<Inner>) -> bool {
-        let yields = self.versions.is_too_new();
+        let is_excluded = self.versions.fit.excludes() && self.entry.group.is_none();
+        let yields = self.versions.is_too_new() || is_excluded;
         if yields {
             self.versions.told = MayLead::No;
             inner.push_back(Inner::MayLead(MayLead::No));
@@ -149,7 +152,11 @@ impl Replica {
         around: &mut Surroundings<'_>,
         inner: &mut VecDeque<Inner>,
     ) -> Result<(), String> {
-        let Some(service) = self.service.as_mut().filter(|_| !self.versions.is_outdated) else {
+        let Some(service) = self
+            .service
+            .as_mut()
+            .filter(|_| !self.versions.fit.is_unfit())
+        else {
             return Ok(());
         };
         let result = service.review();
@@ -176,43 +183,6 @@ impl Replica {
         let warnings = self.service.iter_mut().flat_map(|it| it.take_warnings());
         let notes = warnings.map(|warning| Effect::Note(format!("{id} ({class}): {warning}")));
         around.effects.extend(notes);
-    }
-
-    /// What another replica wrote was read, or could not be: then it is damaged, or of a program
-    /// that has other classes.
-    pub(super) fn reads(
-        &mut self,
-        result: Result<(), Damaged>,
-        around: &mut Surroundings<'_>,
-        inner: &mut VecDeque<Inner>,
-    ) -> Result<(), String> {
-        match result {
-            Ok(()) => Ok(()),
-            Err(what) if what.is_unfit && !self.begins => {
-                self.becomes_outdated(&what, around, inner);
-                Ok(())
-            }
-            Err(what) if what.is_unfit => Err(format!(
-                "{}: {what}. If a later text of the program has stored this, start that one instead",
-                self.entry.id
-            )),
-            Err(what) => Err(format!("{}: {what}", self.entry.id)),
-        }
-    }
-
-    fn becomes_outdated(
-        &mut self,
-        why: &Damaged,
-        around: &mut Surroundings<'_>,
-        inner: &mut VecDeque<Inner>,
-    ) {
-        self.versions.is_outdated = true;
-        around.effects.push(Effect::Note(format!(
-            "{} ({}): another program executes it by now, and has changed its state so that this one \
-             cannot read it ({why}). This host stores it, and can take over when it is started with that program",
-            self.entry.id, self.entry.class
-        )));
-        self.tell_whether_it_may_lead(inner);
     }
 
     /// A method was interrupted after it had called other servers, and this program has it no more

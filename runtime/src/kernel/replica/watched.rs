@@ -79,6 +79,7 @@ impl Replica {
             leads: status.role == Role::Leading,
             votes: status.votes,
             outdated: self.versions.is_outdated() || status.needs_other_build,
+            unreadable: self.unreadable(),
             ballot: status.round,
             issued: self.issued,
             leader_changes: status.leader_changes,

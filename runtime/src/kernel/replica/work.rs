@@ -122,18 +122,23 @@ impl Replica {
                 break;
             };
             match work {
-                Work::Execute(Execute { ticket, .. }) if self.versions.is_outdated() => {
+                Work::Execute(Execute { ticket, .. }) if self.versions.fit.is_unfit() => {
                     // It has stopped leading, and nothing is done with this.
                     inner.push_back(Inner::Executed(ticket, nothing()));
                 }
-                Work::Apply(_) | Work::Undo | Work::Settle | Work::TakeSnapshot(_)
-                    if self.versions.is_outdated() => {}
+                Work::TakeSnapshot(_) if self.versions.is_outdated() => {
+                    inner.push_back(Inner::SnapshotSkipped);
+                }
+                Work::Apply(_) | Work::Undo | Work::Settle if self.versions.fit.is_unfit() => {}
                 Work::Execute(execute) => {
                     self.execute(execute, service, around, inner);
                     continue;
                 }
                 Work::Apply(delta) => self.reads(service.apply(&delta), around, inner)?,
-                Work::Undo => service.undo(),
+                Work::Undo => {
+                    self.versions.fit.undoes(self.issued);
+                    service.undo();
+                }
                 Work::Settle => service.settle(),
                 Work::Issued(number) => {
                     self.issued = number.0;
@@ -141,11 +146,12 @@ impl Replica {
                     self.compare_if_due(service.as_ref(), around);
                 }
                 Work::Install { number, state } => {
-                    self.reads(service.restore(&state), around, inner)?;
+                    self.restores(service.restore(&state), around, inner)?;
                     self.issued = number.0;
                 }
                 Work::TakeSnapshot(number) => self.write_aside(number, service.as_ref(), around),
             }
+            self.note_surplus(service.as_ref(), around, inner);
             self.service = Some(service);
         }
         if let Some(service) = self.service.take() {

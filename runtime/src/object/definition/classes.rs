@@ -84,6 +84,7 @@ impl Classes {
                 translated: None,
                 number: Ok(number),
                 reading: Ok(None),
+                foreign: None,
             })
         });
         Some(Arc::clone(definition))

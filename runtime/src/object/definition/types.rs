@@ -163,7 +163,7 @@ pub(in crate::object) fn pass(
 ) -> Result<(), Damaged> {
     let edit = if is_edit { from.reader().u8()? } else { SET };
     let (count, of) = match ty {
-        Type::Reference(_) => return from.reference::<()>().map(drop),
+        Type::Reference(_) => return from.pass_reference(),
         Type::Collection(_, of) if edit == SET => (from.reader().count(1)?, of.as_slice()),
         Type::Collection(kind, of) => {
             let (has_index, types) = parts(*kind, edit)?;

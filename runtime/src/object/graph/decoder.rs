@@ -11,6 +11,7 @@ use crate::object::class::{Attribute, Object};
 use crate::object::definition::{Begun, Definition, Definitions, Reading, Step, converted, pass};
 use crate::object::heap::Heap;
 use crate::object::reference::{Handle, Item, Ref, Server, Target};
+use crate::object::surplus::Foreign;
 use crate::wire::{Reader, WireError, Writer};
 use std::any::TypeId;
 use std::sync::Arc;
@@ -108,6 +109,9 @@ impl<'h> Decoder<'h> {
         if object.part(class).is_some() {
             return Ok(());
         }
+        if let Some(refusal) = Foreign::refusal(object) {
+            return Err(refusal);
+        }
         let (name, base) = (object.class_name(), self.heap.classes.name_of(class));
         Err(Damaged::unfit(format!(
             "an object of class `{name}` was written as `{base}`, from which it does not derive in \
@@ -131,6 +135,30 @@ impl<'h> Decoder<'h> {
             items.push(self.item(tag)?);
         }
         Ok(Ref::of(Target::Many(items.into())))
+    }
+
+    /// Takes a reference that no attribute keeps. In a surplus it may name servers of unknown
+    /// classes.
+    pub(in crate::object) fn pass_reference(&mut self) -> Result<(), Damaged> {
+        let (count, mut tag) = match self.reader.u8()? {
+            3 => (self.reader.count(1)?, None),
+            tag => (1, Some(tag)),
+        };
+        for _ in 0..count {
+            match tag.take().map_or_else(|| self.reader.u8(), Ok)? {
+                2 if self.is_defined && self.skips() => {
+                    self.reader.u64()?;
+                    self.definition()?;
+                }
+                tag => drop(self.item(tag)?),
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether it reads a state in which a surplus was skipped.
+    fn skips(&self) -> bool {
+        self.copies.is_none() && self.heap.skipped.has_any()
     }
 
     fn item(&mut self, tag: u8) -> Result<Item, Damaged> {
@@ -415,6 +443,14 @@ impl<'h> Decoder<'h> {
 
     fn object(&mut self, handle: &Handle) -> Result<(), Damaged> {
         let definition = self.definition()?;
+        if let Some(types) = definition.as_ref().and_then(|it| it.foreign())
+            && self.skips()
+        {
+            types.iter().try_for_each(|ty| pass(ty, false, self))?;
+            self.heap
+                .keep_promise(handle, Arc::new(Foreign(definition)));
+            return Ok(());
+        }
         let class = match &definition {
             Some(definition) => u64::from(definition.number()?),
             None => self.reader.varint()?,
@@ -425,6 +461,7 @@ impl<'h> Decoder<'h> {
         if let Some(definition) = &definition
             && let Some(reading) = definition.reading()?
         {
+            self.heap.skipped.note(definition)?;
             self.converted_object(reading, object)?;
             self.heap.keep_promise(handle, made);
             return Ok(());

@@ -171,6 +171,11 @@ impl Snapshots {
         self.pending.is_some()
     }
 
+    /// Gives up the one that the driver was to take.
+    pub(super) fn skip(&mut self) {
+        self.pending = None;
+    }
+
     /// The latest one, as peers get it.
     pub(super) fn latest(&self) -> Option<(Number, Vec<Part>)> {
         self.offered.latest()

@@ -65,13 +65,15 @@ impl Logical {
         let differs = |other: &Heartbeat| {
             members.contains(&other.member) && self.differs(other.member.device)
         };
-        !self.can_execute() || (!members.contains(&self.me) && self.epochs.others().any(differs))
+        self.is_outdated
+            || !self.can_execute()
+            || (!members.contains(&self.me) && self.epochs.others().any(differs))
     }
 
     /// Asks for what it lacks, if somebody has that.
     pub(super) fn catch_up(&mut self, out: &mut Vec<Output>) {
         let is_writing = self.stable.is_writing() && self.stable.takes(self.now) > WRITE_MAX;
-        if self.member.is_some() || self.stops || is_writing {
+        if self.member.is_some() || (self.stops && !self.is_outdated) || is_writing {
             return;
         }
         let (delivered, anew) = (self.store.delivered(), self.needs_snapshot());

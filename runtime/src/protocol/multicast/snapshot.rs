@@ -158,6 +158,7 @@ impl Logical {
             || self.store.epoch == 0
             || self.saved == self.store.length()
             || !self.can_execute()
+            || self.is_outdated
     }
 
     /// The driver has taken a snapshot.

@@ -35,7 +35,7 @@ impl Logical {
             length: self.store.length(),
             mark: self.vote.executed.mark,
             is_trusted: self.config.storage != Storage::Copied,
-            can_execute: self.can_execute(),
+            can_execute: self.can_execute() && !self.is_outdated,
             is_slow: self.stable.is_writing() && self.stable.takes(self.now) > PATIENCE / 2,
             stops: self.stops,
             execution: self.vote.execution(),

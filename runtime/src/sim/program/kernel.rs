@@ -102,6 +102,8 @@ impl SimulatedHost {
         let options = HostOptions {
             first_classes: Vec::new(),
             assumes_unchanged: false,
+            programs: Vec::new(),
+            is_previous: false,
             me: self.me,
             peers: (0..hosts)
                 .map(|host| {
@@ -481,8 +483,8 @@ impl SimulatedHost {
             Effect::Tell { to, message } => self.send(to, message, inner),
             Effect::Run(job) => inner.for_kernel(now, place, ForKernel::Run(job)),
             Effect::Close(server) => self.drives.close(server).map_err(Stop::Disk)?,
-            // The hosts stay the same.
-            Effect::Peers(_) => {}
+            // The hosts and their program stay the same.
+            Effect::Peers(_) | Effect::RecordProgram(_) => {}
             // Nobody asks for it here: the simulator looks at the kernels themselves.
             Effect::Status { .. } | Effect::Compacted { .. } => {}
             Effect::Hash(job) => inner.for_kernel(now, place, ForKernel::Hashed(job.run())),

@@ -1,0 +1,210 @@
+//! A replica whose program cannot read the state. It votes and stores, and does not lead.
+//!
+//! If the state merely has a [`Surplus`], the replica keeps the rest of it up to date. An
+//! operator's rollback call then lets it lead, and the command of that call drops the surplus.
+//!
+//! A program that has never run on this host's data is probably a faulty edit rather than a
+//! previous version. If it cannot read what is stored, the host refuses to start.
+
+use super::{ClientId, Inner, Replica, Surroundings};
+use crate::call::{Call, ROLL_BACK};
+use crate::kernel::host::Effect;
+use crate::message::{Refusal, ToClient};
+use crate::object::{Damaged, Service, Surplus};
+use crate::protocol::{Request, Role};
+use crate::status::Unreadable;
+use std::collections::VecDeque;
+
+/// The end of the message with which a host refuses to start.
+pub(in crate::kernel) const IF_PREVIOUS: &str = "If a later text of the program has stored this, start that \
+     one instead, or set CMSL_PREVIOUS_PROGRAM=1 to go back to this one";
+
+/// The extent to which a replica's program can read the state.
+#[derive(Debug, Default)]
+pub(super) struct Fit {
+    /// The reason why the state is not kept at all.
+    unfit: Option<String>,
+    surplus: Option<Surplus>,
+    /// The last committed command at the time when a record with a surplus was undone. That record
+    /// may still commit, and a replica that led again would only meet it again.
+    undone_at: Option<u64>,
+    /// An operator has asked to drop the surplus.
+    pub(super) rolls_back: bool,
+    /// The state is being read in the background.
+    pub(super) is_reading: bool,
+}
+
+impl Fit {
+    /// Whether the state is not kept at all.
+    pub(super) fn is_unfit(&self) -> bool {
+        self.unfit.is_some()
+    }
+
+    /// Whether the state is missing or incomplete.
+    pub(super) fn is_outdated(&self) -> bool {
+        self.unfit.is_some() || self.surplus.is_some()
+    }
+
+    /// Whether the replica must not lead.
+    pub(super) fn excludes(&self) -> bool {
+        self.unfit.is_some() || (self.surplus.is_some() && !self.rolls_back)
+    }
+
+    /// Notes that the newest record is undone, while `issued` is the last committed command.
+    pub(super) fn undoes(&mut self, issued: u64) {
+        self.undone_at = self.surplus.is_some().then_some(issued);
+    }
+
+    fn reason(&self) -> Option<&str> {
+        let surplus = self.surplus.as_ref().map(|it| it.reason.as_str());
+        self.unfit.as_deref().or(surplus)
+    }
+}
+
+impl Replica {
+    /// Takes the result of reading what another replica wrote.
+    pub(super) fn reads(
+        &mut self,
+        result: Result<(), Damaged>,
+        around: &mut Surroundings<'_>,
+        inner: &mut VecDeque<Inner>,
+    ) -> Result<(), String> {
+        let why = match result {
+            Ok(()) => return Ok(()),
+            Err(why) if !why.is_unfit => return Err(format!("{}: {why}", self.entry.id)),
+            Err(why) => why.what,
+        };
+        // Nothing was stored here for a server whose first command is still to come.
+        if self.begins && !around.has_run && self.machine.status().voted.0 > 0 {
+            return Err(format!("{}: {why}. {IF_PREVIOUS}", self.entry.id));
+        }
+        if self.versions.fit.unfit.replace(why).is_none() && !self.begins {
+            self.log_unreadable(around);
+        }
+        self.tell_whether_it_may_lead(inner);
+        Ok(())
+    }
+
+    /// The same for a snapshot, which replaces whatever could not be read before.
+    pub(super) fn restores(
+        &mut self,
+        result: Result<(), Damaged>,
+        around: &mut Surroundings<'_>,
+        inner: &mut VecDeque<Inner>,
+    ) -> Result<(), String> {
+        self.versions.fit.undone_at = None;
+        self.versions.fit.unfit.take_if(|_| result.is_ok());
+        self.reads(result, around, inner)
+    }
+
+    /// Notes whether the state has a surplus now.
+    pub(super) fn note_surplus(
+        &mut self,
+        service: &dyn Service,
+        around: &mut Surroundings<'_>,
+        inner: &mut VecDeque<Inner>,
+    ) {
+        let (fit, surplus) = (&mut self.versions.fit, service.surplus());
+        let may_return = surplus.is_none() && fit.undone_at == Some(self.issued);
+        if surplus == fit.surplus || may_return || fit.is_unfit() {
+            return;
+        }
+        let had_surplus = std::mem::replace(&mut fit.surplus, surplus).is_some();
+        if fit.surplus.is_none() {
+            fit.rolls_back = false;
+            // Other programs may be unable to read the log up to here.
+            inner.push_back(Inner::WantSnapshot);
+            let (id, class) = (self.entry.id, &self.entry.class);
+            let note = format!("{id} ({class}): this program can read the state again");
+            around.effects.push(Effect::Note(note));
+        } else if !had_surplus && !self.begins {
+            self.log_unreadable(around);
+        }
+        self.tell_whether_it_may_lead(inner);
+    }
+
+    /// Ends the reading of what was stored before the start.
+    pub(super) fn has_begun(&mut self, around: &mut Surroundings<'_>) -> Result<(), String> {
+        if let Some(surplus) = &self.versions.fit.surplus
+            && !around.has_run
+        {
+            let (id, reason) = (self.entry.id, &surplus.reason);
+            return Err(format!("{id}: {reason}. {IF_PREVIOUS}"));
+        }
+        self.begins = false;
+        self.log_unreadable(around);
+        Ok(())
+    }
+
+    /// Whether it has read what was stored here, and for the directory also applied all of it.
+    pub(in crate::kernel) fn has_read_its_data(&self) -> bool {
+        let is_directory = self.entry.id == crate::identity::ServerId::DIRECTORY;
+        !self.versions.fit.is_reading && (!is_directory || self.versions.reviews_at.is_none())
+    }
+
+    fn log_unreadable(&self, around: &mut Surroundings<'_>) {
+        let (id, class) = (self.entry.id, &self.entry.class);
+        around.effects.extend(self.versions.fit.reason().map(|why| {
+            Effect::Note(format!(
+                "{id} ({class}): another program has changed its state so that this one cannot read it \
+                 ({why}). This host only stores it. Start that program here, or go back to this one on \
+                 all hosts with `kernel rollback`"
+            ))
+        }));
+    }
+
+    /// Answers a request that must not reach the protocol; returns whether it has.
+    pub(super) fn turns_away(
+        &mut self,
+        client: ClientId,
+        request: &Request,
+        around: &mut Surroundings<'_>,
+    ) -> Result<bool, String> {
+        let (fit, named) = (&self.versions.fit, self.named(request.id));
+        // Under `protocol logical`, only the program that has logged a request can execute it.
+        let is_early = fit.is_reading
+            && self.entry.group.is_some()
+            && self.machine.status().role == Role::Leading;
+        let is_rollback = || Call::decode(&request.call).is_ok_and(|it| it.method() == ROLL_BACK);
+        let answers = if is_early {
+            let request = named;
+            [ToClient::Working { request }, ToClient::Unknown { request }]
+        } else if !fit.is_outdated() {
+            return Ok(false);
+        } else if !fit.is_unfit() && is_rollback() {
+            self.versions.fit.rolls_back = true;
+            let mut inner = VecDeque::new();
+            self.tell_whether_it_may_lead(&mut inner);
+            return self.drain(inner, around).map(|()| false);
+        } else {
+            let redirect = ToClient::Redirect {
+                request: named,
+                leader: self.leader().filter(|leader| *leader != around.me),
+                hosts: self.entry.hosts.clone(),
+                is_untaken: true,
+            };
+            let (request, why) = (named, Refusal::Unreadable);
+            [ToClient::Refused { request, why }, redirect]
+        };
+        let to = client;
+        let answers = answers.map(|message| Effect::ToClient { to, message });
+        around.effects.extend(answers);
+        Ok(true)
+    }
+
+    /// The reason why this program cannot go on with the server, for `status`.
+    pub(super) fn unreadable(&self) -> Option<Unreadable> {
+        let (fit, status) = (&self.versions.fit, self.machine.status());
+        let (reason, surplus) = match (&fit.unfit, &fit.surplus) {
+            (Some(why), _) => (why.as_str(), None),
+            (None, _) if status.needs_other_build => (Unreadable::OTHER_BUILD, None),
+            (None, Some(surplus)) => (surplus.reason.as_str(), Some(&surplus.attributes)),
+            (None, None) => return None,
+        };
+        Some(Unreadable {
+            reason: reason.to_owned(),
+            surplus: surplus.cloned().unwrap_or_default(),
+            stored: status.voted.0,
+        })
+    }
+}

@@ -1,0 +1,228 @@
+//! `BIN kernel rollback`: going back to this program after a later one has added attributes and
+//! server classes.
+//!
+//! The replicas report which stored attributes their program lacks. The command lists those, and
+//! with `--yes` it makes one call to each such server. That call is an ordinary command in the
+//! server's log, so restarts, new replicas and backups need to know nothing else about it.
+
+use super::compact::compact;
+use super::remedies::status_of;
+use crate::call::ROLL_BACK;
+use crate::client::{Client, Connector};
+use crate::contact::Contact;
+use crate::identity::{Replication, ServerId};
+use crate::program::Program;
+use crate::status::{Availability, ClusterStatus, ReplicaStatus, ServerView, Unreadable};
+use crate::transport::Access;
+use crate::wire::Wire;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+/// The time for hosts that have just started to read their data.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// The time for them to answer at all. Those that do not are taken to be down.
+const STARTUP: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+const REPAIR: &str = "Only additions can be dropped. Start the later program again. If it keeps objects of new \
+     classes or new enum values in attributes that this program has, replace them there. Then run `kernel \
+     compact` with all hosts up, and stop them with SIGTERM. If it has renamed, removed or widened an \
+     attribute, go back to a text that declares the attribute as the later program does.";
+const SAVE: &str = "Start the later program again, wait until the server is available, and stop the hosts \
+     with SIGTERM.";
+
+/// The operator's answer to the list of data that a rollback drops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Consent {
+    /// None yet: nothing is changed.
+    Missing,
+    /// `--yes` was given.
+    Given,
+}
+
+/// The effect of a rollback on one server.
+enum Loss {
+    /// These attributes are dropped.
+    Attributes(Vec<String>),
+    /// It is deleted, because this program lacks its class.
+    Server,
+}
+
+/// Lists the data that this program cannot keep, and drops it if the operator has agreed.
+///
+/// # Errors
+/// If the later program did more than add, which changes nothing; or if a server does not answer.
+pub fn rollback(program: &Program, cluster: &Contact, consent: Consent) -> Result<String, String> {
+    let access = cluster.access();
+    let status = await_replicas(program, cluster, &access)?;
+    let losses = plan(program, &status)?;
+    if losses.is_empty() {
+        return Ok("nothing to drop: no replica has data that this program lacks".to_owned());
+    }
+    if consent == Consent::Missing {
+        let lines = losses.iter().map(|(view, loss)| describe(view, loss));
+        return Ok(format!(
+            "going back to this program drops:\n{}Nothing was changed. Repeat the command with --yes to drop it.",
+            lines.collect::<String>()
+        ));
+    }
+    let connector = cluster.clone().connector();
+    let mut dropped = String::new();
+    for (view, loss) in &losses {
+        if let Err(why) = drop_data(&connector, view.about.server, loss) {
+            let so_far = if dropped.is_empty() { " nothing" } else { "\n" };
+            return Err(format!(
+                "{}: {why}. Look at `kernel status`, and repeat the command. Dropped so far:{so_far}{}",
+                title(view),
+                dropped.trim_end()
+            ));
+        }
+        dropped += &describe(view, loss);
+    }
+    let compacted = match compact(cluster) {
+        Ok(_) => String::new(),
+        Err(why) => format!("\nThe logs of some hosts still hold the data: {why}"),
+    };
+    Ok(format!("dropped:\n{}{compacted}", dropped.trim_end()))
+}
+
+/// The status, once every server answers or its replicas have found that they cannot read it.
+fn await_replicas(
+    program: &Program,
+    cluster: &Contact,
+    access: &Access,
+) -> Result<ClusterStatus, String> {
+    let start = Instant::now();
+    loop {
+        let status = status_of(cluster, access);
+        let is_complete = |it: &ClusterStatus| it.answered.len() == it.hosts.len();
+        if !status.as_ref().is_ok_and(is_complete) && start.elapsed() < STARTUP {
+            std::thread::sleep(POLL_INTERVAL);
+            continue;
+        }
+        let status = status?;
+        let runs_another = |id| {
+            status
+                .program(id)
+                .is_some_and(|it| it != program.fingerprint)
+        };
+        if let Some(host) = status.hosts.iter().find(|host| runs_another(host.id)) {
+            return Err(format!(
+                "{} runs another program. Start the previous program on all hosts, and give this command \
+                 with its executable",
+                host.name
+            ));
+        }
+        let mut servers = status.servers.iter();
+        match servers.find(|view| !is_known(&status, view)) {
+            None => return Ok(status),
+            Some(view) if start.elapsed() > TIMEOUT => {
+                return Err(format!(
+                    "{} does not answer, so nothing was changed; see `kernel status`",
+                    title(view)
+                ));
+            }
+            Some(_) => std::thread::sleep(POLL_INTERVAL),
+        }
+    }
+}
+
+/// Whether the status shows what this program makes of a server's state.
+fn is_known(status: &ClusterStatus, view: &ServerView) -> bool {
+    let replicas = || view.replicas.iter().map(|(_, replica)| replica);
+    let is_stuck = |replica: &ReplicaStatus| replica.outdated || replica.interrupted.is_some();
+    let has_read = |replica: &ReplicaStatus| {
+        is_stuck(replica) || replica.state_hash.is_some() || replica.running.is_some()
+    };
+    let is_open = |host| status.answer(host).is_none() || view.replica(host).is_some();
+    let is_decided = view.availability == Availability::Available || replicas().any(is_stuck);
+    // A state in memory may have ended with the restart.
+    let may_be_gone = !view.about.durable && view.about.server != ServerId::DIRECTORY;
+    let mut hosts = view.about.hosts.iter().copied();
+    may_be_gone
+        || (is_decided
+            && replicas().all(has_read)
+            && hosts.all(|host| is_open(host) || status.absence(host).is_some()))
+}
+
+/// The losses of all servers, deletions last: a dropped attribute may refer to a deleted server.
+fn plan<'a>(
+    program: &Program,
+    status: &'a ClusterStatus,
+) -> Result<Vec<(&'a ServerView, Loss)>, String> {
+    let (mut losses, mut obstacles, mut advice) = (Vec::new(), String::new(), BTreeSet::new());
+    let servers = status.servers.iter();
+    for view in servers.filter(|view| view.about.server != ServerId::DIRECTORY) {
+        let reports = reports(view);
+        if program.class(&view.about.class).is_none() {
+            losses.push((view, Loss::Server));
+        } else if let Some(obstacle) = reports.iter().find(|it| it.surplus.is_empty()) {
+            obstacles += &format!("  {}: {}\n", title(view), obstacle.reason);
+            let is_unsaved = obstacle.reason == Unreadable::OTHER_BUILD;
+            advice.insert(if is_unsaved { SAVE } else { REPAIR });
+        } else if !reports.is_empty() {
+            let attributes = reports.iter().flat_map(|it| &it.surplus).cloned();
+            let attributes = Vec::from_iter(BTreeSet::from_iter(attributes));
+            losses.push((view, Loss::Attributes(attributes)));
+        }
+    }
+    if !obstacles.is_empty() {
+        let advice = Vec::from_iter(advice).join("\n");
+        return Err(format!(
+            "this program cannot take over, and nothing was changed:\n{obstacles}{advice}"
+        ));
+    }
+    losses.sort_by_key(|(_, loss)| matches!(loss, Loss::Server));
+    Ok(losses)
+}
+
+/// The reports that decide about a server. Under `protocol logical` that is the best one among the
+/// replicas with the longest history, because the others copy its state.
+fn reports(view: &ServerView) -> Vec<&Unreadable> {
+    let mut replicas: Vec<&ReplicaStatus> = view.replicas.iter().map(|(_, it)| it).collect();
+    if view.about.protocol == Replication::Logical {
+        let best = replicas
+            .iter()
+            .copied()
+            .max_by_key(|it| match &it.unreadable {
+                None => (it.issued, 2),
+                Some(report) => (report.stored, u8::from(!report.surplus.is_empty())),
+            });
+        replicas = Vec::from_iter(best);
+    }
+    let reports = replicas.into_iter();
+    reports.filter_map(|it| it.unreadable.as_ref()).collect()
+}
+
+fn title(view: &ServerView) -> String {
+    format!("{} ({})", view.title(), view.about.server)
+}
+
+/// The lines of the list for one server.
+fn describe(view: &ServerView, loss: &Loss) -> String {
+    let title = title(view);
+    match loss {
+        Loss::Server => format!("  {title}: the whole server, whose class this program lacks\n"),
+        Loss::Attributes(attributes) => format!(
+            "  {title}: these attributes, and the objects that only they refer to\n    {}\n",
+            attributes.join("\n    ")
+        ),
+    }
+}
+
+fn drop_data(connector: &Connector, server: ServerId, loss: &Loss) -> Result<(), String> {
+    let call = |client: &mut Client| match loss {
+        Loss::Server => client.delete(&[server]).map(|()| true),
+        Loss::Attributes(attributes) => {
+            let ticket = client.invoke(server, ROLL_BACK, &attributes.to_bytes())?;
+            client.reply(ticket).map(|reply| !reply.raised)
+        }
+    };
+    match connector.with(call) {
+        Ok(true) => Ok(()),
+        Ok(false) => {
+            Err("its last commands have stored more attributes than were listed".to_owned())
+        }
+        Err(why) => Err(why.to_string()),
+    }
+}

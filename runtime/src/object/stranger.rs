@@ -1,0 +1,40 @@
+//! The service of a server whose class this program lacks. Its replica only votes and stores.
+
+use super::{Damaged, Environment, Execution, Service, Verdict, raised};
+
+/// A service that can read no state, for the reason that it holds.
+pub(crate) struct Stranger(pub String);
+
+impl Service for Stranger {
+    fn execute(&mut self, _call: &[u8], _environment: &Environment) -> Execution {
+        Execution {
+            delta: Vec::new(),
+            reply: raised(&self.0),
+            verdict: Verdict::Raised,
+        }
+    }
+
+    fn apply(&mut self, _delta: &[u8]) -> Result<(), Damaged> {
+        self.review()
+    }
+
+    fn review(&mut self) -> Result<(), Damaged> {
+        Err(Damaged::unfit(self.0.as_str()))
+    }
+
+    fn undo(&mut self) {}
+
+    fn settle(&mut self) {}
+
+    fn snapshot(&self) -> Vec<u8> {
+        Vec::new()
+    }
+
+    fn restore(&mut self, _snapshot: &[u8]) -> Result<(), Damaged> {
+        self.review()
+    }
+
+    fn hash(&self) -> [u8; 32] {
+        [0; 32]
+    }
+}
