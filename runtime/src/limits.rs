@@ -280,6 +280,22 @@ pub(crate) fn within<R>(limits: CallLimits, run: impl FnOnce() -> R) -> Result<R
     })
 }
 
+/// Runs a check whose temporary values must not count against the running call.
+pub(crate) fn unmetered<R>(run: impl FnOnce() -> R) -> R {
+    METER.with(|meter| {
+        let (held, fresh, made) = (meter.held.get(), meter.fresh.get(), meter.made.get());
+        let held_max = meter.held_max.replace(usize::MAX);
+        let made_max = meter.made_max.replace(u64::MAX);
+        let result = run();
+        meter.held.set(held);
+        meter.fresh.set(fresh);
+        meter.made.set(made);
+        meter.held_max.set(held_max);
+        meter.made_max.set(made_max);
+        result
+    })
+}
+
 /// Whether that is the end of a call that took too much, and not a panic.
 pub(crate) fn exceeded(why: &(dyn Any + Send)) -> Option<Exceeded> {
     why.downcast_ref().copied()

@@ -135,3 +135,16 @@ fn a_call_that_loops_for_ever_ends_if_time_has_a_limit() {
     });
     assert_eq!(ended, Err(Exceeded::Time(time)));
 }
+
+#[test]
+fn unmetered_values_do_not_move_the_end_of_a_counted_call() {
+    let mut made = 0;
+    let outcome = within(CallLimits::EVERYWHERE, || {
+        for _ in 0..1 << 21 {
+            unmetered(|| take(1 << 30));
+            made += 1;
+            take(1024);
+        }
+    });
+    assert_eq!((outcome, made), (Err(Exceeded::Memory(1 << 30)), 1 << 20));
+}

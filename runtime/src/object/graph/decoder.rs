@@ -97,7 +97,8 @@ impl<'h> Decoder<'h> {
                 },
                 Item::Server(server) => {
                     if let Some(info) = self.heap.class_at(server.class) {
-                        self.check_class(&*(info.blank)(), class)?;
+                        // Release 0.2.0 made no object here, and logged calls must count the same.
+                        crate::limits::unmetered(|| self.check_class(&*(info.blank)(), class))?;
                     }
                 }
             }
