@@ -425,7 +425,7 @@ impl Protocol for Executive {
             Input::SnapshotTaken { number, state } => {
                 self.handle_snapshot_taken(number, state, out)
             }
-            Input::SnapshotSkipped => self.snapshots.skip(),
+            Input::SnapshotSkipped => self.handle_snapshot_skipped(out),
             Input::WantSnapshot => self.handle_want_snapshot(out),
             Input::TrimHistory => self.log.trim(self.snapshots.offered.number(), 0),
             Input::Tick => self.handle_tick(out),

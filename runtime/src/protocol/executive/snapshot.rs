@@ -12,6 +12,7 @@ use std::sync::Arc;
 use super::command::{Ballot, Command, CommandId, Vote};
 use super::configuration::Configuration;
 use super::log::Log;
+use super::message::Message;
 use super::transfer::Incoming;
 use super::{Executive, RoleState};
 use crate::clock::Time;
@@ -71,6 +72,8 @@ pub(super) struct Snapshots {
     pub(super) offered: Offered,
     /// The one that is being received.
     pub(super) incoming: Option<Incoming>,
+    /// Its own program cannot take a snapshot, so it compacts its log with one of the leader.
+    pub(super) borrows: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -171,11 +174,6 @@ impl Snapshots {
         self.pending.is_some()
     }
 
-    /// Gives up the one that the driver was to take.
-    pub(super) fn skip(&mut self) {
-        self.pending = None;
-    }
-
     /// The latest one, as peers get it.
     pub(super) fn latest(&self) -> Option<(Number, Vec<Part>)> {
         self.offered.latest()
@@ -211,6 +209,46 @@ impl Executive {
         out.push(Output::TakeSnapshot { number });
     }
 
+    /// The driver cannot take a snapshot. Without one the log would grow for ever, so this device
+    /// asks the leader for its latest. If that is lost, it asks again when the next one is due.
+    pub(super) fn handle_snapshot_skipped(&mut self, out: &mut Vec<Output>) {
+        self.snapshots.pending = None;
+        let leader = self
+            .leader_hint()
+            .filter(|leader| *leader != self.config.device);
+        if let Some(leader) = leader
+            && !self.ask_for_snapshot(out)
+        {
+            self.snapshots.borrows = true;
+            let (number, offset, sum) = (self.log.last().number, 0, 0);
+            self.send(
+                leader,
+                &Message::MoreSnapshot {
+                    number,
+                    offset,
+                    sum,
+                },
+                out,
+            );
+        }
+    }
+
+    /// Whether it can use another device's snapshot of this command: to catch up, or to compact.
+    pub(super) fn can_use_snapshot(&self, number: Number) -> bool {
+        let compacts = self.snapshots.borrows && number > self.snapshots.offered.number();
+        number > self.log.last().number || compacts
+    }
+
+    /// Replaces the commands that a snapshot covers. Nothing depends on it: they are stable
+    /// already.
+    pub(super) fn compact_with(&mut self, shared: Shared, out: &mut Vec<Output>) {
+        let number = shared.last.number;
+        self.snapshots.pending = None;
+        self.save(shared, None, out);
+        self.log.compact(number, self.config.log_keep);
+        self.log.trim(number, self.config.log_keep_bytes);
+    }
+
     /// The driver has taken a snapshot.
     pub(super) fn handle_snapshot_taken(
         &mut self,
@@ -234,10 +272,7 @@ impl Executive {
             configuration: Some(pending.configuration),
             state,
         };
-        // Nothing depends on it: what it holds is stable already.
-        self.save(shared, None, out);
-        self.log.compact(number, self.config.log_keep);
-        self.log.trim(number, self.config.log_keep_bytes);
+        self.compact_with(shared, out);
     }
 
     /// Makes a snapshot, with everything else that is stable, the beginning of stable storage.
@@ -256,6 +291,7 @@ impl Executive {
             recalled: self.recalled,
         };
         let snapshot = saved.parts();
+        self.snapshots.borrows = false;
         self.snapshots.keep(number, &snapshot, self.now);
         out.push(Output::SaveSnapshot {
             token,

@@ -92,7 +92,7 @@ impl Executive {
         piece: &Bytes,
         out: &mut Vec<Output>,
     ) {
-        if number <= self.log.last().number || total > SNAPSHOT_BYTES_MAX {
+        if !self.can_use_snapshot(number) || total > SNAPSHOT_BYTES_MAX {
             self.snapshots.incoming = None;
             return;
         }
@@ -147,6 +147,8 @@ impl Executive {
         };
         if shared.last.number > self.log.last().number {
             self.install(shared, out);
+        } else if self.can_use_snapshot(shared.last.number) {
+            self.compact_with(shared, out);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::protocol::executive::bench::{Bench, bytes, command, id, messages, reply, up_to};
-use crate::protocol::executive::message::Message;
+
 use crate::protocol::executive::transfer::QUESTIONS_MAX;
 use crate::protocol::executive::{Entry, What};
 use crate::protocol::offered::SNAPSHOT_BYTES_MAX;
@@ -393,4 +393,26 @@ fn answers_come_with_a_snapshot() {
     let mut bench = Bench::new(3);
     assert!(installs(&bench.says(1, &whole)));
     assert_eq!(bench.ask(id(1)), [reply(id(1), "answer")]);
+}
+
+#[test]
+fn a_device_that_cannot_take_a_snapshot_compacts_with_that_of_the_leader() {
+    let mut bench = Bench::new(3);
+    bench.device.config.log_keep = 0;
+    let (commands, frontier) = ((1..=3).map(command).collect(), up_to(3));
+    bench.says(1, &Message::Commands { commands, frontier });
+    let ballot = Ballot::ZERO.above(Device(1));
+    bench.says(1, &Message::Confirm { ballot, round: 1 });
+    assert_eq!(
+        snapshots(&bench.says(1, &piece(2, 0, usize::MAX))),
+        (vec![], vec![])
+    );
+    assert_eq!(asked(bench.step(Input::SnapshotSkipped)), [(3, 0)]);
+    let out = bench.says(1, &piece(2, 0, usize::MAX));
+    assert_eq!(
+        (snapshots(&out), installs(&out)),
+        ((vec![], vec![2]), false)
+    );
+    let kept = [2, 3].map(|number| bench.device.issued(Number(number)).is_some());
+    assert_eq!(kept, [false, true]);
 }
