@@ -267,10 +267,7 @@ impl Session {
             let keys = self.streams.range(first..).map(|(key, _)| *key);
             let keys: Vec<StreamKey> = keys.take_while(|key| key.server == *server).collect();
             for key in keys {
-                let given_up = self
-                    .streams
-                    .remove(&key)
-                    .map(|mut stream| stream.fail_all(0));
+                let given_up = self.streams.remove(&key).map(Stream::fail_deleted);
                 for given_up in given_up.unwrap_or_default() {
                     let why = format!("{server} was deleted");
                     let error = match key.numbers {

@@ -317,6 +317,16 @@ impl Stream {
     /// Gives all requests up. Later ones belong to a new session of this generation, if any of
     /// these may have been executed and nobody else numbers them.
     pub(super) fn fail_all(&mut self, generation: u64) -> Vec<GivenUp> {
+        // A later leader may send a nested call that this one has only numbered.
+        self.give_up(generation, self.settled.is_some())
+    }
+
+    /// Gives up all requests for a server that has been deleted.
+    pub(super) fn fail_deleted(mut self) -> Vec<GivenUp> {
+        self.give_up(0, false)
+    }
+
+    fn give_up(&mut self, generation: u64, may_be_sent_later: bool) -> Vec<GivenUp> {
         self.retry_at = None;
         self.holds = false;
         let reads = std::mem::take(&mut self.reads).into_values();
@@ -343,7 +353,7 @@ impl Stream {
         });
         let changes = pending.into_iter().map(|(sequence, request)| GivenUp {
             ticket: request.ticket,
-            unknown: (request.origin == Origin::Shared || request.sent > 0)
+            unknown: (may_be_sent_later || request.origin == Origin::Shared || request.sent > 0)
                 .then_some((RequestId { session, sequence }, since)),
         });
         reads.chain(changes).collect()

@@ -32,13 +32,14 @@ fn a_call_that_another_leader_may_have_sent_is_unknown_however_it_fails() {
         &|session| refused(session, Refusal::Deleted),
         &|session| refused(session, Refusal::StateLost),
     ];
-    for fail in failures {
+    for (index, fail) in failures.into_iter().enumerate() {
         let (mut session, ticket) = nested_call(true);
         fail(&mut session);
         assert_eq!(unknown(&session, ticket), Some((request(1), 1)));
         let (mut session, ticket) = nested_call(false);
         fail(&mut session);
-        assert!(fails_plainly(&session, ticket));
+        // A later leader may send it, which matters only while the server exists.
+        assert_eq!(fails_plainly(&session, ticket), index > 0);
     }
 }
 
