@@ -207,6 +207,7 @@ impl Host {
             self.follow_keys(effects);
             for server in self.reconcile(effects) {
                 self.tell_group(server, now, effects)?;
+                self.tell_reachable(server, now, effects)?;
             }
             if self.for_host.is_empty() {
                 return Ok(());

@@ -506,7 +506,9 @@ impl Replica {
         let status = self.machine.status();
         let has_work =
             self.service.is_none() || !self.waiting.is_empty() || self.issued < status.voted.0;
-        has_work && status.role == Role::Leading && status.quorum_connected
+        // Under `protocol logical`, a method goes on while the next epoch forms.
+        let runs_on = self.entry.group.is_some() && self.service.is_none();
+        runs_on || (has_work && status.role == Role::Leading && status.quorum_connected)
     }
 
     /// The generation from which it admits new sessions of programs.

@@ -202,7 +202,7 @@ impl Host {
         }
         // Before the clocks of the others are known, a method could read one that is far ahead.
         let is_early = !self.clocks.are_known() && request.server != ServerId::DIRECTORY;
-        if is_early || (!is_nested && self.drains(request.server)) {
+        if is_early || self.drains(request.server, is_nested) {
             return Some(ToClient::Redirect {
                 request,
                 leader: None,

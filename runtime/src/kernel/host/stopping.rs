@@ -22,6 +22,8 @@ const GRACE: Duration = HEARTBEAT.saturating_mul(3);
 pub(super) struct Stopping {
     pub own: Stop,
     since: Option<Time>,
+    /// No method needs this host any more, so none may begin.
+    is_over: bool,
     others: BTreeMap<HostId, Stop>,
 }
 
@@ -55,7 +57,28 @@ impl Host {
         let calls_servers = self.options.classes.iter().any(|class| class.calls_servers);
         let may_hear_more =
             calls_servers && others.contains(&Stop::Running) && now.since(since) < GRACE;
-        !is_needed && !may_hear_more && !others.contains(&Stop::Draining)
+        self.stopping.is_over = !is_needed && !may_hear_more && !others.contains(&Stop::Draining);
+        if !self.stopping.is_over
+            && now.since(since) >= GRACE
+            && let Err(why) = self.hand_over_idle(now, effects)
+        {
+            effects.push(Effect::Fail(why));
+        }
+        self.stopping.is_over
+    }
+
+    /// Lets hosts that stay lead the idle servers whose clients this host turns away.
+    fn hand_over_idle(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
+        let stays = |host: HostId| self.stop_of(host) == Some(Stop::Running);
+        let idle = self.replicas.values().filter(|replica| {
+            replica.entry.group.is_none()
+                && replica.may_call_servers()
+                && !replica.is_busy()
+                && replica.group().into_iter().any(stays)
+        });
+        let idle: Vec<ServerId> = idle.map(|replica| replica.entry.id).collect();
+        idle.into_iter()
+            .try_for_each(|server| self.with_replica(server, now, effects, Replica::hand_over))
     }
 
     /// The progress of another host, if that is alive.
@@ -72,9 +95,10 @@ impl Host {
         replica.may_call_servers() && replica.is_busy() && !is_covered()
     }
 
-    /// Whether this server takes only nested calls here.
-    pub(super) fn drains(&self, server: ServerId) -> bool {
+    /// Whether a call of this server is turned away because the host stops.
+    pub(super) fn drains(&self, server: ServerId, is_nested: bool) -> bool {
         self.stopping.since.is_some()
+            && (!is_nested || self.stopping.is_over)
             && self
                 .replicas
                 .get(&server)

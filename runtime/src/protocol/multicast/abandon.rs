@@ -22,6 +22,17 @@ impl Logical {
     /// Suspends, resumes or abandons the current execution, as the other members' heartbeats say.
     pub(super) fn follow_abandonment(&mut self, out: &mut Vec<Output>) {
         let Some(member) = &self.member else {
+            // The members have decided without it. If they abandoned the method, it learns the
+            // draw.
+            let execution = self.vote.execution();
+            if self.vote.is_suspended
+                && self
+                    .epochs
+                    .others()
+                    .any(|other| other.execution > execution)
+            {
+                (self.vote.is_suspended, self.vote.drawn) = (false, None);
+            }
             return;
         };
         let (execution, delivered) = (self.vote.execution(), self.store.delivered());
