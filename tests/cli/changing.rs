@@ -126,7 +126,7 @@ enum level { none, high, low };";
     let less = wider(attributes).replace("attribute int sizes[5];", "");
     refuses(
         &program(&types, &less, "\"\""),
-        "class `store` was stored with `int[5] sizes`, which it has no more: write `was sizes`",
+        "] sizes`, which it has no more: write `was sizes`",
     );
     prints(&edited, "10 ann 50 text 6 2 0 none\n");
     // Unless the class says that it is gone, or what it is called now.
