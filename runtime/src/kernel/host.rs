@@ -416,13 +416,7 @@ impl Host {
         for server in servers {
             self.tell_reachable(server, now, effects)?;
         }
-        let message = self.hosts_message();
-        for client in self.clients.keys() {
-            effects.push(Effect::ToClient {
-                to: *client,
-                message: message.clone(),
-            });
-        }
+        self.greet(self.clients.keys(), effects);
         Ok(())
     }
 

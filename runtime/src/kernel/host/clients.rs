@@ -31,7 +31,24 @@ impl Host {
         if rights != Rights::All {
             self.limited.insert(client, rights);
         }
-        effects.push(to(client, self.hosts_message()));
+        self.greet([&client], effects);
+    }
+
+    /// Tells clients the hosts and the generation for new sessions. While the directory is being
+    /// opened they wait, because a server might refuse a session of a lower generation.
+    pub(super) fn greet<'c>(
+        &self,
+        clients: impl IntoIterator<Item = &'c ClientId>,
+        effects: &mut Vec<Effect>,
+    ) {
+        if !self.opening.contains(&ServerId::DIRECTORY) {
+            let message = self.hosts_message();
+            effects.extend(
+                clients
+                    .into_iter()
+                    .map(|client| to(*client, message.clone())),
+            );
+        }
     }
 
     pub(super) fn client_left(&mut self, client: ClientId, effects: &mut Vec<Effect>) {

@@ -126,6 +126,20 @@ impl Host {
         effects: &mut Vec<Effect>,
     ) -> Result<(), String> {
         self.opening.remove(&server);
+        self.start_replica(server, (stored, kept), now, effects)?;
+        if server == ServerId::DIRECTORY {
+            self.greet(self.clients.keys(), effects);
+        }
+        Ok(())
+    }
+
+    fn start_replica(
+        &mut self,
+        server: ServerId,
+        (stored, kept): (Stored, Kept),
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), String> {
         let (entry, service, class) = if server == ServerId::DIRECTORY {
             let service: Box<dyn Service> = Box::new(self.directory());
             (Arc::new(self.directory_here()), service, None)
