@@ -75,6 +75,7 @@ pub const HELP: &str = "
   --ready                  Say nothing if this host serves; else end with status 125 and why.
   --cluster FILE           In place of --data, for `backup` or `compact` on another machine: the file
                            that `invite --client` wrote. Or where hosts listen, ADDRESS,…
+  --yes                    For `rollback`: drop the data that it lists.
   --servers NAME,…         Back up only these, by the names of servers, or else of classes.
 ";
 

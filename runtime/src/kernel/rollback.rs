@@ -57,7 +57,8 @@ pub fn rollback(program: &Program, cluster: &Contact, consent: Consent) -> Resul
     let status = await_replicas(program, cluster, &access)?;
     let losses = plan(program, &status)?;
     if losses.is_empty() {
-        return Ok("nothing to drop: no replica has data that this program lacks".to_owned());
+        return Ok("nothing to drop: no replica has data that this program lacks. To go back, start the previous \
+            program on all hosts and run this command with it".to_owned());
     }
     if consent == Consent::Missing {
         let lines = losses.iter().map(|(view, loss)| describe(view, loss));
