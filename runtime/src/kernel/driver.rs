@@ -88,7 +88,7 @@ pub(super) struct Driver {
     /// Whether a worker of `runtime` runs methods that should be quick.
     worker_runs_methods: AtomicBool,
     runtime: Handle,
-    /// What one call may take of this host.
+    /// The memory and time limits of one call.
     limits: CallLimits,
     /// Methods that run on threads of their own.
     turns: Arc<Turns<Job>>,

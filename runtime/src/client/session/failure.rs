@@ -69,7 +69,7 @@ impl Session {
     }
 }
 
-/// What a request that was given up is told.
+/// The error for a request that was given up.
 pub(super) fn failed(server: ServerId, given_up: GivenUp, why: String) -> CallError {
     match given_up.unknown {
         None => CallError::ServerFailed(why),

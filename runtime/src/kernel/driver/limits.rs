@@ -1,4 +1,4 @@
-//! What one call may take of this host, as its settings and its environment say.
+//! The memory and time limits of one call, from the settings and the environment.
 
 use crate::limits::CallLimits;
 use std::env;

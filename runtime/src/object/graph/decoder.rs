@@ -27,7 +27,7 @@ pub struct Decoder<'h> {
     reader: Reader<'h>,
     heap: &'h mut Heap,
     copies: Option<Copies>,
-    /// So many objects were named and are not read yet (state encoding).
+    /// The number of objects that are referenced but not yet decoded (state encoding).
     promised: usize,
     /// Whether classes are named by definitions: else by their numbers, as in what the first
     /// release stored.
@@ -248,7 +248,7 @@ impl<'h> Decoder<'h> {
         Some(next)
     }
 
-    /// What was said of classes so far.
+    /// The class definitions decoded so far.
     fn definitions(&mut self) -> &mut Definitions {
         match &mut self.copies {
             Some(copies) => &mut copies.definitions,
@@ -308,7 +308,7 @@ impl<'h> Decoder<'h> {
         place.ok_or_else(|| Damaged::unfit(format!("`{name}` is no value of its enumeration here")))
     }
 
-    /// Which class follows, if a definition says what it was.
+    /// Decodes the stored class definition of the next object, if it has one.
     fn definition(&mut self) -> Result<Option<Arc<Definition>>, Damaged> {
         if self.is_defined {
             let definitions = match &mut self.copies {
@@ -327,7 +327,7 @@ impl<'h> Decoder<'h> {
             .ok_or_else(|| Damaged::new("an unknown class"))
     }
 
-    /// What the class was of an object that is edited, if a definition says it.
+    /// The stored class definition of an edited object, if it has one.
     pub(in crate::object) fn edited_class(
         &mut self,
         id: u64,

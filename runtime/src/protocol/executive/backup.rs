@@ -48,7 +48,7 @@ impl Backup {
         self.0.sessions.next_generation(Caller::Program)
     }
 
-    /// What stable storage holds of a new group that begins with this, at its first device. The
+    /// The initial stable storage for the first replica of a group restored from this backup. The
     /// group refuses the old sessions; `generation` is the next one of the backup's directory.
     #[must_use]
     pub fn founds(mut self, device: Device, generation: u64) -> Vec<Part> {

@@ -63,7 +63,7 @@ impl Snapshot {
         Reader::new(rest).finish().map(|()| snapshot)
     }
 
-    /// What stable storage holds at the one member of a new group that begins with this. The group
+    /// The initial stable storage for the one member of a group restored from this. The group
     /// refuses the old sessions; `generation` is the next one of the backup's directory.
     #[must_use]
     pub fn founds(mut self, generation: u64) -> Vec<Part> {
