@@ -1,5 +1,6 @@
 //! Each layer by itself. The laboratory runs them together.
 
+mod abandon;
 mod damage;
 mod epoch;
 mod link;

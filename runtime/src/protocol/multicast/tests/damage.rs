@@ -7,7 +7,7 @@ use crate::protocol::{Bytes, Device, Input, Output, Protocol, Request, RequestId
 use crate::wire::Wire;
 use std::collections::{BTreeSet, VecDeque};
 
-fn config(device: u16) -> Config {
+pub(super) fn config(device: u16) -> Config {
     let member = |device| Member {
         device: Device(device),
         incarnation: 1,
