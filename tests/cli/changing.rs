@@ -111,6 +111,8 @@ enum level { none, high, low };";
     let shown = "format (\" {} {}\", sizes[4], last->mood)";
     let edited = program(&types, &wider(attributes), shown);
     prints(&edited, "9 ann 50 text 5 2 0 none\n");
+    // A host that starts may not know that its last command is committed, so one more follows.
+    prints(&edited, "10 ann 50 text 6 2 0 none\n");
     // What does not fit is refused before anything is changed.
     let other = wider(attributes).replace("string owner", "int owner");
     let other = program(&types, &other, "\"\"").replace("\"ann\"", "1");
@@ -126,9 +128,9 @@ enum level { none, high, low };";
     let less = wider(attributes).replace("attribute int sizes[5];", "");
     refuses(
         &program(&types, &less, "\"\""),
-        "] sizes`, which it has no more: write `was sizes`",
+        "class `store` was stored with `int[5] sizes`, which it has no more: write `was sizes`",
     );
-    prints(&edited, "10 ann 50 text 6 2 0 none\n");
+    prints(&edited, "11 ann 50 text 7 2 0 none\n");
     // Unless the class says that it is gone, or what it is called now.
     let renamed = wider(attributes)
         .replace("attribute int sizes[5];", "drop sizes;")
@@ -139,8 +141,8 @@ enum level { none, high, low };";
         .replace("was keeper", "was owner")
         .replace("last->", "notes[\"x\"]->")
         .replace("last = ", "newest = ");
-    prints(&renamed, "11 ann 50 text 7 2 true\n");
     prints(&renamed, "12 ann 50 text 8 2 true\n");
+    prints(&renamed, "13 ann 50 text 9 2 true\n");
 }
 
 /// Its log holds calls: an edited method must not execute them again.
