@@ -35,6 +35,8 @@ const READY_POLL: Duration = Duration::from_millis(10);
 const END_POLL: Duration = Duration::from_millis(2);
 /// How long kernels may take to end in order.
 const END_WITHIN: Duration = Duration::from_secs(5);
+/// The same if a later run may use their data: methods that call other servers then finish first.
+const END_WITH_DATA_WITHIN: Duration = Duration::from_secs(30);
 
 /// What a cluster is made of.
 #[derive(Debug)]
@@ -69,11 +71,16 @@ pub struct Cluster {
     executable: PathBuf,
     folder: Folder,
     hosts: Vec<Host>,
+    end_within: Duration,
 }
 
 impl Cluster {
     /// Starts the kernels and waits until all of them answer.
     pub fn start(setup: Setup<'_>) -> Result<Self, Failure> {
+        let end_within = match setup.data {
+            Some(_) => END_WITH_DATA_WITHIN,
+            None => END_WITHIN,
+        };
         let folder = match setup.data {
             Some(folder) => folder,
             None => Folder::of_run(setup.cache.new_run(setup.name)?, setup.keep),
@@ -109,6 +116,7 @@ impl Cluster {
             executable,
             folder,
             hosts,
+            end_within,
         };
         let started = cluster
             .start_hosts()
@@ -177,7 +185,7 @@ impl Cluster {
         for host in &mut self.hosts {
             host.ask_to_end();
         }
-        let deadline = Instant::now() + END_WITHIN;
+        let deadline = Instant::now() + self.end_within;
         while self.hosts.iter_mut().any(Host::still_runs) {
             let hurried =
                 signals.is_some_and(|signals| signals.try_iter().any(|signal| signal != SIGCHLD));

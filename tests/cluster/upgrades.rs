@@ -2,6 +2,7 @@
 
 use crate::compiled::{EDITED, Hosts, ORIGINAL, PROTOCOLS, kill, output_of};
 use crate::harness::until;
+use cmsl_tests::Cmsl;
 use rustix::process::Signal;
 
 const ALL: [usize; 3] = [0, 1, 2];
@@ -155,4 +156,52 @@ fn the_last_member_of_caller_and_callee_finishes_its_method_at_sigterm() {
     hosts.start(last, &EDITED);
     assert_eq!(output_of(client), "executed");
     assert_eq!(hosts.says("forwarded"), "1");
+}
+
+#[test]
+fn a_host_that_drains_lets_others_lead_its_idle_servers() {
+    let mut hosts = Hosts::with_servers("executive");
+    let client = hosts.begin("relay-spin");
+    hosts.await_output("get", "1");
+    let draining = hosts.view("relay").leader;
+    let idle = (0..100).map(|number| format!("idle{number}")).find(|name| {
+        assert_eq!(hosts.says(&format!("another {name}")), "");
+        let mut servers = hosts.status().servers.into_iter();
+        servers.any(|view| view.about.name.as_ref() == Some(name) && view.leader == draining)
+    });
+    let (idle, draining) = (idle.unwrap(), usize::from(draining.unwrap().0));
+    hosts.signal(draining, Signal::TERM);
+    until("another leader", || {
+        let mut servers = hosts.status().servers.into_iter();
+        let leader = servers
+            .find(|view| view.about.name.as_ref() == Some(&idle))?
+            .leader?;
+        (usize::from(leader.0) != draining).then_some(())
+    });
+    assert_eq!(hosts.says(&format!("forward-at {idle}")), "executed");
+    let log = hosts.log(draining);
+    assert!(
+        !log.contains("stops although"),
+        "the drain was over first: {log}"
+    );
+    hosts.kill_all();
+    kill(client);
+}
+
+/// The method takes longer than `cmsl run` waits for hosts whose data is thrown away.
+#[test]
+fn a_run_that_keeps_its_data_lets_a_nested_call_finish() {
+    let folder = tempfile::tempdir().unwrap();
+    let run = |program: &std::path::Path, words: &str| {
+        let command = Cmsl::new(["run", "--hosts", "3", "--data"]);
+        let command = command.arg(folder.path()).arg(program).arg("--");
+        words
+            .split(' ')
+            .fold(command, Cmsl::arg)
+            .run()
+            .expect_status(0)
+    };
+    let _ = run(&ORIGINAL, "create executive");
+    let _ = run(&ORIGINAL, "leave 6");
+    assert_eq!(run(&EDITED, "forwarded").stdout, "1\n");
 }
