@@ -74,7 +74,8 @@ pub const HELP: &str = "
   --json                   For programs, not for people.
   --ready                  Say nothing if this host serves; else end with status 125 and why.
   --cluster FILE           In place of --data, for `backup` or `compact` on another machine: the file
-                           that `invite --client` wrote. Or where hosts listen, ADDRESS,…
+                           that `invite --client` wrote. Or where hosts listen, ADDRESS,…; if they
+                           need no keys, that also serves `abandon`, `reset-clock` and `rollback`.
   --yes                    For `rollback`: drop the data that it lists.
   --servers NAME,…         Back up only these, by the names of servers, or else of classes.
 ";

@@ -152,5 +152,15 @@ pub fn reset_clock(cluster: &Contact) -> Result<String, String> {
     if lines.is_empty() {
         lines.push("now () stands still in no server".to_owned());
     }
+    let silent = status
+        .hosts
+        .iter()
+        .filter(|host| status.answer(host.id).is_none());
+    lines.extend(silent.map(|host| {
+        format!(
+            "{} does not answer; if a server runs there alone, repeat the command when it is back",
+            host.name
+        )
+    }));
     Ok(lines.join("\n"))
 }

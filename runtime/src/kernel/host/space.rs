@@ -143,8 +143,11 @@ impl Host {
             Some(Compaction::Running { deadline }) => {
                 let replicas = self.replicas.iter();
                 let pending = replicas.filter(|(_, replica)| replica.is_compacting());
+                let is_over = !pending
+                    .clone()
+                    .any(|(_, replica)| replica.can_take_snapshot());
                 let skipped: Vec<ServerId> = pending.map(|(server, _)| *server).collect();
-                if skipped.is_empty() || now >= deadline {
+                if is_over || now >= deadline {
                     self.space.compaction = None;
                     for to in std::mem::take(&mut self.space.clients) {
                         let skipped = skipped.clone();

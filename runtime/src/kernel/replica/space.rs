@@ -144,6 +144,11 @@ impl Replica {
         self.space.compaction.is_some()
     }
 
+    /// Whether its program reads all of the state, as a snapshot requires.
+    pub(in crate::kernel) fn can_take_snapshot(&self) -> bool {
+        !self.versions.is_outdated() && !self.machine.status().needs_other_build
+    }
+
     /// Frees the memory of past commands: at once for those that the latest snapshot covers, and
     /// through a new snapshot for the others if they are larger than the state.
     pub(in crate::kernel) fn release_history(
