@@ -31,6 +31,15 @@ pub const RESET_CLOCK: u64 = READ_ONLY - 3;
 /// argument lists those that it may drop.
 pub const ROLL_BACK: u64 = READ_ONLY - 4;
 
+/// The number of no method: raises `resource_exhausted` in place of a call that a host has refused.
+/// The refusal is committed like any reply, so no other copy of that call can be executed later.
+pub(crate) const REFUSE: u64 = READ_ONLY - 5;
+
+/// Whether this is one of the numbers above, which stand for no method of the program.
+pub(crate) fn is_of_runtime(number: u64) -> bool {
+    (REFUSE..=SETTLE).contains(&number)
+}
+
 /// The number under which a method or constructor is called: it follows from the name and the types
 /// alone, so that programs of other texts mean the same by it.
 #[must_use]

@@ -12,7 +12,7 @@ pub use piece::{BackupPiece, StateHere};
 
 use crate::clock::Time;
 use crate::identity::{HostId, HostInfo, RequestId, ServerId, Standing};
-use crate::status::HostStatus;
+use crate::status::{DiskSpace, HostStatus};
 use crate::transport::KIND_MIN;
 use crate::wire::{Reader, Wire, WireError, Writer};
 use std::net::SocketAddr;
@@ -259,6 +259,8 @@ pub enum ToPeer<'a> {
         clock: Time,
         /// Its progress towards an orderly stop.
         stop: Stop,
+        /// Its disk, if that is short of space.
+        short_disk: Option<DiskSpace>,
         /// Where it is reached, if it is for the host itself to say that.
         at: Option<String>,
     },
@@ -291,6 +293,7 @@ impl<'a> ToPeer<'a> {
                 code,
                 clock,
                 stop,
+                short_disk,
                 at,
             } => {
                 to.u8(0);
@@ -301,6 +304,7 @@ impl<'a> ToPeer<'a> {
                 to.u64(code);
                 to.i64(clock.nanos());
                 to.u8(stop as u8);
+                short_disk.write(to);
                 at.write(to);
             }
             Self::NameTaken => to.u8(2),
@@ -354,6 +358,7 @@ impl<'a> ToPeer<'a> {
                     2 => Stop::Drained,
                     _ => return Err(WireError::BadTag("stop")),
                 },
+                short_disk: from.value()?,
                 at: from.value()?,
             },
             2 => Self::NameTaken,

@@ -62,7 +62,10 @@ pub use main::{
 };
 pub(crate) use parameters::append_names;
 pub use reference::{Identity, Item, Ref};
-pub(crate) use refusal::{arguments_too_large, effects_too_large, method_name, too_large};
+pub(crate) use refusal::{
+    arguments_too_large, checked_arguments, effects_too_large, method_name, refused, refusing,
+    too_large,
+};
 pub use relation::{Related, Replace};
 pub use remote::{
     Future, Futures, ServerOptions, accept, accept_within, call, delete, find_server, invoke,
@@ -234,6 +237,13 @@ pub trait Service: Send {
     /// arguments. Constructors are methods too: the first call of a blank server is one. A method
     /// that raises has changed nothing when this returns; its undo record is empty.
     fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution;
+
+    /// The reply that is stored under this request id, if there is one. `call` is the hash of the
+    /// method and its arguments. This pushes no undo record.
+    fn repeated(&self, request_id: u128, call: u64) -> Option<Execution> {
+        let _ = (request_id, call);
+        None
+    }
 
     /// Applies the delta of an execution made elsewhere.
     ///

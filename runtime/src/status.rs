@@ -109,6 +109,18 @@ pub struct DiskSpace {
     pub free_bytes: u64,
     /// Size of the file system.
     pub total_bytes: u64,
+    /// Free space that the host keeps for its own records, by refusing calls that change data.
+    pub reserve_bytes: u64,
+    /// A write is waiting for room. That also happens with free space, if a quota is used up.
+    pub is_full: bool,
+}
+
+impl DiskSpace {
+    /// Whether the disk is full, or has less free space than its reserve.
+    #[must_use]
+    pub fn is_short(self) -> bool {
+        self.is_full || self.free_bytes < self.reserve_bytes
+    }
 }
 
 /// A server as the directory knows it.

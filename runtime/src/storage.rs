@@ -21,6 +21,7 @@ mod folder;
 pub mod log;
 pub(crate) mod private;
 mod replicas;
+mod room;
 mod shared;
 mod whose;
 
@@ -33,6 +34,7 @@ pub use error::StorageError;
 pub use folder::{Folder, invitation, read_invitation, whose_file};
 pub use log::Log;
 pub use replicas::Kept;
+pub use room::Room;
 pub use whose::{FORMAT, Tenant};
 
 /// What the folders of replicas are called: this, and a number.
@@ -100,6 +102,13 @@ pub trait Store: Send {
 
 /// A snapshot that was begun.
 pub trait Snapshot: Send {
+    /// Sets aside the disk space for these parts; returns whether there is enough. Without this,
+    /// writing may fill the disk and then wait for room.
+    fn allocate(&mut self, parts: &[Part]) -> bool {
+        let _ = parts;
+        true
+    }
+
     /// Writes it, in parts that follow one another, and makes that durable, in steps between which
     /// `pause` is called.
     ///

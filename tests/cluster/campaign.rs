@@ -67,7 +67,7 @@ fn a_slow_disk_holds_nobody_up() {
 
 #[test]
 #[ignore = "needs root"]
-fn full_disks_stop_their_hosts_alone_and_lose_nothing() {
+fn full_disks_end_no_host_and_lose_nothing() {
     shown(disks::full(2, 1));
     shown(disks::full(4, 3));
 }

@@ -1,51 +1,188 @@
-//! A host whose disk is full says so and stops; nothing is lost, and it comes back when there is
+//! Hosts that run out of disk space refuse calls or wait, and go on by themselves when there is
 //! room.
 
+use crate::backup::said;
 use crate::campaigns::disks::SmallDisk;
-use crate::harness::{APPEND, Cluster, all, append, free_addresses, ledger};
-use cmsl_runtime::client::Client;
-use cmsl_runtime::identity::ServerId;
+use crate::harness::{Cluster, all, append, call, free_addresses, ledger, until};
+use crate::limits::{ADD, PROTOCOLS, PUT, call_with, greedy, put};
+use crate::members::output;
+use cmsl_runtime::call::WITH_REQUEST_ID;
+use cmsl_runtime::client::{Client, Reply, ServerSpec};
+use cmsl_runtime::identity::{Replication, ServerId};
+use cmsl_runtime::status;
+use rustix::process::Signal;
+use std::fs;
 
 const HOSTS: usize = 3;
+const RESERVE: &str = "CMSL_DISK_RESERVE_MIB";
+/// No disk has this much free space.
+const PETABYTE: &str = "1000000000";
 
-/// Appends many numbers, all in flight at once.
-fn append_many(client: &mut Client, server: ServerId, numbers: std::ops::Range<u64>) {
-    let tickets: Vec<_> = numbers
-        .map(|number| {
-            let call = number.to_le_bytes();
-            client.invoke(server, APPEND, &call).unwrap()
-        })
-        .collect();
-    for ticket in tickets {
-        assert!(!client.reply(ticket).unwrap().raised);
-        client.forget(ticket);
+fn restart_with_reserve(cluster: &mut Cluster, hosts: &[usize], mib: &str) {
+    cluster.set(RESERVE, mib);
+    for host in hosts {
+        cluster.kill(*host);
+        cluster.restart(*host);
+    }
+    cluster.all_hear();
+}
+
+/// The count that `add` has returned, or the message of its exception.
+fn count(reply: &Reply) -> Result<u8, String> {
+    match reply.raised {
+        true => Err(String::from_utf8_lossy(&reply.body).into_owned()),
+        // A result is a byte that says so, and the number.
+        false => Ok(reply.body[1]),
+    }
+}
+
+fn add(client: &mut Client, server: ServerId) -> Result<u8, String> {
+    count(&call(client, server, ADD, &[]).unwrap())
+}
+
+fn add_with_id(client: &mut Client, server: ServerId, id: u128) -> Result<u8, String> {
+    let rest = [&id.to_le_bytes()[..], &ADD.to_le_bytes()].concat();
+    count(&call(client, server, WITH_REQUEST_ID, &rest).unwrap())
+}
+
+fn await_log(cluster: &Cluster, host: usize, line: &str) {
+    until(line, || cluster.log(host).contains(line).then_some(()));
+}
+
+#[test]
+fn changes_are_refused_while_too_few_hosts_have_their_disk_reserve() {
+    let mut cluster = Cluster::start(HOSTS);
+    cluster.all_hear();
+    let mut client = cluster.client();
+    let servers = PROTOCOLS.map(|protocol| client.create(&greedy(3, protocol)).unwrap()[0]);
+    let numbers = client.create(&ledger(3)).unwrap()[0];
+    append(&mut client, numbers, 7);
+    restart_with_reserve(&mut cluster, &[0], PETABYTE);
+    for server in servers {
+        assert_eq!(add_with_id(&mut client, server, 1), Ok(1));
+    }
+    restart_with_reserve(&mut cluster, &[1, 2], PETABYTE);
+    for server in servers {
+        let why = add_with_id(&mut client, server, 2).unwrap_err();
+        assert!(
+            why.contains("greedy: add was not executed, because host host1 has "),
+            "{why}"
+        );
+        assert!(
+            why.contains(" of free disk space and a reserve of "),
+            "{why}"
+        );
+        assert_eq!(
+            add_with_id(&mut client, server, 1),
+            Ok(1),
+            "a repeated request id"
+        );
+    }
+    assert_eq!(all(&mut client, numbers), [7], "a read");
+    let in_memory = ServerSpec {
+        durable: false,
+        ..greedy(1, Replication::Executive)
+    };
+    let in_memory = client.create(&in_memory).unwrap()[0];
+    assert_eq!(add(&mut client, in_memory), Ok(1));
+    let text = status::ask(&cluster.addresses).unwrap().to_text();
+    assert!(text.contains("free, below the reserve of "), "{text}");
+    assert!(cluster.log(0).contains("the disk is nearly full"));
+    restart_with_reserve(&mut cluster, &[0, 1, 2], "0");
+    for server in servers {
+        assert_eq!(
+            add_with_id(&mut client, server, 2),
+            Ok(2),
+            "the id is unused"
+        );
+        assert_eq!(add(&mut client, server), Ok(3));
+    }
+}
+
+/// Hosts whose disks have 8 MiB each.
+fn with_small_disks(hosts: usize) -> (Cluster, Vec<SmallDisk>) {
+    let mut cluster = Cluster::prepare(free_addresses(hosts), Vec::new());
+    let disk = |host| SmallDisk::at(&cluster.data(host)).expect("root mounts a file system");
+    let disks: Vec<SmallDisk> = (0..hosts).map(disk).collect();
+    disks.iter().for_each(|disk| disk.resize("8m"));
+    (0..hosts).for_each(|host| cluster.restart(host));
+    cluster.all_hear();
+    (cluster, disks)
+}
+
+/// Fills the disk of a host, as another program might.
+fn fill(cluster: &Cluster, host: usize) {
+    fs::write(cluster.data(host).join("filler"), vec![0; 8 << 20]).unwrap_err();
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_host_with_a_full_disk_lets_others_go_on_and_catches_up_without_a_restart() {
+    for protocol in PROTOCOLS {
+        let (mut cluster, _disks) = with_small_disks(HOSTS);
+        let mut client = cluster.client();
+        let server = client.create(&greedy(3, protocol)).unwrap()[0];
+        let full = match protocol {
+            Replication::Executive => cluster.leader(server),
+            Replication::Logical => 0,
+        };
+        fill(&cluster, full);
+        for expected in 1..10 {
+            put(&mut client, server, &"a".repeat(10_000));
+            assert_eq!(add(&mut client, server), Ok(expected));
+        }
+        await_log(&cluster, full, "the disk is full");
+        let later = client.create(&greedy(3, protocol)).unwrap()[0];
+        assert_eq!(add(&mut client, later), Ok(1));
+        fs::remove_file(cluster.data(full).join("filler")).unwrap();
+        await_log(&cluster, full, "the disk has room again");
+        cluster.converged(server, HOSTS);
+        cluster.converged(later, HOSTS);
+        (0..HOSTS).for_each(|host| cluster.kill(host));
+        (0..HOSTS).for_each(|host| cluster.restart(host));
+        assert_eq!(add(&mut client, server), Ok(10));
+        cluster.converged(server, HOSTS);
     }
 }
 
 #[test]
 #[ignore = "needs root"]
-fn a_full_disk_stops_its_host_with_a_line_and_loses_nothing() {
-    let mut cluster = Cluster::prepare(free_addresses(HOSTS), Vec::new());
-    let disk = SmallDisk::at(&cluster.data(0)).expect("root mounts a file system");
-    (0..HOSTS).for_each(|host| cluster.restart(host));
-    let mut client = cluster.client_beside(0);
-    let server = client.create(&ledger(3)).unwrap()[0];
-    let mut next = 0;
-    while cluster.runs(0) {
-        append_many(&mut client, server, next..next + 200);
-        next += 200;
-    }
-    assert!(!cluster.ended(0).success());
-    let log = cluster.log(0);
-    let line = log.lines().last().unwrap();
-    assert!(line.contains("the disk is full"), "{log}");
-    assert!(line.contains(cluster.data(0).to_str().unwrap()), "{log}");
-    assert!(!log.contains("panicked"), "{log}");
-    // The others go on.
-    append(&mut client, server, next);
-    next += 1;
-    disk.grow();
-    cluster.restart(0);
-    cluster.converged(server, HOSTS);
-    assert_eq!(all(&mut client, server), (0..next).collect::<Vec<_>>());
+fn a_server_that_fills_its_only_disk_is_refused_until_there_is_room() {
+    let (cluster, disks) = with_small_disks(1);
+    let mut client = cluster.client();
+    let server = client.create(&greedy(1, Replication::Executive)).unwrap()[0];
+    put(&mut client, server, &"a".repeat(900_000));
+    fs::write(cluster.data(0).join("filler"), vec![0; 6600 << 10]).unwrap();
+    await_log(&cluster, 0, "the disk is nearly full");
+    let refused = call_with(&mut client, server, PUT, &"b".repeat(900_000)).unwrap();
+    assert!(
+        count(&refused)
+            .unwrap_err()
+            .contains("a reserve of 1.0 MiB")
+    );
+    let data = cluster.data(0);
+    let compact = || output(&["compact", "--data", data.to_str().unwrap()]);
+    let without_room = said(&compact());
+    assert!(
+        without_room.contains(&format!("except {server};")),
+        "{without_room}"
+    );
+    await_log(&cluster, 0, "no room for a snapshot");
+    disks[0].resize("16m");
+    await_log(&cluster, 0, "the disk has room again");
+    assert_eq!(add(&mut client, server), Ok(1));
+    assert!(compact().status.success());
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_host_that_waits_for_room_ends_at_sigterm() {
+    let (mut cluster, _disks) = with_small_disks(HOSTS);
+    let mut client = cluster.client();
+    let server = client.create(&greedy(3, Replication::Logical)).unwrap()[0];
+    fill(&cluster, 0);
+    put(&mut client, server, &"a".repeat(10_000));
+    await_log(&cluster, 0, "the disk is full");
+    cluster.signal(0, Signal::TERM);
+    assert!(cluster.ended(0).success());
 }

@@ -1,5 +1,6 @@
 //! Calls that take all they can get: they end by an exception, and nothing else does.
 
+use crate::compiled::Hosts;
 use crate::harness::{Cluster, append, call, ledger};
 use cmsl_runtime::call::method;
 use cmsl_runtime::client::{CallError, Client, Reply, ServerSpec};
@@ -117,4 +118,14 @@ fn a_call_that_takes_too_much_raises_and_ends_no_host() {
     assert_eq!(cluster.view(greedy).unwrap().leader_changes, changes);
     assert!((0..3).all(|host| cluster.runs(host)));
     cluster.converged(greedy, 3);
+}
+
+#[test]
+fn arguments_that_exceed_a_message_are_refused_with_their_method() {
+    let said = Hosts::with_servers("executive").says("oversize");
+    assert!(
+        said.starts_with("raised: counter: take was called with 3145"),
+        "{said}"
+    );
+    assert!(said.ends_with("the limit of one call is 1 MiB"), "{said}");
 }

@@ -94,6 +94,11 @@ fn a_rollback_names_and_drops_what_was_added() {
         assert_contains(&listed.stdout, &lost);
         assert_contains(&hosts.status().to_text(), &["kernel rollback"]);
         hosts.await_log("kernel rollback");
+        let text = hosts.status().to_text();
+        assert!(
+            !text.contains("state busy") && !text.contains("no leader"),
+            "{text}"
+        );
 
         restart(&mut hosts, &LATER);
         assert_eq!(says(&hosts, &LATER, "show"), "3 3 low 2 false 5000");

@@ -212,6 +212,12 @@ fn peers() -> Vec<Vec<u8>> {
         code: 5,
         clock: Time::from_nanos(6),
         stop: Stop::Draining,
+        short_disk: Some(cmsl_runtime::status::DiskSpace {
+            free_bytes: 7,
+            total_bytes: 900,
+            reserve_bytes: 80,
+            is_full: true,
+        }),
         at: Some("a.example:4000".to_owned()),
     });
     let state = encoded(ToPeer::State(Box::new(StateMark {

@@ -30,7 +30,7 @@ impl Emitter<'_> {
             let text = string(&condition.text);
             rust!((#hash, #text))
         });
-        let lists: [(&str, Vec<Tokens>); 7] = [
+        let lists: [(&str, Vec<Tokens>); 8] = [
             ("with", attributes.collect()),
             ("formerly", former.collect()),
             ("renamed", self.former_names(id)),
@@ -38,6 +38,7 @@ impl Emitter<'_> {
             ("with_inverses", inverses.collect()),
             ("with_invariants", invariants.collect()),
             ("with_parameters", self.parameter_names(id)),
+            ("with_calls", self.call_names(id)),
         ];
         let lists = lists.into_iter().filter(|(_, items)| !items.is_empty());
         let lists = lists.map(|(method, items)| {
@@ -53,6 +54,27 @@ impl Emitter<'_> {
     pub(super) fn former_names(&self, id: ClassId) -> Vec<Tokens> {
         let names = self.program.class(id).was.iter().map(|name| string(name));
         names.map(|name| rust!(#name)).collect()
+    }
+
+    /// The constructors and public methods of a server class: the name and the number of each.
+    fn call_names(&self, id: ClassId) -> Vec<Tokens> {
+        let program = self.program;
+        let class = program.class(id);
+        if class.kind != ClassKind::Server {
+            return Vec::new();
+        }
+        let entry = |name: &str, owner: ClassId, call| {
+            let (name, path) = (string(name), self.class_path(owner, class.module));
+            rust!((#name, #path::#call))
+        };
+        let constructors = class.constructors.iter();
+        let constructors =
+            constructors.map(|&made| entry(&class.name, id, self.constructor_call(made)));
+        let methods = program.public_methods(id).into_iter().map(|method| {
+            let declared = program.method(method);
+            entry(&declared.name, declared.class, self.method_call(method))
+        });
+        constructors.chain(methods).collect()
     }
 
     /// The parameter names of each call of a server class that has at least two. They are those of

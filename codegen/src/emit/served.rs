@@ -117,16 +117,6 @@ impl Emitter<'_> {
                 rust!((#name, #call))
             });
         let queries = commas(queries);
-        let constructors = class.constructors.iter().map(|&id| {
-            let (name, call) = (string(&class.name), self.constructor_call(id));
-            rust!((#name, #path::#call))
-        });
-        let methods = self.program.public_methods(id).into_iter().map(|id| {
-            let name = string(&self.program.method(id).name);
-            let call = self.call_path(id);
-            rust!((#name, #call))
-        });
-        let calls = commas(constructors.chain(methods));
         let methods = self.program.public_methods(id).into_iter();
         let open = methods.filter(|&id| calls_servers && !self.program.method(id).reads_only());
         let first_calls = commas(open.map(|id| {
@@ -143,7 +133,7 @@ impl Emitter<'_> {
                 unreplicable: #unreplicable,
                 blank: || ServerObject::<#path>::boxed(&CODE),
                 queries: &[#queries],
-                calls: &[#calls],
+                calls: #path::INFO.calls,
                 first_calls: &[#first_calls],
             }
         }

@@ -267,7 +267,7 @@ impl Node {
         lacks.map_or(Ok(()), |why| Err(HostError::of(&self.name, why)))
     }
 
-    /// Waits until the host fails, for example by a full disk. The process goes on then, and its
+    /// Waits until the host fails, for example by a disk error. The process goes on then, and its
     /// calls go to the other hosts.
     pub async fn failed(&self) -> HostError {
         match self.kernel.ended().await {

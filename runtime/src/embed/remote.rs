@@ -8,7 +8,7 @@ use super::sessions::Request;
 use crate::client::Reply;
 use crate::object::{
     ARGUMENT_BYTES_MAX, Class, ClassInfo, Context, Encoder, Outcome, Predefined, Raised, Ref,
-    append_names, arguments_too_large, decode_reply_with, delete, is_refusal,
+    append_names, arguments_too_large, checked_arguments, decode_reply_with, delete, is_refusal,
 };
 use crate::value::Value;
 use std::fmt;
@@ -50,8 +50,10 @@ impl Arguments<'_> {
             let mut arguments = Arguments { out, cx };
             write(&mut arguments)?;
             let Arguments { out, cx } = arguments;
-            let mut bytes = cx.heap().encode(out).map_err(Raised::resource_exhausted)?;
-            append_names(&mut bytes, class(cx).as_ref(), number);
+            let class = class(cx);
+            let checked = checked_arguments(class.as_ref(), number, cx.heap().encode(out));
+            let mut bytes = checked.map_err(Raised::resource_exhausted)?;
+            append_names(&mut bytes, class.as_ref(), number);
             Ok(bytes)
         });
         encoded.map_err(Raised::of_the_runtime)

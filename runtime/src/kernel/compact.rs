@@ -55,7 +55,8 @@ fn compact_host(host: &HostInfo, access: &Access) -> Result<String, String> {
     }
     let skipped: Vec<String> = skipped.iter().map(ToString::to_string).collect();
     Err(format!(
-        "{done}, except {}; `status` shows whether a replica lags, cannot read the state, or still runs a method",
+        "{done}, except {}; `status` shows whether the disk lacks room for a snapshot, or a replica lags, \
+         cannot read the state, or still runs a method",
         skipped.join(", ")
     ))
 }

@@ -90,6 +90,8 @@ pub(super) struct Driver {
     runtime: Handle,
     /// The memory and time limits of one call.
     limits: CallLimits,
+    /// The reserve of free disk space, unless it is the default.
+    disk_reserve: Option<u64>,
     /// Methods that run on threads of their own.
     turns: Arc<Turns<Job>>,
     /// Threads for methods that have exceeded their memory limit.
@@ -106,6 +108,8 @@ struct Core {
     stores: BTreeMap<ServerId, StoreId>,
     /// Servers whose stores are being closed, to be opened again perhaps.
     closing: BTreeSet<ServerId>,
+    /// Servers for whose snapshot there was no room, since their last compaction began.
+    without_room: BTreeSet<ServerId>,
     /// Hosts under whose name a second process was turned away since the first connected.
     turned_away: BTreeSet<HostId>,
     /// Methods that may run on the thread which finds them.
@@ -125,6 +129,7 @@ impl Core {
             replies: Replies::default(),
             stores: BTreeMap::new(),
             closing: BTreeSet::new(),
+            without_room: BTreeSet::new(),
             turned_away: BTreeSet::new(),
             ready: Vec::new(),
             scheduled: Time::NEVER,

@@ -7,6 +7,7 @@
 mod agreement;
 mod belonging;
 mod clients;
+mod disks;
 mod events;
 mod groups;
 mod members;
@@ -34,6 +35,7 @@ use crate::protocol::{Device, Input};
 use crate::transport::{Listed, Rights};
 use belonging::Told;
 pub use clients::ListedReplica;
+use disks::Disks;
 pub use events::{Effect, Event};
 pub use members::{Peer, Stranger};
 use noticed::Seen;
@@ -127,6 +129,7 @@ pub struct Host {
     record: Record,
     stopping: Stopping,
     space: Space,
+    disks: Disks,
 }
 
 impl Host {
@@ -176,6 +179,7 @@ impl Host {
             clocks,
             stopping: Stopping::default(),
             space: Space::default(),
+            disks: Disks::default(),
         };
         host.show_hosts();
         host.listed = host.keys();
@@ -251,6 +255,7 @@ impl Host {
             }
             Event::HandOver => self.hand_over(now, effects),
             Event::Tick => self.tick(now, effects),
+            Event::Disk(space) => self.disk_measured(space, now, effects),
             Event::Executed { finished, took } => {
                 let server = finished.server;
                 self.with_replica(server, now, effects, |replica, around| {
@@ -339,27 +344,23 @@ impl Host {
                 incarnation,
                 owners,
                 standing,
-                program,
+                program: fingerprint,
                 code,
                 clock,
                 stop,
+                short_disk,
                 at,
             } => {
                 self.stopping.heard(from, stop);
+                self.disks.heard(from, short_disk);
                 self.peer_clock(from, clock, now, effects)?;
                 changed |= at.is_some_and(|at| self.peer_is_at(from, &at, effects));
                 self.peer_stands(from, standing);
                 owners
                     .into_iter()
                     .for_each(|session| self.presence.seen(session, now));
-                changed |= self.membership.lives(
-                    from,
-                    incarnation,
-                    ProgramId {
-                        fingerprint: program,
-                        code,
-                    },
-                );
+                let program = ProgramId { fingerprint, code };
+                changed |= self.membership.lives(from, incarnation, program);
             }
             ToPeer::Group { server, message } => {
                 let input = Input::Message {
@@ -500,6 +501,7 @@ impl Host {
             program: self.program,
             assumes_unchanged: self.options.assumes_unchanged,
             has_run: self.record.has_run(),
+            is_disk_full: self.disks.is_full(),
         };
         operation(replica, &mut around)
     }

@@ -10,7 +10,7 @@ mod replay;
 pub use gate::StepGate;
 
 use super::replica::ClientId;
-use crate::call::{Call, SETTLE};
+use crate::call::{Call, REFUSE, SETTLE};
 
 use crate::identity::ServerId;
 use crate::limits::{CallLimits, Interrupt};
@@ -150,6 +150,9 @@ impl Job {
             }
             _ if self.outcome == Outcome::LeftOpen => (0, self.instead(Vec::new())),
             Ok(call) if call.method() == SETTLE => return self.settle(),
+            Ok(call) if call.method() == REFUSE => {
+                (REFUSE, object::refused(self.service.as_mut(), &call))
+            }
             Ok(call) => (call.method(), self.execute_interruptibly(&call)),
             Err(_) => (0, self.service.execute(&[], &self.environment)),
         };

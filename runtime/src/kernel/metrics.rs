@@ -51,6 +51,13 @@ impl SystemFigures {
             metric("cmsl_disk_free_bytes", "gauge", means, disk.free_bytes);
             let means = "Size of the file system of the data folder.";
             metric("cmsl_disk_total_bytes", "gauge", means, disk.total_bytes);
+            let means = "Free space below which the host refuses calls that change data.";
+            metric(
+                "cmsl_disk_reserve_bytes",
+                "gauge",
+                means,
+                disk.reserve_bytes,
+            );
         }
         let (lines, prints) = (self.dropped_log_lines, self.dropped_prints);
         let means = "Log lines dropped because their reader did not keep up.";

@@ -73,6 +73,8 @@ pub(super) struct Surroundings<'a> {
     pub assumes_unchanged: bool,
     /// This program has run on the data of this host before.
     pub has_run: bool,
+    /// A write of this host is waiting for room on its disk.
+    pub is_disk_full: bool,
 }
 
 /// A sequence of seeds that follows from the first (splitmix64).
@@ -244,6 +246,7 @@ impl Replica {
         self.distribute(around, &mut inner);
         self.perform(around, &mut inner)?;
         self.has_begun(around)?;
+        self.note_disk(around, &mut inner);
         self.drain(inner, around)
     }
 

@@ -180,14 +180,13 @@ pub fn answer<T: Value>(value: &T, cx: &Context) -> Outcome<Answer> {
     }
 }
 
-#[track_caller]
-pub(crate) fn encode_arguments(arguments: &impl Arguments, cx: &Context) -> Outcome<Vec<u8>> {
+pub(crate) fn encode_arguments(
+    arguments: &impl Arguments,
+    cx: &Context,
+) -> Result<Vec<u8>, String> {
     let mut encoder = Encoder::copy(cx.heap());
     arguments.write_all(&mut encoder);
-    match cx.heap().encode(encoder) {
-        Ok(bytes) => Ok(bytes),
-        Err(why) => Err(Raised::resource_exhausted(why)),
-    }
+    cx.heap().encode(encoder)
 }
 
 /// The encoded exception; one that cannot be copied goes as its class and message alone.

@@ -111,6 +111,8 @@ pub struct ClassInfo {
     pub invariants: &'static [(u64, &'static str)],
     /// For a server class, the parameter names of each call that has at least two.
     pub parameters: &'static [(u64, &'static [&'static str])],
+    /// For a server class, the names of its constructors and public methods, with their numbers.
+    pub calls: &'static [(&'static str, u64)],
 }
 
 impl ClassInfo {
@@ -127,6 +129,7 @@ impl ClassInfo {
             inverses: &[],
             invariants: &[],
             parameters: &[],
+            calls: &[],
         }
     }
 
@@ -179,6 +182,12 @@ impl ClassInfo {
         parameters: &'static [(u64, &'static [&'static str])],
     ) -> ClassInfo {
         ClassInfo { parameters, ..self }
+    }
+
+    /// The same, with these constructors and public methods.
+    #[must_use]
+    pub const fn with_calls(self, calls: &'static [(&'static str, u64)]) -> ClassInfo {
+        ClassInfo { calls, ..self }
     }
 }
 

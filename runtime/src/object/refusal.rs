@@ -1,16 +1,27 @@
 //! The messages of calls that exceed a limit. They name the method, the size and the limit.
 //!
-//! A call that all replicas execute keeps the shorter messages of release 0.2.0. Its reply can
-//! become part of the state, and must come out the same when the call is executed again from a log.
+//! A call that is replayed from a `logical` log of release 0.2.0 keeps the shorter messages of that
+//! release. Its reply can be part of the state, and must come out the same at every replica.
 
 use super::call::described;
+use super::class::ClassInfo;
 use super::exception::{Cause, Position, Predefined, Raised};
-use super::{ARGUMENT_BYTES_MAX, EFFECT_BYTES_MAX, Environment};
+use super::graph::MESSAGE_BYTES_MAX;
+use super::replies::identify;
+use super::{
+    ARGUMENT_BYTES_MAX, EFFECT_BYTES_MAX, Environment, Execution, Executors, Service, Verdict,
+    parameters,
+};
+use crate::call::{Call, REFUSE, WITH_REQUEST_ID};
 use crate::limits::Exceeded;
+use std::fmt::Display;
+
+/// Beginning of the message of a copy that was stopped for its size.
+const TOO_LONG: &str = "a message of more than";
 
 /// Beginnings of the messages that are raised where the running method is not known.
 const UNNAMED: [&str; 3] = [
-    "a message of more than",
+    TOO_LONG,
     "the changes of one command",
     "a method that calls servers may learn",
 ];
@@ -29,8 +40,35 @@ fn called(call: &[u8], environment: &Environment) -> &'static str {
     method_name(environment.calls, number)
 }
 
+fn is_legacy(environment: &Environment) -> bool {
+    environment.limits.is_counted && environment.timing.executors == Executors::Any
+}
+
+/// Checks that the encoded arguments of a call fit into a message. The server refuses smaller ones
+/// that exceed its limit.
+///
+/// # Errors
+/// A message that names the method if they are too large, and otherwise that of `encoded`.
+pub(crate) fn checked_arguments(
+    class: Option<&ClassInfo>,
+    number: u64,
+    encoded: Result<Vec<u8>, String>,
+) -> Result<Vec<u8>, String> {
+    let Some(class) = class else { return encoded };
+    let too_large = |size: &dyn Display| {
+        arguments_too_large(class.name, method_name(class.calls, number), size)
+    };
+    match encoded {
+        Ok(bytes) if bytes.len() > MESSAGE_BYTES_MAX => Err(too_large(&bytes.len())),
+        Err(why) if why.starts_with(TOO_LONG) => {
+            Err(too_large(&format_args!("more than {MESSAGE_BYTES_MAX}")))
+        }
+        other => other,
+    }
+}
+
 /// The message for a call whose arguments have this size.
-pub(crate) fn arguments_too_large(class: &str, method: &str, bytes: usize) -> String {
+pub(crate) fn arguments_too_large(class: &str, method: &str, bytes: impl Display) -> String {
     format!(
         "{class}: {method} was called with {bytes} bytes of arguments; the limit of one call is {} MiB",
         ARGUMENT_BYTES_MAX >> 20
@@ -47,7 +85,7 @@ pub(crate) fn effects_too_large(method: &str, bytes: usize) -> String {
 
 /// The reply of a call whose result and changes have this size together.
 pub(crate) fn too_large(call: &[u8], bytes: usize, environment: &Environment) -> Vec<u8> {
-    let why = if environment.limits.is_counted {
+    let why = if is_legacy(environment) {
         "the method changes, or returns, more than one command may hold".to_owned()
     } else {
         effects_too_large(called(call, environment), bytes)
@@ -64,7 +102,7 @@ pub(super) fn stopped(
 ) -> Raised {
     let method = called(call, environment);
     nowhere(match exceeded {
-        Exceeded::Changes(bytes) if !environment.limits.is_counted => format!(
+        Exceeded::Changes(bytes) if !is_legacy(environment) => format!(
             "{class}: {method} changed more than {} MiB; the limit of one call is {} MiB",
             bytes >> 20,
             EFFECT_BYTES_MAX >> 20
@@ -77,14 +115,38 @@ pub(super) fn stopped(
 pub(super) fn named(class: &str, raised: Raised, call: &[u8], environment: &Environment) -> Raised {
     match raised.cause() {
         Cause::Predefined(kind @ Predefined::ResourceExhausted, why)
-            if !environment.limits.is_counted
-                && UNNAMED.iter().any(|start| why.starts_with(start)) =>
+            if !is_legacy(environment) && UNNAMED.iter().any(|start| why.starts_with(start)) =>
         {
             let why = format!("{class}: {}: {why}", called(call, environment));
             Raised::at(Cause::Predefined(*kind, why), raised.position().clone())
         }
         Cause::Predefined(..) | Cause::Object(_) | Cause::Stopped => raised,
     }
+}
+
+/// The call that stands for a refusal of `call`: [`REFUSE`], the hash of that call, and the
+/// message.
+pub(crate) fn refusing(call: &Call<'_>, why: &str) -> Vec<u8> {
+    let with_id = |id: u128| [&WITH_REQUEST_ID.to_le_bytes()[..], &id.to_le_bytes()].concat();
+    let id = call.request_id.map(with_id).unwrap_or_default();
+    let hash = identify(parameters::split(call.body).0).to_le_bytes();
+    Call::encode(&[], &[&id, &REFUSE.to_le_bytes(), &hash, why.as_bytes()])
+}
+
+/// Executes such a call. A request id that has a reply gets that, and any other stays unused.
+pub(crate) fn refused(service: &mut dyn Service, call: &Call<'_>) -> Execution {
+    let arguments = call.body.get(size_of::<u64>()..).unwrap_or_default();
+    let (hash, why) = arguments.split_first_chunk().unwrap_or((&[0; 8], &[]));
+    // An empty delta fits every state, and pushes the record that belongs to the execution.
+    let _ = service.apply(&[]);
+    let repeated = |id| service.repeated(id, u64::from_le_bytes(*hash));
+    call.request_id
+        .and_then(repeated)
+        .unwrap_or_else(|| Execution {
+            delta: Vec::new(),
+            reply: described(Predefined::ResourceExhausted, &String::from_utf8_lossy(why)),
+            verdict: Verdict::Raised,
+        })
 }
 
 /// `resource_exhausted` of no line of the program: of the method as a whole.
@@ -97,19 +159,24 @@ pub(super) fn nowhere(why: String) -> Raised {
 mod tests {
     use super::*;
     use crate::limits::CallLimits;
+    use crate::object::Timing;
 
     const CALL: [u8; 8] = crate::call::method("void fill()").to_le_bytes();
 
-    fn environment(limits: CallLimits) -> Environment {
+    fn environment(limits: CallLimits, executors: Executors) -> Environment {
         Environment {
             limits,
+            timing: Timing {
+                executors,
+                ..Timing::default()
+            },
             calls: const { &[("fill", u64::from_le_bytes(CALL))] },
             ..Environment::isolated(0, 0)
         }
     }
 
-    fn messages(limits: CallLimits) -> [String; 3] {
-        let environment = environment(limits);
+    fn messages(limits: CallLimits, executors: Executors) -> [String; 3] {
+        let environment = environment(limits, executors);
         let message = |raised: Raised| match raised.cause() {
             Cause::Predefined(_, why) => why.clone(),
             Cause::Object(_) | Cause::Stopped => panic!("it is predefined"),
@@ -135,16 +202,18 @@ mod tests {
             "store: fill changed more than 15 MiB; the limit of one call is 4 MiB",
             "store: fill: a method that calls servers may learn",
         ];
-        assert_eq!(messages(CallLimits::default()), expected);
+        assert_eq!(messages(CallLimits::default(), Executors::One), expected);
+        let all = Executors::All { is_origin: false };
+        assert_eq!(messages(CallLimits::EVERYWHERE, all), expected);
     }
 
     #[test]
-    fn a_call_that_all_replicas_execute_keeps_the_messages_of_earlier_releases() {
+    fn a_replayed_call_keeps_the_messages_of_its_release() {
         let expected = [
             "the method changes, or returns, more than one command may hold",
             "store: fill changed more than 15 MiB, the limit of one command",
             "a method that calls servers may learn",
         ];
-        assert_eq!(messages(CallLimits::EVERYWHERE), expected);
+        assert_eq!(messages(CallLimits::EVERYWHERE, Executors::Any), expected);
     }
 }

@@ -11,7 +11,7 @@ use super::exception::{Outcome, Predefined, Raised};
 use super::graph::Encoder;
 use super::parameters::append_names;
 use super::reference::{Item, Ref, Server};
-use super::{Damaged, Decoder, Host};
+use super::{Damaged, Decoder, Host, checked_arguments};
 use crate::call::directory::Replication;
 use crate::client::{CallError, Client, Model, ServerSpec, Ticket};
 use crate::identity::ServerId;
@@ -48,11 +48,18 @@ fn encode_call(
     arguments: &impl Arguments,
     cx: &Context,
 ) -> Outcome<Vec<u8>> {
-    let mut bytes = encode_arguments(arguments, cx)?;
+    let mut encoded = encode_arguments(arguments, cx);
     if !cx.is_legacy_call {
-        append_names(&mut bytes, class, number);
+        encoded = checked_arguments(class, number, encoded);
+        if let Ok(bytes) = &mut encoded {
+            append_names(bytes, class, number);
+        }
     }
-    Ok(bytes)
+    // A closure would hide the caller's position.
+    match encoded {
+        Ok(bytes) => Ok(bytes),
+        Err(why) => Err(Raised::resource_exhausted(why)),
+    }
 }
 
 /// Calls method `number` of a server and waits for the reply.

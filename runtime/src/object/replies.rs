@@ -30,7 +30,8 @@ pub(super) struct Reply {
     body: Vec<u8>,
 }
 
-fn identify(call: &[u8]) -> u64 {
+/// Identifies a method and its arguments.
+pub(super) fn identify(call: &[u8]) -> u64 {
     let mut bytes = [0; 8];
     blake3::Hasher::new()
         .update(call)
@@ -97,10 +98,11 @@ pub(super) struct Replies {
 pub(super) struct Settled(Vector<Arc<Reply>>);
 
 impl Replies {
-    /// What a call is answered without running, if its id is known.
-    pub(super) fn repeated(&self, id: u128, call: &[u8]) -> Option<Execution> {
+    /// What a call is answered without running, if its id is known. `call` [identifies](identify)
+    /// it.
+    pub(super) fn repeated(&self, id: u128, call: impl FnOnce() -> u64) -> Option<Execution> {
         let known = self.by_id.get(&id)?;
-        let (reply, raised) = if known.call == identify(call) {
+        let (reply, raised) = if known.call == call() {
             (known.body.clone(), known.raised)
         } else {
             let why = "a call with this request id was executed, with another method or other \
@@ -217,8 +219,8 @@ mod tests {
                 }));
                 replies.settle();
             }
-            assert!(replies.repeated(0, &[]).is_none());
-            assert!(replies.repeated(1, &[]).is_some());
+            assert!(replies.repeated(0, || 0).is_none());
+            assert!(replies.repeated(1, || 0).is_some());
             assert_eq!(replies.by_id.len(), kept);
         }
     }

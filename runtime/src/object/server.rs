@@ -12,7 +12,7 @@ use super::header::{Header, Headers};
 use super::parameters::{self, Names};
 use super::reference::Ref;
 use super::refusal::{named, nowhere, stopped, too_large};
-use super::replies::{Replies, Reply};
+use super::replies::{Replies, Reply, identify};
 use super::rules;
 use super::unknown::leaving;
 use super::{
@@ -108,7 +108,7 @@ impl<T: Served> ServerObject<T> {
     fn execute_once(&mut self, call: &[u8], environment: &Environment) -> Execution {
         let (call, names) = parameters::split(call);
         let id = environment.request_id;
-        if let Some(repeated) = id.and_then(|id| self.replies.repeated(id, call)) {
+        if let Some(repeated) = id.and_then(|id| self.replies.repeated(id, || identify(call))) {
             self.context.heap_mut().push_empty_record();
             self.replies.push(None);
             return repeated;
@@ -279,6 +279,10 @@ impl<T: Served> Service for ServerObject<T> {
             environment,
         );
         execution
+    }
+
+    fn repeated(&self, request_id: u128, call: u64) -> Option<Execution> {
+        self.replies.repeated(request_id, || call)
     }
 
     fn time_bound(&self) -> Option<i64> {

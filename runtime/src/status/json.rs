@@ -131,8 +131,8 @@ fn writes_json(writes: &WriteTimes) -> String {
 
 fn disk_json(disk: DiskSpace) -> String {
     format!(
-        "{{\"free_bytes\":{},\"total_bytes\":{}}}",
-        disk.free_bytes, disk.total_bytes
+        "{{\"free_bytes\":{},\"total_bytes\":{},\"reserve_bytes\":{},\"full\":{}}}",
+        disk.free_bytes, disk.total_bytes, disk.reserve_bytes, disk.is_full
     )
 }
 

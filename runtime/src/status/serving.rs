@@ -34,8 +34,11 @@ impl ClusterStatus {
         if let Some(why) = self.absence(host) {
             return Some(why.to_owned());
         }
-        if self.answer(host).is_none() {
+        let Some(answer) = self.answer(host) else {
             return Some(format!("{name} does not answer"));
+        };
+        if answer.disk.is_some_and(|disk| disk.is_full) {
+            return Some("its disk is full".to_owned());
         }
         // What is on other hosts alone is their business, and what a restart has ended does not
         // come back.

@@ -108,6 +108,15 @@ fn up(status: &ClusterStatus, answer: &HostView) -> String {
     if let Some(disk) = answer.disk {
         let (free, total) = (size_text(disk.free_bytes), size_text(disk.total_bytes));
         let _ = write!(text, ", {free} of {total} free");
+        if disk.is_full {
+            text.push_str(", writes wait for room");
+        } else if disk.is_short() {
+            let _ = write!(
+                text,
+                ", below the reserve of {}",
+                size_text(disk.reserve_bytes)
+            );
+        }
     }
     text
 }
@@ -118,6 +127,9 @@ fn availability(status: &ClusterStatus, view: &ServerView) -> String {
     match view.availability {
         Availability::Unavailable if missing.is_empty() => "unavailable".to_owned(),
         Availability::Unavailable => format!("unavailable without {missing}"),
+        Availability::NoLeader if !unreadable(view).is_empty() => {
+            "waits for another program".to_owned()
+        }
         Availability::NoLeader => "has no leader at this moment".to_owned(),
         Availability::Available => {
             let (now, declared) = (view.effective_tolerance, view.about.tolerance);
@@ -171,9 +183,11 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
             continue;
         };
         let role = role(view, *id, replica);
-        let hash = replica
-            .state_hash
-            .map_or_else(|| "busy".to_owned(), |hash| hex(&hash));
+        let hash = match replica.state_hash {
+            Some(hash) => hex(&hash),
+            None if replica.unreadable.is_some() => "unreadable".to_owned(),
+            None => "busy".to_owned(),
+        };
         let _ = writeln!(
             text,
             "    {name:width$}  {role:7}  issued {}  {round} {}  state {}{}",
@@ -283,6 +297,8 @@ mod tests {
             disk: Some(DiskSpace {
                 free_bytes: 3 << 19,
                 total_bytes: 20 << 30,
+                reserve_bytes: 64 << 20,
+                is_full: false,
             }),
             absence: (me == HOSTS[0]).then(|| "takes no part".to_owned()),
             hosts: hosts.clone(),
@@ -328,7 +344,7 @@ mod tests {
         for expected in [
             "  host1  127.0.0.1:4001  takes no part  program former, CMSL 0.1.0\n",
             "  host3  127.0.0.1:4003  does not answer\n",
-            "  host2  127.0.0.1:4002  up, slow disk: a write took 2.5 s, 1.5 MiB of 20.0 GiB free  program later, CMSL 0.1.0\n",
+            "  host2  127.0.0.1:4002  up, slow disk: a write took 2.5 s, 1.5 MiB of 20.0 GiB free, below the reserve of 64.0 MiB  program later, CMSL 0.1.0\n",
             "  directory (server 0): issued 0, unavailable without host1, host2, host3, durable",
             "  database (server 3): issued 41, tolerates 0 now of 1 (without host1, host3), durable",
             "    host1  no vote  issued 40  ballot 7  state abababababab  1 behind\n",

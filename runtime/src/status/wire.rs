@@ -68,15 +68,19 @@ impl Wire for WriteTimes {
 }
 
 impl Wire for DiskSpace {
-    const BYTES_MIN: usize = 16;
+    const BYTES_MIN: usize = 25;
     fn write(&self, to: &mut Writer) {
         to.u64(self.free_bytes);
         to.u64(self.total_bytes);
+        to.u64(self.reserve_bytes);
+        to.bool(self.is_full);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
             free_bytes: from.u64()?,
             total_bytes: from.u64()?,
+            reserve_bytes: from.u64()?,
+            is_full: from.bool()?,
         })
     }
 }

@@ -16,7 +16,7 @@ use std::thread::{self, JoinHandle};
 use super::shared::{Records, SharedLog};
 use super::{StorageError, Store};
 use crate::wire::Part;
-use saving::{Purpose, Saving};
+use saving::{Purpose, Saving, Written};
 
 /// Names a store that a [`GroupCommit`] writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -33,6 +33,9 @@ pub struct Completed {
     pub durable: Vec<(StoreId, u64)>,
     /// Stores that failed. They take nothing more, and their replicas must fall silent.
     pub failed: Vec<(StoreId, StorageError)>,
+    /// Stores whose snapshot was left out because the disk has no room for it. Their logs are
+    /// whole.
+    pub without_room: Vec<StoreId>,
 }
 
 /// The thread, and the queue before it.
@@ -71,8 +74,8 @@ enum Request {
         purpose: Purpose,
     },
     AfterCompactions(Box<dyn FnOnce() + Send>),
-    /// The snapshot that was begun is written.
-    Saved(Result<(), StorageError>),
+    /// The work on the snapshot that was begun is over.
+    Saved(Result<Written, StorageError>),
     Remove(Box<dyn FnOnce() + Send>),
 }
 
@@ -298,6 +301,9 @@ impl<F: FnMut(Completed)> Writer<F> {
                     })
                 }
                 Request::Saved(written) => {
+                    if written == Ok(Written::Nothing) {
+                        completed.without_room.push(id);
+                    }
                     let touched = touched.entry(id).or_default();
                     self.end_snapshot(id, written, touched, &mut requests)
                 }

@@ -75,6 +75,11 @@ pub trait DiskFile: Send {
     /// # Errors
     /// The operating system's.
     fn truncate(&mut self, bytes: u64) -> io::Result<()>;
+    /// Sets aside space for this many bytes in an empty file; returns false if the disk lacks it.
+    fn allocate(&mut self, bytes: u64) -> bool {
+        let _ = bytes;
+        true
+    }
     /// Gives back the room of a file that has no name any more, in steps between which `pause` is
     /// called: many blocks at once would hold up all other writes.
     fn free(&mut self, pause: &mut dyn FnMut()) {

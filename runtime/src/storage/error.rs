@@ -88,7 +88,7 @@ impl fmt::Display for StorageError {
             Self::Io {
                 action,
                 path,
-                kind: io::ErrorKind::StorageFull,
+                kind: io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded,
                 ..
             } => {
                 write!(

@@ -7,7 +7,7 @@
 //! over when a kernel is killed.
 
 use std::fs::{self, File, Metadata, TryLockError};
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,7 +17,7 @@ use super::descriptors::Descriptors;
 use super::disk::{Disk, RealDisk};
 use super::replicas::{Kept, Replicas};
 use super::whose::{self, Stored, Tenant};
-use super::{Log, Owner, Recovered, StorageError, log_name};
+use super::{Log, Owner, Recovered, Room, StorageError, log_name};
 use super::{private, shared};
 use crate::identity::{Facts, Known, Standing, read_key_file};
 
@@ -32,6 +32,7 @@ pub struct Folder {
     began: u64,
     replicas: Mutex<Replicas>,
     descriptors: Arc<Descriptors>,
+    room: Arc<Room>,
     _lock: File,
 }
 
@@ -64,6 +65,7 @@ impl Folder {
         for name in logs.into_iter().filter(|_| converts) {
             begun.extend(has_log(&path.join(&name), &descriptors)?.then_some(name));
         }
+        let room = Arc::<Room>::default();
         let folder = Self {
             // The process may change its working directory.
             path: std::path::absolute(path).map_err(failed("find", path))?,
@@ -72,8 +74,9 @@ impl Folder {
             began: found
                 .and_then(|stored| stored.began.or(stored.place))
                 .unwrap_or(place),
-            replicas: Mutex::new(Replicas::open(path, place, &begun)?),
+            replicas: Mutex::new(Replicas::open(path, place, &begun, Arc::clone(&room))?),
             descriptors: Arc::new(descriptors),
+            room,
             _lock: lock,
         };
         let standing = match found {
@@ -223,11 +226,14 @@ impl Folder {
         // One that was left there may be open to others.
         let _ = fs::remove_file(&beside);
         let create = || private::file().create_new(true).open(&beside);
-        let mut file = self.descriptors.run(create).map_err(failed("create"))?;
-        file.write_all(text.as_bytes()).map_err(failed("write"))?;
+        let file = self.room.run(|| self.descriptors.run(create));
+        let file = file.map_err(failed("create"))?;
+        let written = self.room.write_all(&file, text.as_bytes());
+        written.map_err(failed("write"))?;
         file.sync_all().map_err(failed("sync"))?;
         self.descriptors.close(file);
-        fs::rename(&beside, &path).map_err(failed("rename"))?;
+        let renamed = self.room.run(|| fs::rename(&beside, &path));
+        renamed.map_err(failed("rename"))?;
         self.sync().map_err(failed("sync the folder of"))
     }
 
@@ -240,7 +246,8 @@ impl Folder {
     }
 
     fn disk(&self, path: PathBuf) -> Box<dyn Disk> {
-        Box::new(RealDisk::sharing(path, Arc::clone(&self.descriptors)))
+        let (descriptors, room) = (Arc::clone(&self.descriptors), Arc::clone(&self.room));
+        Box::new(RealDisk::sharing(path, descriptors, room))
     }
 
     fn replicas(&self) -> MutexGuard<'_, Replicas> {
@@ -259,6 +266,12 @@ impl Folder {
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// The operations that wait for space on its disk.
+    #[must_use]
+    pub fn room(&self) -> &Room {
+        &self.room
     }
 
     /// Opens a replica's log, or begins one, and says what is kept there of what the replica
@@ -288,7 +301,8 @@ impl Folder {
             }
         }
         if !path.is_dir() {
-            private::create_folder(&path).map_err(failed("create"))?;
+            let created = self.room.run(|| private::create_folder(&path));
+            created.map_err(failed("create"))?;
             self.sync().map_err(failed("sync the folder of"))?;
         }
         let owner = Owner { cluster, replica };

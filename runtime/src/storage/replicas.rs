@@ -5,12 +5,13 @@
 //! of it, which may be older than its votes. Lines are only added; the last one about a replica
 //! counts.
 
-use super::{StorageError, private};
+use super::{Room, StorageError, private};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 const NAME: &str = "replicas";
 const LOST: &str = "lost";
@@ -42,6 +43,7 @@ enum Line {
 pub(super) struct Replicas {
     path: PathBuf,
     file: File,
+    room: Arc<Room>,
     lines: BTreeMap<String, Line>,
     /// Where the data folder is.
     place: u64,
@@ -50,7 +52,12 @@ pub(super) struct Replicas {
 impl Replicas {
     /// Reads the lines, without those about replicas that are gone. `known` are replicas of which
     /// the first release left data and no lines.
-    pub(super) fn open(folder: &Path, place: u64, known: &[String]) -> Result<Self, StorageError> {
+    pub(super) fn open(
+        folder: &Path,
+        place: u64,
+        known: &[String],
+        room: Arc<Room>,
+    ) -> Result<Self, StorageError> {
         let path = folder.join(NAME);
         let failed =
             |action, error: &io::Error| StorageError::io(action, path.display().to_string(), error);
@@ -84,6 +91,7 @@ impl Replicas {
         Ok(Self {
             path,
             file,
+            room,
             lines,
             place,
         })
@@ -142,8 +150,8 @@ impl Replicas {
     }
 
     fn write(&mut self, text: &str) -> Result<(), StorageError> {
-        self.file
-            .write_all(text.as_bytes())
+        self.room
+            .write_all(&self.file, text.as_bytes())
             .and_then(|()| self.file.sync_data())
             .map_err(|error| StorageError::io("write", self.path.display().to_string(), &error))
     }

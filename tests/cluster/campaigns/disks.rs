@@ -99,9 +99,9 @@ impl SmallDisk {
         mounted.then(|| Self(folder.to_owned()))
     }
 
-    /// Makes room.
-    pub fn grow(&self) {
-        assert!(mount("remount,size=64m", &self.0));
+    /// Changes its size, given as for `mount`.
+    pub fn resize(&self, size: &str) {
+        assert!(mount(&format!("remount,size={size}"), &self.0));
     }
 }
 
@@ -119,9 +119,9 @@ fn mount(options: &str, folder: &Path) -> bool {
     output.is_ok_and(|output| output.status.success())
 }
 
-/// F7: the disk of each host in turn is full, then those of all. A kernel without room ends with a
-/// line that says so, also when it is started again; the others go on, if they are a quorum; with
-/// some room everything is there, and what is written then is there at the next start.
+/// F7: the disk of each host in turn is full, then those of all. A host without room says so and
+/// waits; the others go on, if they are a quorum. With some room everything is there without a
+/// restart, and what is written then is there at the next start.
 #[must_use]
 pub fn full(rounds: u32, hosts: usize) -> Option<Reached> {
     let name = if hosts == 1 {
@@ -129,7 +129,7 @@ pub fn full(rounds: u32, hosts: usize) -> Option<Reached> {
     } else {
         "F7 full disks, three hosts"
     };
-    let mut reached = Reached::new(name, rounds, "ends for want of room");
+    let mut reached = Reached::new(name, rounds, "waits for room");
     for round in 0..rounds {
         let which = round as usize % (hosts + 1);
         let small: Vec<usize> = (0..hosts)
@@ -138,53 +138,27 @@ pub fn full(rounds: u32, hosts: usize) -> Option<Reached> {
         let mut cluster = Cluster::prepare(free_addresses(hosts), Vec::new());
         let disks = small.iter().map(|host| SmallDisk::at(&cluster.data(*host)));
         let disks = disks.collect::<Option<Vec<SmallDisk>>>()?;
+        // Without a reserve, no call is refused before the disk is full.
+        cluster.set("CMSL_DISK_RESERVE_MIB", "0");
         (0..hosts).for_each(|host| cluster.restart(host));
         let mut scene = Scene::with(cluster, None, hosts);
         scene.load(Manner { depth: 64, ..LIGHT });
-        if let [host] = small[..] {
-            ends_for_want_of_room(&mut scene.cluster, host);
-            if hosts > 1 {
-                reached.away.push(scene.soon_back());
-            }
-            scene.cluster.restart(host);
-            ends_for_want_of_room(&mut scene.cluster, host);
-            reached.effective.0 += 2;
-        } else {
-            reached.effective.0 += all_are_full(&mut scene.cluster, hosts);
+        // Once a majority waits, the last host may have nothing to write.
+        let expected = small.len().min(hosts - hosts / 2);
+        until("hosts without room", || {
+            let waits = |host: &&usize| scene.cluster.log(**host).contains("the disk is full");
+            (small.iter().filter(waits).count() >= expected).then_some(())
+        });
+        reached.effective.0 += expected as u64;
+        if small.len() < hosts {
+            reached.away.push(scene.soon_back());
         }
-        disks.iter().for_each(SmallDisk::grow);
-        small.iter().for_each(|host| scene.cluster.restart(*host));
+        disks.iter().for_each(|disk| disk.resize("64m"));
+        assert!((0..hosts).all(|host| scene.cluster.runs(host)));
         scene.is_healed();
         small.iter().for_each(|host| scene.cluster.kill(*host));
         small.iter().for_each(|host| scene.cluster.restart(*host));
         reached.answered += scene.end();
     }
     Some(reached)
-}
-
-/// The kernel of a host ends, and its last line says why.
-fn ends_for_want_of_room(cluster: &mut Cluster, host: usize) {
-    assert!(!cluster.ended(host).success());
-    let log = cluster.log(host);
-    let line = log.lines().last().unwrap();
-    assert!(line.contains("the disk is full"), "{log}");
-    let folder = cluster.data(host);
-    assert!(line.contains(folder.to_str().unwrap()), "{log}");
-}
-
-/// Hosts end for want of room until no quorum is left; the last one, which may have nothing to
-/// write any more, is killed. How many ended.
-fn all_are_full(cluster: &mut Cluster, hosts: usize) -> u64 {
-    let ended = until("hosts without room", || {
-        let ended: Vec<usize> = (0..hosts).filter(|host| !cluster.runs(*host)).collect();
-        (hosts - ended.len() <= hosts / 2).then_some(ended)
-    });
-    for host in 0..hosts {
-        if ended.contains(&host) {
-            ends_for_want_of_room(cluster, host);
-        } else {
-            cluster.kill(host);
-        }
-    }
-    ended.len() as u64
 }

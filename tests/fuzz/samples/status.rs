@@ -25,6 +25,8 @@ pub(super) fn status() -> HostStatus {
         disk: Some(DiskSpace {
             free_bytes: 5 << 30,
             total_bytes: 20 << 30,
+            reserve_bytes: 64 << 20,
+            is_full: false,
         }),
         me: HostId(1),
         absence: Some("away".to_owned()),

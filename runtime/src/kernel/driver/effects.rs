@@ -347,6 +347,9 @@ impl Driver {
         if let Some((_, error)) = completed.failed.first() {
             return self.fail(&error.to_string());
         }
+        if !completed.without_room.is_empty() {
+            self.lacks_room(&completed.without_room);
+        }
         let durable: Vec<(ServerId, Token)> = {
             let core = self.core();
             let find = |store: StoreId| core.stores.iter().find(|(_, known)| **known == store);

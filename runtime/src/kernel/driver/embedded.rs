@@ -158,6 +158,9 @@ fn clear_up(runtime: Runtime, running: Running, done: impl FnOnce(Result<(), Str
             connection.close();
         }
     }
+    if let Some(folder) = &driver.folder {
+        folder.room().end_waiting();
+    }
     driver.timer.notify_all();
     driver.greedy.release_threads();
     let deadline = Instant::now() + PATIENCE;

@@ -3,22 +3,95 @@
 use super::replies::send_client;
 use super::{Core, Driver};
 use crate::identity::ServerId;
+use crate::kernel::host::Event;
 use crate::kernel::replica::ClientId;
 use crate::message::ToClient;
 use crate::protocol::Token;
 use crate::status::DiskSpace;
+use crate::storage::StoreId;
+use crate::thread;
 use crate::wire::Part;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// Sets the free space, in MiB, below which calls that change data are refused.
+const RESERVE_VARIABLE: &str = "CMSL_DISK_RESERVE_MIB";
+/// The default reserve. It is at most [`RESERVE_SHARE`] of the file system.
+const RESERVE_BYTES: u64 = 64 << 20;
+const RESERVE_SHARE: u64 = 8;
+/// Pause between measurements of the free space.
+const MEASUREMENT_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The reserve that the environment sets, in bytes.
+///
+/// # Errors
+/// If its value is no number.
+pub(super) fn configured_reserve() -> Result<Option<u64>, String> {
+    let Some(text) = std::env::var_os(RESERVE_VARIABLE) else {
+        return Ok(None);
+    };
+    let text = text.to_string_lossy();
+    let mib: Result<u64, _> = text.trim().parse();
+    mib.map(|mib| Some(mib.saturating_mul(1 << 20)))
+        .map_err(|_| format!("{RESERVE_VARIABLE}: \"{text}\" is not a number of MiB"))
+}
 
 impl Driver {
     /// Space on the file system of the data folder; none without a folder, or on an error.
     pub(super) fn disk_space(&self) -> Option<DiskSpace> {
-        let system = rustix::fs::statvfs(self.folder.as_ref()?.path()).ok()?;
+        let folder = self.folder.as_ref()?;
+        // Some file systems report no sizes. Then the reserve is 0, and only a full disk is
+        // noticed.
+        let system = rustix::fs::statvfs(folder.path()).ok()?;
+        let total_bytes = system.f_blocks.saturating_mul(system.f_frsize);
+        let default = RESERVE_BYTES.min(total_bytes / RESERVE_SHARE);
         Some(DiskSpace {
             free_bytes: system.f_bavail.saturating_mul(system.f_frsize),
-            total_bytes: system.f_blocks.saturating_mul(system.f_frsize),
+            total_bytes,
+            reserve_bytes: self.disk_reserve.unwrap_or(default),
+            is_full: folder.room().is_awaited(),
         })
+    }
+
+    /// Keeps the core informed of the free space. From now on, writes wait while the disk is full.
+    pub(super) fn watch_disk(self: &Arc<Self>) {
+        let Some(folder) = &self.folder else { return };
+        folder.room().begin_waiting();
+        let driver = Arc::downgrade(self);
+        self.runtime.spawn(async move {
+            loop {
+                tokio::time::sleep(MEASUREMENT_INTERVAL).await;
+                let Some(driver) = driver.upgrade() else {
+                    return;
+                };
+                // A file system that hangs must not take a further thread at each measurement.
+                let _ = tokio::task::spawn_blocking(move || driver.measure_disk()).await;
+            }
+        });
+    }
+
+    pub(super) fn measure_disk(self: &Arc<Self>) {
+        let _guard = thread::PanicGuard;
+        if let Some(disk) = self.disk_space() {
+            self.dispatch(move |host, now, effects| host.handle(Event::Disk(disk), now, effects));
+        }
+    }
+
+    /// Logs that the snapshots of these stores were left out, and remembers it for a compaction.
+    pub(super) fn lacks_room(&self, stores: &[StoreId]) {
+        let mut core = self.core();
+        let Core {
+            stores: open,
+            without_room,
+            ..
+        } = &mut *core;
+        for (server, _) in open.iter().filter(|(_, store)| stores.contains(store)) {
+            without_room.insert(*server);
+            self.note(format_args!(
+                "{server}: the disk has no room for a snapshot, so its log is kept"
+            ));
+        }
     }
 
     /// Size of the data folder, if there is one.
@@ -29,11 +102,12 @@ impl Driver {
     /// Saves a snapshot that is meant to free disk space, and then empties the shared log.
     pub(super) fn compact(
         &self,
-        core: &Core,
+        core: &mut Core,
         server: ServerId,
         token: Option<Token>,
         snapshot: Vec<Part>,
     ) {
+        core.without_room.remove(&server);
         if let Some((commit, store)) = self.store_of(core, server) {
             commit.compact(store, token.map(|token| token.0), snapshot);
             commit.after_compactions(|| ());
@@ -41,7 +115,7 @@ impl Driver {
     }
 
     /// Answers a request for a compaction when its snapshots have replaced the old files.
-    pub(super) fn answer_compaction(self: &Arc<Self>, to: ClientId, skipped: Vec<ServerId>) {
+    pub(super) fn answer_compaction(self: &Arc<Self>, to: ClientId, mut skipped: Vec<ServerId>) {
         let Some(commit) = self.commit.get() else {
             return;
         };
@@ -52,7 +126,13 @@ impl Driver {
                     return;
                 };
                 let data_bytes = driver.data_bytes().unwrap_or(0);
-                let client = driver.core().clients.get(&to).cloned();
+                let core = driver.core();
+                let without_room = core.without_room.iter().copied();
+                skipped.extend(without_room.filter(|server| core.stores.contains_key(server)));
+                skipped.sort_unstable();
+                skipped.dedup();
+                let client = core.clients.get(&to).cloned();
+                drop(core);
                 if let Some(client) = client {
                     let message = ToClient::Compacted {
                         data_bytes,

@@ -11,6 +11,7 @@ use super::late::Late;
 use super::limits::LimitSettings;
 use super::logger::Logger;
 use super::service::keep_main;
+use super::space::configured_reserve;
 use super::turns::Turns;
 use super::{BLOCKING_THREADS_MAX, Core, Driver};
 use crate::contact::address;
@@ -223,11 +224,13 @@ fn start(
     // It was empty until now.
     let _ = driver.dialer.set(Dialer::new(tcp, identity, options.me));
     driver.introduce(program, options)?;
+    driver.measure_disk();
     late.set(Arc::new(Connections(Arc::clone(&driver))));
     if let Standing::Member(_) = standing {
         driver.open(ServerId::DIRECTORY, options.data.is_none());
         driver.clean();
     }
+    driver.watch_disk();
     if let Some(dialer) = driver.dialer.get() {
         dialer.follow(&driver, &peers);
     }
@@ -299,6 +302,7 @@ fn driver(
         worker_runs_methods: AtomicBool::new(false),
         runtime: runtime.handle().clone(),
         limits,
+        disk_reserve: configured_reserve().map_err(StartError::Setting)?,
         turns: Turns::new(available_parallelism().map_or(1, NonZero::get)),
         greedy: Greedy::default(),
     });

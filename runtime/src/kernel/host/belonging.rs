@@ -142,6 +142,7 @@ impl Host {
             code: self.program,
             clock: self.clocks.system_time(self.seen.now),
             stop: self.stopping.own,
+            short_disk: self.disks.own(),
             at: self.says_where(),
         }
         .write(&mut bytes);

@@ -78,20 +78,7 @@ impl Host {
                 request,
                 acknowledged,
                 call,
-            } => {
-                if let Some(message) = self.not_here(request, &call) {
-                    effects.push(to(client, message));
-                    return Ok(());
-                }
-                let taken = Request {
-                    id: request.id,
-                    acknowledged,
-                    call: call.into(),
-                };
-                self.with_replica(request.server, now, effects, |replica, around| {
-                    replica.request(client, taken, around)
-                })
-            }
+            } => self.take_request(client, (request, acknowledged), call, now, effects),
             ToKernel::Probe { request } => {
                 if let Some(message) = self.elsewhere(request, false) {
                     effects.push(to(client, message));
@@ -127,6 +114,30 @@ impl Host {
                 Ok(())
             }
         }
+    }
+
+    /// Hands a request to its replica, or answers that it cannot be taken here.
+    fn take_request(
+        &mut self,
+        client: ClientId,
+        (request, acknowledged): (ServerRequest, u64),
+        call: Vec<u8>,
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), String> {
+        if let Some(message) = self.not_here(request, &call) {
+            effects.push(to(client, message));
+            return Ok(());
+        }
+        let refusal = self.refusal_for_space(request.server, &call);
+        let taken = Request {
+            id: request.id,
+            acknowledged,
+            call: refusal.unwrap_or(call).into(),
+        };
+        self.with_replica(request.server, now, effects, |replica, around| {
+            replica.request(client, taken, around)
+        })
     }
 
     /// A client asks for a piece of the state of the replica here.

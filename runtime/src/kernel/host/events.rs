@@ -7,7 +7,7 @@ use crate::kernel::log::Level;
 use crate::kernel::replica::{Aside, ClientId, Done, HashJob, Hashed};
 use crate::message::ToClient;
 use crate::protocol::{Bytes, Number, Step, Ticket, Token};
-use crate::status::HostStatus;
+use crate::status::{DiskSpace, HostStatus};
 use crate::transport::{Listed, Rights};
 use crate::wire::Part;
 use std::collections::BTreeMap;
@@ -47,6 +47,8 @@ pub enum Event<'a> {
     ClientLeft(ClientId),
     /// The time of [`Host::wake`](super::Host::wake) has come.
     Tick,
+    /// The space on the disk of the data folder was measured.
+    Disk(DiskSpace),
     /// This host is about to stop: others are to lead its servers.
     HandOver,
     /// A method ran.
@@ -150,8 +152,8 @@ pub enum Effect {
         /// The snapshot, in parts that follow one another.
         snapshot: Vec<Part>,
     },
-    /// [`Effect::SaveSnapshot`] for a snapshot that is meant to free disk space. It is never left
-    /// out, and the records that it covers are also removed from the shared log.
+    /// [`Effect::SaveSnapshot`] for a snapshot that is meant to free disk space. It is left out
+    /// only for lack of room, and the records that it covers are also removed from the shared log.
     Compact {
         /// The replica's server.
         server: ServerId,

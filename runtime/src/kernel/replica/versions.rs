@@ -29,6 +29,8 @@ pub(super) struct Versions {
     waits_after: Option<(u64, Option<Running>)>,
     /// This host is about to stop.
     hands_over: bool,
+    /// Its writes wait for room on the disk.
+    is_disk_full: bool,
     /// The last command that was stored when the replica started. The state is reviewed once that
     /// is applied, because an earlier state may lack the very repair that the program needs.
     pub(super) reviews_at: Option<u64>,
@@ -59,7 +61,8 @@ impl Versions {
     fn may_lead(&self, issued: u64) -> MayLead {
         let gives_up_rollback =
             self.is_outdated() && (self.hands_over || self.share == Share::Minority);
-        if self.fit.excludes() || gives_up_rollback || self.waits_after() == Some(issued) {
+        let is_blocked = self.is_disk_full || self.waits_after() == Some(issued);
+        if self.fit.excludes() || gives_up_rollback || is_blocked {
             MayLead::No
         } else if self.hands_over {
             MayLead::HandOver
@@ -144,6 +147,23 @@ impl Replica {
         let mut inner = VecDeque::new();
         self.tell_whether_it_may_lead(&mut inner);
         self.drain(inner, around)
+    }
+
+    /// Stops leading while the disk is full, and may lead again afterwards.
+    pub(in crate::kernel) fn watch_disk(
+        &mut self,
+        around: &mut Surroundings<'_>,
+    ) -> Result<(), String> {
+        let mut inner = VecDeque::new();
+        self.note_disk(around, &mut inner);
+        self.drain(inner, around)
+    }
+
+    pub(super) fn note_disk(&mut self, around: &Surroundings<'_>, inner: &mut VecDeque<Inner>) {
+        // Under `protocol logical`, the other members exclude one whose writes take too long.
+        self.versions.is_disk_full =
+            around.is_disk_full && !self.volatile && self.entry.group.is_none();
+        self.tell_whether_it_may_lead(inner);
     }
 
     /// Checks that a state which another program may have written means the same in this one.

@@ -4,8 +4,11 @@
 //! Otherwise records may follow at once, and become durable first. A store writes one snapshot at a
 //! time: one more, on which nothing depends, is left out unless it is a compaction. That one
 //! reserves its place in the log and is written next, so records need not wait for it.
+//!
+//! A snapshot on which nothing depends is also left out if the disk has no room for it. Otherwise
+//! it would take the space that the logs need.
 
-use super::{Completed, Request, Shared, StoreId, Touched, Writer};
+use super::{Completed, Request, StoreId, Touched, Writer};
 use crate::storage::disk::DiskFile;
 use crate::storage::{Snapshot, StorageError};
 use crate::thread;
@@ -20,6 +23,14 @@ pub(super) enum Purpose {
     Routine,
     /// It removes data from the disk, so it must be written.
     Compaction,
+}
+
+/// The result of the work on a snapshot.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Written {
+    All,
+    /// The disk has no room for it.
+    Nothing,
 }
 
 /// A snapshot that is being written.
@@ -94,7 +105,9 @@ impl<F: FnMut(Completed)> Writer<F> {
         };
         self.saving.insert(id, saving);
         let shared = Arc::clone(&self.shared);
-        thread::spawn_or_run("snapshot", move || write(begun, parts, id, &shared));
+        thread::spawn_or_run("snapshot", move || {
+            shared.push(id, Request::Saved(write(begun, parts, token)))
+        });
         Ok(true)
     }
 
@@ -102,7 +115,7 @@ impl<F: FnMut(Completed)> Writer<F> {
     pub(super) fn end_snapshot(
         &mut self,
         id: StoreId,
-        written: Result<(), StorageError>,
+        written: Result<Written, StorageError>,
         touched: &mut Touched,
         next: &mut VecDeque<(StoreId, Request)>,
     ) -> Result<(), StorageError> {
@@ -115,8 +128,9 @@ impl<F: FnMut(Completed)> Writer<F> {
         if let Some(parts) = saving.compaction {
             next.push_front((id, Request::snapshot(None, parts, Purpose::Compaction)));
         }
-        written?;
-        if let Some((_, store)) = self.stores.get_mut(&id) {
+        if written? == Written::All
+            && let Some((_, store)) = self.stores.get_mut(&id)
+        {
             let gone = store.end_snapshot()?;
             // Without a thread, they are closed here.
             let _ = thread::spawn("free", move || free(gone));
@@ -126,13 +140,20 @@ impl<F: FnMut(Completed)> Writer<F> {
     }
 }
 
-/// Writes a snapshot, and tells the thread that commits.
-fn write(mut begun: Box<dyn Snapshot>, parts: Vec<Part>, id: StoreId, shared: &Shared) {
-    let written = thread::at_leisure(move || {
+/// Writes a snapshot. One with a token waits for room, if it must.
+fn write(
+    mut begun: Box<dyn Snapshot>,
+    parts: Vec<Part>,
+    token: Option<u64>,
+) -> Result<Written, StorageError> {
+    thread::at_leisure(move || {
+        if token.is_none() && !begun.allocate(&parts) {
+            return Ok(Written::Nothing);
+        }
         let mut steps = thread::Steps::begin();
-        begun.write(&parts, &mut || steps.pause())
-    });
-    shared.push(id, Request::Saved(written));
+        begun.write(&parts, &mut || steps.pause())?;
+        Ok(Written::All)
+    })
 }
 
 /// Gives back the room of files that are gone.

@@ -6,6 +6,8 @@
 use super::{Disk, DiskFile};
 use crate::storage::descriptors::{Descriptors, IdleId};
 use crate::storage::private;
+use crate::storage::room::{self, Room};
+use rustix::fs::{FallocateFlags, fallocate};
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -17,6 +19,7 @@ use std::sync::Arc;
 pub struct RealDisk {
     folder: PathBuf,
     descriptors: Arc<Descriptors>,
+    room: Arc<Room>,
 }
 
 /// A file that is opened again if it was closed while it was idle.
@@ -25,6 +28,7 @@ struct RealFile {
     inode: u64,
     length: u64,
     descriptors: Arc<Descriptors>,
+    room: Arc<Room>,
     /// The file, while it has changes that are not synced.
     unsynced: Option<File>,
     /// Its place among the idle files otherwise.
@@ -35,26 +39,37 @@ impl RealDisk {
     /// The folder, which must exist.
     #[must_use]
     pub fn new(folder: PathBuf) -> Self {
-        Self::sharing(folder, Arc::new(Descriptors::new(usize::MAX)))
+        Self::sharing(
+            folder,
+            Arc::new(Descriptors::new(usize::MAX)),
+            Arc::default(),
+        )
     }
 
-    /// A folder that shares its descriptors with others.
-    pub(in crate::storage) fn sharing(folder: PathBuf, descriptors: Arc<Descriptors>) -> Self {
+    /// A folder that shares its descriptors and its disk with others.
+    pub(in crate::storage) fn sharing(
+        folder: PathBuf,
+        descriptors: Arc<Descriptors>,
+        room: Arc<Room>,
+    ) -> Self {
         Self {
             folder,
             descriptors,
+            room,
         }
     }
 
     fn file(&self, name: &str, options: &OpenOptions) -> io::Result<Box<dyn DiskFile>> {
         let path = self.folder.join(name);
-        let file = self.descriptors.run(|| options.open(&path))?;
+        let open = || self.descriptors.run(|| options.open(&path));
+        let file = self.room.run(open)?;
         let about = file.metadata()?;
         Ok(Box::new(RealFile {
             path,
             inode: about.ino(),
             length: about.len(),
             descriptors: Arc::clone(&self.descriptors),
+            room: Arc::clone(&self.room),
             unsynced: None,
             idle: Some(self.descriptors.keep(file)),
         }))
@@ -93,11 +108,12 @@ impl Disk for RealDisk {
     }
 
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
-        fs::rename(self.folder.join(from), self.folder.join(to))
+        let (from, to) = (self.folder.join(from), self.folder.join(to));
+        self.room.run(|| fs::rename(&from, &to))
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
-        fs::remove_file(self.folder.join(name))
+        self.room.run(|| fs::remove_file(self.folder.join(name)))
     }
 
     fn sync_folder(&mut self) -> io::Result<()> {
@@ -123,17 +139,18 @@ impl RealFile {
         Ok(file)
     }
 
-    /// The file, for a change that a sync will follow.
-    fn unsynced(&mut self) -> io::Result<&File> {
+    /// Makes a change that a sync will follow. It is repeated while the disk is full.
+    fn change(&mut self, change: impl Fn(&File) -> io::Result<()>) -> io::Result<()> {
         let file = self.take()?;
-        Ok(self.unsynced.insert(file))
+        let file = self.unsynced.insert(file);
+        self.room.run(|| change(file))
     }
 }
 
 impl DiskFile for RealFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         let end = self.length;
-        self.unsynced()?.write_all_at(bytes, end)?;
+        self.change(|file| file.write_all_at(bytes, end))?;
         self.length += bytes.len() as u64;
         Ok(())
     }
@@ -141,7 +158,7 @@ impl DiskFile for RealFile {
     /// The file stays idle if it was: this is for the mark of a log, which is never synced.
     fn replace(&mut self, bytes: &[u8]) -> io::Result<()> {
         let is_idle = self.unsynced.is_none();
-        self.unsynced()?.write_all_at(bytes, 0)?;
+        self.change(|file| file.write_all_at(bytes, 0))?;
         self.length = self.length.max(bytes.len() as u64);
         if let Some(file) = self.unsynced.take_if(|_| is_idle) {
             self.idle = Some(self.descriptors.keep(file));
@@ -150,9 +167,22 @@ impl DiskFile for RealFile {
     }
 
     fn truncate(&mut self, bytes: u64) -> io::Result<()> {
-        self.unsynced()?.set_len(bytes)?;
+        self.change(|file| file.set_len(bytes))?;
         self.length = bytes;
         Ok(())
+    }
+
+    fn allocate(&mut self, bytes: u64) -> bool {
+        // Other errors are left to the writes. Not every file system can allocate in advance.
+        let Ok(file) = self.take() else { return true };
+        let file = self.unsynced.insert(file);
+        let allocated = fallocate(&*file, FallocateFlags::KEEP_SIZE, 0, bytes);
+        let is_lacking = allocated.is_err_and(|error| room::is_lacking(&error.into()));
+        if is_lacking {
+            // A part may have been allocated.
+            let _ = file.set_len(0);
+        }
+        !is_lacking
     }
 
     fn free(&mut self, pause: &mut dyn FnMut()) {
@@ -191,7 +221,11 @@ mod tests {
 
     /// A folder that closes every file as soon as it is idle.
     fn closing(folder: &tempfile::TempDir) -> RealDisk {
-        RealDisk::sharing(folder.path().to_owned(), Arc::new(Descriptors::new(0)))
+        RealDisk::sharing(
+            folder.path().to_owned(),
+            Arc::new(Descriptors::new(0)),
+            Arc::default(),
+        )
     }
 
     #[test]

@@ -11,6 +11,9 @@ const MAGIC: [u8; 8] = *b"CMSLsnp1";
 /// What a file is called until it is whole.
 pub(super) const UNFINISHED: &str = "snapshot.new";
 
+/// Size of the header and the checksum.
+const FRAME_BYTES: u64 = 56 + 32;
+
 /// So much is written before it is synced. Commits of others wait for no more than this at a time.
 const SYNCED_BYTES: usize = 1 << 20;
 /// So much takes a tenth of a millisecond to hash and to hand to the system.
@@ -52,6 +55,11 @@ pub(super) fn end(disk: &mut dyn Disk, first: u64) -> Result<(), StorageError> {
 }
 
 impl Snapshot for Unfinished {
+    fn allocate(&mut self, parts: &[Part]) -> bool {
+        let bytes: u64 = parts.iter().map(|part| part.len() as u64).sum();
+        self.file.allocate(bytes + FRAME_BYTES)
+    }
+
     fn write(&mut self, parts: &[Part], pause: &mut dyn FnMut()) -> Result<(), StorageError> {
         let mut header = Writer::with_capacity(56);
         header.raw(&MAGIC);

@@ -1,0 +1,114 @@
+//! Waiting for room on a full disk.
+//!
+//! A storage error ends the host, and a full disk must not. So an operation that the file system
+//! refuses for lack of space or quota is repeated until it succeeds. A sync is never repeated:
+//! after a failed one the system may have dropped the data.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+/// Pause between attempts.
+const RETRY: Duration = Duration::from_millis(50);
+
+/// The operations of one data folder that wait for space.
+#[derive(Debug, Default)]
+pub struct Room {
+    may_wait: AtomicBool,
+    waiting: AtomicUsize,
+}
+
+/// Whether an operation failed for lack of space or quota.
+pub(super) fn is_lacking(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    )
+}
+
+impl Room {
+    /// Makes operations wait from now on. Until then a full disk is an error, so that a host which
+    /// cannot even start says so.
+    pub fn begin_waiting(&self) {
+        self.may_wait.store(true, Ordering::Relaxed);
+    }
+
+    /// Makes waiting operations fail, because the host stops.
+    pub fn end_waiting(&self) {
+        self.may_wait.store(false, Ordering::Relaxed);
+    }
+
+    /// Whether an operation is waiting at this moment.
+    #[must_use]
+    pub fn is_awaited(&self) -> bool {
+        self.waiting.load(Ordering::Relaxed) > 0
+    }
+
+    /// Runs an operation that needs space, and repeats it while there is none.
+    ///
+    /// # Errors
+    /// Any other error of the operation.
+    pub(super) fn run<T>(&self, mut operation: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+        let must_wait = |result: &io::Result<T>| {
+            result.as_ref().is_err_and(is_lacking) && self.may_wait.load(Ordering::Relaxed)
+        };
+        let mut result = operation();
+        if must_wait(&result) {
+            self.waiting.fetch_add(1, Ordering::Relaxed);
+            while must_wait(&result) {
+                std::thread::sleep(RETRY);
+                result = operation();
+            }
+            self.waiting.fetch_sub(1, Ordering::Relaxed);
+        }
+        result
+    }
+
+    /// Writes all bytes at the file's position. No byte is written twice.
+    ///
+    /// # Errors
+    /// As [`Room::run`].
+    pub(super) fn write_all(&self, mut file: &File, mut bytes: &[u8]) -> io::Result<()> {
+        while !bytes.is_empty() {
+            match self.run(|| file.write(bytes)) {
+                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+                Ok(count) => bytes = bytes.get(count..).unwrap_or_default(),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_operation_is_repeated_until_there_is_room() {
+        let room = Room::default();
+        room.begin_waiting();
+        let mut errors = vec![io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded];
+        let was_awaited = room.run(|| match errors.pop() {
+            Some(kind) => Err(kind.into()),
+            None => Ok(room.is_awaited()),
+        });
+        assert!(was_awaited.unwrap() && !room.is_awaited());
+    }
+
+    #[test]
+    fn a_host_that_stops_waits_no_longer() {
+        let (room, full) = (Room::default(), File::create("/dev/full").unwrap());
+        room.begin_waiting();
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| room.write_all(&full, b"record"));
+            while !room.is_awaited() {
+                std::thread::yield_now();
+            }
+            room.end_waiting();
+            assert!(is_lacking(&writer.join().unwrap().unwrap_err()));
+        });
+    }
+}
