@@ -7,7 +7,6 @@
 pub mod call;
 #[cfg(feature = "host")]
 pub mod client;
-#[cfg(feature = "host")]
 pub mod clock;
 pub mod contact;
 #[cfg(feature = "host")]
