@@ -126,6 +126,23 @@ fn a_rollback_names_and_drops_what_was_added() {
 }
 
 #[test]
+fn a_large_state_is_rolled_back_and_compact_reports_it_until_then() {
+    for protocol in PROTOCOLS {
+        let mut hosts = upgraded(protocol, &LATER);
+        assert_eq!(says(&hosts, &LATER, "pad"), "");
+        assert_eq!(says(&hosts, &LATER, "sell"), "3");
+        restart(&mut hosts, &PREVIOUS);
+        let listed = hosts.operate(&PREVIOUS, "rollback").expect_status(0);
+        assert_contains(&listed.stdout, &["long shop::extra"]);
+        let skipped = hosts.operate(&PREVIOUS, "compact").expect_status(125);
+        assert_contains(&skipped.stderr, &["except server 1;"]);
+        let _ = hosts.operate(&PREVIOUS, "rollback --yes").expect_status(0);
+        assert_eq!(says(&hosts, &PREVIOUS, "sell"), "4");
+        await_equal_replicas(&hosts);
+    }
+}
+
+#[test]
 fn a_host_that_missed_the_rollback_catches_up_and_a_backup_has_it() {
     for protocol in PROTOCOLS {
         let mut hosts = upgraded(protocol, &LATER);
