@@ -81,14 +81,6 @@ pub trait Store: Send {
     /// If the disk fails; then the store takes nothing more.
     fn reserve_snapshot(&mut self) -> Result<(), StorageError>;
 
-    /// The snapshot that was begun is written: puts it in the place of what it stands for, and
-    /// gives the files that are gone. They take room until they are closed; [`DiskFile::free`]
-    /// does it without delaying others.
-    ///
-    /// # Errors
-    /// If the disk fails; then the store takes nothing more.
-    fn end_snapshot(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError>;
-
     /// Makes the snapshot durable, and with it every record so far, which may be dropped then.
     ///
     /// # Errors
@@ -96,7 +88,7 @@ pub trait Store: Send {
     fn save_snapshot(&mut self, snapshot: &[u8]) -> Result<(), StorageError> {
         let mut begun = self.begin_snapshot()?;
         begun.write(&[snapshot.to_vec().into()], &mut || ())?;
-        self.end_snapshot().map(drop)
+        begun.end().map(drop)
     }
 }
 
@@ -115,6 +107,14 @@ pub trait Snapshot: Send {
     /// # Errors
     /// If the disk fails; then the snapshot must not be ended.
     fn write(&mut self, parts: &[Part], pause: &mut dyn FnMut()) -> Result<(), StorageError>;
+
+    /// Puts the written snapshot in the place of what it stands for, and returns the files that are
+    /// gone. They take room until they are closed; [`DiskFile::free`] does it without delaying
+    /// others. This does not need the store, whose next write may be waiting for that room.
+    ///
+    /// # Errors
+    /// If the disk fails; then the store must not be used any more.
+    fn end(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError>;
 }
 
 /// What a store held when it was opened.
@@ -164,13 +164,13 @@ impl Store for Volatile {
     fn reserve_snapshot(&mut self) -> Result<(), StorageError> {
         Ok(())
     }
-    fn end_snapshot(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError> {
-        Ok(Vec::new())
-    }
 }
 
 impl Snapshot for Volatile {
     fn write(&mut self, _parts: &[Part], _pause: &mut dyn FnMut()) -> Result<(), StorageError> {
         Ok(())
+    }
+    fn end(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError> {
+        Ok(Vec::new())
     }
 }

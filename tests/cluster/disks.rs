@@ -61,7 +61,7 @@ fn changes_are_refused_while_too_few_hosts_have_their_disk_reserve() {
     for server in servers {
         assert_eq!(add_with_id(&mut client, server, 1), Ok(1));
     }
-    restart_with_reserve(&mut cluster, &[1, 2], PETABYTE);
+    restart_with_reserve(&mut cluster, &[1], PETABYTE);
     for server in servers {
         let why = add_with_id(&mut client, server, 2).unwrap_err();
         assert!(
@@ -185,4 +185,27 @@ fn a_host_that_waits_for_room_ends_at_sigterm() {
     await_log(&cluster, 0, "the disk is full");
     cluster.signal(0, Signal::TERM);
     assert!(cluster.ended(0).success());
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_snapshot_that_does_not_fit_leaves_the_disk_usable_at_a_stop_and_a_start() {
+    let (mut cluster, _disks) = with_small_disks(1);
+    let mut client = cluster.client();
+    let server = client.create(&greedy(1, Replication::Logical)).unwrap()[0];
+    put(&mut client, server, &"a".repeat(900_000));
+    // A start writes the last command again, so that one must be small.
+    assert_eq!(add(&mut client, server), Ok(1));
+    fs::write(cluster.data(0).join("filler"), vec![0; 6600 << 10]).unwrap();
+    cluster.signal(0, Signal::TERM);
+    assert!(cluster.ended(0).success());
+    assert!(!cluster.log(0).contains("the disk is full"));
+    // As if the host had been killed while it wrote a snapshot.
+    let unfinished = cluster
+        .data(0)
+        .join(format!("server-{}/snapshot.new", server.0));
+    fs::write(unfinished, vec![0; 8 << 20]).unwrap_err();
+    cluster.set(RESERVE, "0");
+    cluster.restart(0);
+    assert_eq!(add(&mut client, server), Ok(2));
 }

@@ -33,8 +33,7 @@ pub struct Completed {
     pub durable: Vec<(StoreId, u64)>,
     /// Stores that failed. They take nothing more, and their replicas must fall silent.
     pub failed: Vec<(StoreId, StorageError)>,
-    /// Stores whose snapshot was left out because the disk has no room for it. Their logs are
-    /// whole.
+    /// Stores for whose snapshot the disk has no room. Their logs are whole.
     pub without_room: Vec<StoreId>,
 }
 
@@ -76,6 +75,8 @@ enum Request {
     AfterCompactions(Box<dyn FnOnce() + Send>),
     /// The work on the snapshot that was begun is over.
     Saved(Result<Written, StorageError>),
+    /// The disk has no room for it.
+    NoRoom,
     Remove(Box<dyn FnOnce() + Send>),
 }
 
@@ -273,6 +274,10 @@ impl<F: FnMut(Completed)> Writer<F> {
                     self.after_compactions.push(done);
                     continue;
                 }
+                Request::NoRoom => {
+                    completed.without_room.extend(self.lacks_room(id));
+                    continue;
+                }
                 Request::Remove(closed) => {
                     let result = self.remove(id, touched.remove(&id), &mut completed);
                     closed();
@@ -301,9 +306,6 @@ impl<F: FnMut(Completed)> Writer<F> {
                     })
                 }
                 Request::Saved(written) => {
-                    if written == Ok(Written::Nothing) {
-                        completed.without_room.push(id);
-                    }
                     let touched = touched.entry(id).or_default();
                     self.end_snapshot(id, written, touched, &mut requests)
                 }

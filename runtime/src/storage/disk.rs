@@ -19,6 +19,8 @@ const FREED_BYTES: u64 = 16 << 20;
 
 /// One folder's files.
 pub trait Disk: Send {
+    /// Another handle of the same folder.
+    fn duplicate(&self) -> Box<dyn Disk>;
     /// The folder, or the file in it, as a person would find it.
     fn describe(&self, name: &str) -> String;
     /// The names of all files.

@@ -15,6 +15,7 @@ use std::time::UNIX_EPOCH;
 
 use super::descriptors::Descriptors;
 use super::disk::{Disk, RealDisk};
+use super::log::UNFINISHED_SNAPSHOT;
 use super::replicas::{Kept, Replicas};
 use super::whose::{self, Stored, Tenant};
 use super::{Log, Owner, Recovered, Room, StorageError, log_name};
@@ -57,6 +58,10 @@ impl Folder {
             Descriptors::reserve().map_err(failed("reserve descriptors for", path))?;
         let logs = logs(path, &descriptors)?;
         let found = read_whose(path, &tenant, !logs.is_empty())?;
+        for log in &logs {
+            // It is of no use, and may take the room that a start needs.
+            let _ = fs::remove_file(path.join(log).join(UNFINISHED_SNAPSHOT));
+        }
         sync_up_to(known, path).map_err(failed("sync the folder of", path))?;
         private::restrict_folder(path, is_ours);
         let converts = found.is_some_and(|stored| stored.place.is_none());

@@ -32,6 +32,8 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 
+pub(super) use snapshot::UNFINISHED as UNFINISHED_SNAPSHOT;
+
 use super::disk::{Disk, DiskFile};
 use super::shared::Records;
 use super::{Owner, RECORD_BYTES_MAX, Recovered, Snapshot, StorageError, Store};
@@ -58,8 +60,7 @@ pub struct Log {
     durable: u64,
     /// Records that are not written yet.
     pending: Vec<u8>,
-    /// The first number after the snapshot that is being written.
-    snapshot: Option<u64>,
+
     /// The first record that the next snapshot does not stand for, if that is fixed already.
     reserved: Option<u64>,
     segment_bytes: usize,
@@ -133,7 +134,7 @@ impl Log {
             next: found.next,
             durable: found.next - 1,
             pending: Vec::new(),
-            snapshot: None,
+
             reserved: None,
             segment_bytes,
             failed: None,
@@ -208,16 +209,7 @@ impl Log {
             None => self.reserve()?,
         }
         let first = self.reserved.take().unwrap_or(self.next);
-        self.snapshot = Some(first);
-        snapshot::begin(self.disk.as_mut(), self.owner, first)
-    }
-
-    fn end(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError> {
-        let Some(first) = self.snapshot.take() else {
-            return Ok(Vec::new());
-        };
-        snapshot::end(self.disk.as_mut(), first)?;
-        recovery::remove_older(self.disk.as_mut(), first)
+        snapshot::begin(self.disk.duplicate(), self.owner, first)
     }
 }
 
@@ -258,8 +250,12 @@ impl Store for Log {
         self.guarded(Self::reserve)
     }
 
-    fn end_snapshot(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError> {
-        self.guarded(Self::end)
+    fn save_snapshot(&mut self, snapshot: &[u8]) -> Result<(), StorageError> {
+        self.guarded(|log| {
+            let mut begun = log.begin()?;
+            begun.write(&[snapshot.to_vec().into()], &mut || ())?;
+            begun.end().map(drop)
+        })
     }
 }
 

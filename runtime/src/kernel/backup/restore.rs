@@ -140,7 +140,7 @@ fn write(
         let (mut log, ..) = folder.open_log(cluster, &log_name(replica), replica)?;
         let mut snapshot = log.begin_snapshot()?;
         snapshot.write(&parts, &mut || ())?;
-        log.end_snapshot().map(drop)
+        snapshot.end().map(drop)
     };
     save(
         ServerId::DIRECTORY,

@@ -78,7 +78,7 @@ impl Driver {
         }
     }
 
-    /// Logs that the snapshots of these stores were left out, and remembers it for a compaction.
+    /// Logs that the snapshots of these stores lack room, and remembers it for a compaction.
     pub(super) fn lacks_room(&self, stores: &[StoreId]) {
         let mut core = self.core();
         let Core {
@@ -89,7 +89,7 @@ impl Driver {
         for (server, _) in open.iter().filter(|(_, store)| stores.contains(store)) {
             without_room.insert(*server);
             self.note(format_args!(
-                "{server}: the disk has no room for a snapshot, so its log is kept"
+                "{server}: the disk has no room for a snapshot"
             ));
         }
     }

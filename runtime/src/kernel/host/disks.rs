@@ -115,9 +115,23 @@ impl Host {
         Some(refusing(&call, &why))
     }
 
-    /// A short disk of a durable server that has too few hosts with room.
+    /// A short disk that a durable server cannot do without.
     fn indispensable_short_disk(&self, replica: &Replica) -> Option<(HostId, DiskSpace)> {
         let hosts = &replica.entry.hosts;
+        let majority = |hosts: &[HostId]| self.short_disk_among(hosts, hosts.len() / 2 + 1);
+        match replica.entry.group {
+            _ if !replica.entry.durable => None,
+            None => majority(hosts),
+            // One member is enough, but only the directory can exclude the others.
+            Some(_) => self.short_disk_among(hosts, hosts.len()).and_then(|_| {
+                self.short_disk_among(hosts, 1)
+                    .or_else(|| majority(&self.directory_hosts()))
+            }),
+        }
+    }
+
+    /// A short disk of these hosts, if fewer than `needed` of them are up and have room.
+    fn short_disk_among(&self, hosts: &[HostId], needed: usize) -> Option<(HostId, DiskSpace)> {
         let disk_of = |host: HostId| match host == self.options.me {
             true => self.disks.own,
             false => self.disks.others.get(&host).copied(),
@@ -130,12 +144,8 @@ impl Host {
             .clone()
             .filter(|host| disk_of(*host).is_none())
             .count();
-        let needed = match replica.entry.group {
-            Some(_) => 1,
-            None => hosts.len() / 2 + 1,
-        };
         let short = alive.find_map(|host| Some((host, disk_of(host)?)));
-        short.filter(|_| replica.entry.durable && with_room < needed)
+        short.filter(|_| with_room < needed)
     }
 }
 

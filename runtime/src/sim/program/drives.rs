@@ -65,7 +65,7 @@ impl Drive {
         }
         if let Some((mut snapshot, parts)) = self.snapshot.take() {
             snapshot.write(&parts, &mut || ())?;
-            log.end_snapshot()?;
+            snapshot.end()?;
         }
         if let Content::Snapshot(parts) = &write.content {
             let mut snapshot = log.begin_snapshot()?;
@@ -74,7 +74,7 @@ impl Drive {
                 return Ok(());
             }
             snapshot.write(parts, &mut || ())?;
-            log.end_snapshot()?;
+            snapshot.end()?;
         }
         Ok(())
     }

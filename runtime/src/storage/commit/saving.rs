@@ -5,16 +5,22 @@
 //! time: one more, on which nothing depends, is left out unless it is a compaction. That one
 //! reserves its place in the log and is written next, so records need not wait for it.
 //!
-//! A snapshot on which nothing depends is also left out if the disk has no room for it. Otherwise
-//! it would take the space that the logs need.
+//! No snapshot is written before the disk has room for all of it, or it would take the space that
+//! the logs need. Without room, one on which nothing depends is left out. Any other waits until
+//! there is room, or until its store is closed.
 
-use super::{Completed, Request, StoreId, Touched, Writer};
-use crate::storage::disk::DiskFile;
+use super::{Completed, Request, Shared, StoreId, Touched, Writer};
+
 use crate::storage::{Snapshot, StorageError};
 use crate::thread;
 use crate::wire::Part;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// Pause between attempts to allocate a snapshot.
+const RETRY: Duration = Duration::from_millis(200);
 
 /// The reason for a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -42,6 +48,8 @@ pub(super) struct Saving {
     compaction: Option<Vec<Part>>,
     /// What was asked of the store since and has to wait, in order.
     held: Vec<Request>,
+    /// Among that is the removal of the store.
+    is_removed: Arc<AtomicBool>,
 }
 
 impl Saving {
@@ -58,10 +66,11 @@ impl Saving {
         let is_free = match request {
             Request::Append { .. } => self.token.is_none(),
             Request::Snapshot { token, .. } => token.is_none(),
-            Request::Saved(_) | Request::AfterCompactions(_) => true,
+            Request::Saved(_) | Request::NoRoom | Request::AfterCompactions(_) => true,
             Request::Add { .. } | Request::Remove(_) | Request::Share(_) => false,
         };
-        !is_free || (!self.held.is_empty() && !matches!(request, Request::Saved(_)))
+        !is_free
+            || (!self.held.is_empty() && !matches!(request, Request::Saved(_) | Request::NoRoom))
     }
 }
 
@@ -70,6 +79,9 @@ impl<F: FnMut(Completed)> Writer<F> {
     pub(super) fn now_or_later(&mut self, id: StoreId, request: Request) -> Option<Request> {
         match self.saving.get_mut(&id) {
             Some(saving) if saving.holds(&request) => {
+                if matches!(request, Request::Remove(_)) {
+                    saving.is_removed.store(true, Ordering::Relaxed);
+                }
                 saving.held.push(request);
                 None
             }
@@ -97,18 +109,29 @@ impl<F: FnMut(Completed)> Writer<F> {
             return Ok(true);
         }
         let begun = store.begin_snapshot()?;
+        let job = Job {
+            id,
+            snapshot: begun,
+            parts,
+            must_wait: token.is_some(),
+            is_removed: Arc::default(),
+            shared: Arc::clone(&self.shared),
+        };
         let saving = Saving {
+            is_removed: Arc::clone(&job.is_removed),
             purpose,
             token,
             compaction: None,
             held: Vec::new(),
         };
         self.saving.insert(id, saving);
-        let shared = Arc::clone(&self.shared);
-        thread::spawn_or_run("snapshot", move || {
-            shared.push(id, Request::Saved(write(begun, parts, token)))
-        });
+        thread::spawn_or_run("snapshot", move || job.run());
         Ok(true)
+    }
+
+    /// The store, unless a compaction follows the snapshot that lacks room: that one may fit.
+    pub(super) fn lacks_room(&self, id: StoreId) -> Option<StoreId> {
+        self.saving.get(&id)?.compaction.is_none().then_some(id)
     }
 
     /// A snapshot is written, or could not be: what waited for it comes before everything else.
@@ -119,47 +142,84 @@ impl<F: FnMut(Completed)> Writer<F> {
         touched: &mut Touched,
         next: &mut VecDeque<(StoreId, Request)>,
     ) -> Result<(), StorageError> {
-        let Some(saving) = self.saving.remove(&id) else {
+        let Some(mut saving) = self.saving.remove(&id) else {
             return Ok(());
         };
+        if written == Ok(Written::Nothing) && saving.token.take().is_some() {
+            // The store is being closed, and nothing that depends on the snapshot may be stored.
+            saving
+                .held
+                .retain(|request| matches!(request, Request::Remove(_)));
+            saving.compaction = None;
+        }
         for request in saving.held.into_iter().rev() {
             next.push_front((id, request));
         }
         if let Some(parts) = saving.compaction {
             next.push_front((id, Request::snapshot(None, parts, Purpose::Compaction)));
         }
-        if written? == Written::All
-            && let Some((_, store)) = self.stores.get_mut(&id)
-        {
-            let gone = store.end_snapshot()?;
-            // Without a thread, they are closed here.
-            let _ = thread::spawn("free", move || free(gone));
-        }
+        written?;
         touched.token = touched.token.max(saving.token.unwrap_or(0));
         Ok(())
     }
 }
 
-/// Writes a snapshot. One with a token waits for room, if it must.
-fn write(
-    mut begun: Box<dyn Snapshot>,
+/// The work on one snapshot, for a thread of its own.
+struct Job {
+    id: StoreId,
+    snapshot: Box<dyn Snapshot>,
     parts: Vec<Part>,
-    token: Option<u64>,
-) -> Result<Written, StorageError> {
-    thread::at_leisure(move || {
-        if token.is_none() && !begun.allocate(&parts) {
-            return Ok(Written::Nothing);
-        }
-        let mut steps = thread::Steps::begin();
-        begun.write(&parts, &mut || steps.pause())?;
-        Ok(Written::All)
-    })
+    /// Something depends on it, so it waits for room.
+    must_wait: bool,
+    is_removed: Arc<AtomicBool>,
+    shared: Arc<Shared>,
 }
 
-/// Gives back the room of files that are gone.
-fn free(gone: Vec<Box<dyn DiskFile>>) {
-    let mut steps = thread::Steps::begin();
-    for mut file in gone {
-        file.free(&mut || steps.pause());
+impl Job {
+    /// Writes the snapshot, tells the commit thread, and gives back the room of the old files.
+    fn run(mut self) {
+        let (id, shared) = (self.id, Arc::clone(&self.shared));
+        if !self.allocate() {
+            return shared.push(id, Request::Saved(Ok(Written::Nothing)));
+        }
+        let Self {
+            mut snapshot,
+            parts,
+            ..
+        } = self;
+        let written = thread::at_leisure(move || {
+            let mut steps = thread::Steps::begin();
+            snapshot
+                .write(&parts, &mut || steps.pause())
+                .map(|()| snapshot)
+        });
+        let (written, gone) = match written.and_then(|mut snapshot| snapshot.end()) {
+            Ok(gone) => (Ok(Written::All), gone),
+            Err(error) => (Err(error), Vec::new()),
+        };
+        shared.push(id, Request::Saved(written));
+        let mut steps = thread::Steps::begin();
+        for mut file in gone {
+            file.free(&mut || steps.pause());
+        }
+    }
+
+    /// Returns whether the snapshot has its room.
+    fn allocate(&mut self) -> bool {
+        if self.snapshot.allocate(&self.parts) {
+            return true;
+        }
+        self.shared.push(self.id, Request::NoRoom);
+        while self.must_wait {
+            let is_last = self.is_removed.load(Ordering::Relaxed) || self.shared.queue().stopping;
+            if self.snapshot.allocate(&self.parts) {
+                return true;
+            }
+            if is_last {
+                break;
+            }
+            std::thread::sleep(RETRY);
+        }
+        false
     }
 }

@@ -1,5 +1,6 @@
 //! Stores that one thread writes.
 
+use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
@@ -44,9 +45,6 @@ impl Store for Gated {
     }
     fn reserve_snapshot(&mut self) -> Result<(), StorageError> {
         self.log.reserve_snapshot()
-    }
-    fn end_snapshot(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError> {
-        self.log.end_snapshot()
     }
 }
 
@@ -132,15 +130,15 @@ impl Store for Patient {
     fn reserve_snapshot(&mut self) -> Result<(), StorageError> {
         self.log.reserve_snapshot()
     }
-    fn end_snapshot(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError> {
-        self.log.end_snapshot()
-    }
 }
 
 impl Snapshot for Waiting {
     fn write(&mut self, parts: &[Part], pause: &mut dyn FnMut()) -> Result<(), StorageError> {
         self.1.recv_timeout(TIMEOUT).unwrap();
         self.0.write(parts, pause)
+    }
+    fn end(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError> {
+        self.0.end()
     }
 }
 
@@ -286,6 +284,10 @@ impl Within {
 }
 
 impl Disk for Within {
+    fn duplicate(&self) -> Box<dyn Disk> {
+        Box::new(self.clone())
+    }
+
     fn describe(&self, name: &str) -> String {
         self.path(name)
     }
@@ -387,6 +389,21 @@ fn write_rounds(disk: &Simulated, all: &mut [Written], dice: &mut Dice, life: us
             .stores
             .insert(StoreId(replica), (u128::from(replica), store));
     }
+    let is_whole = write_all(&mut writer, all, dice, life);
+    // No thread of this life may touch the disk after the power cut.
+    let mut running = writer.saving.len();
+    while running > 0 {
+        running -= writer.shared.take(true).unwrap().len();
+    }
+    is_whole
+}
+
+fn write_all(
+    writer: &mut Writer<impl FnMut(Completed)>,
+    all: &mut [Written],
+    dice: &mut Dice,
+    life: usize,
+) -> bool {
     for round in 0..12 {
         let mut requests = Vec::new();
         for (id, written) in (0..).map(StoreId).zip(&mut *all) {
@@ -483,4 +500,100 @@ fn what_several_stores_write_at_once_needs_one_sync() {
         assert_eq!(completed.durable.len(), 4);
     }
     assert_eq!(disk.syncs() - syncs, 10);
+}
+
+/// A store whose snapshots fit on the disk only while the flag is set.
+struct Cramped(Log, Arc<AtomicBool>);
+
+struct CrampedSnapshot(Box<dyn Snapshot>, Arc<AtomicBool>);
+
+impl Store for Cramped {
+    fn next(&self) -> u64 {
+        self.0.next()
+    }
+    fn append(&mut self, record: &[u8]) -> Result<(), StorageError> {
+        self.0.append(record)
+    }
+    fn sync(&mut self) -> Result<(), StorageError> {
+        self.0.sync()
+    }
+    fn begin_snapshot(&mut self) -> Result<Box<dyn Snapshot>, StorageError> {
+        Ok(Box::new(CrampedSnapshot(
+            self.0.begin_snapshot()?,
+            Arc::clone(&self.1),
+        )))
+    }
+    fn reserve_snapshot(&mut self) -> Result<(), StorageError> {
+        self.0.reserve_snapshot()
+    }
+}
+
+impl Snapshot for CrampedSnapshot {
+    fn allocate(&mut self, _: &[Part]) -> bool {
+        self.1.load(Ordering::Relaxed)
+    }
+    fn write(&mut self, parts: &[Part], pause: &mut dyn FnMut()) -> Result<(), StorageError> {
+        self.0.write(parts, pause)
+    }
+    fn end(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError> {
+        self.0.end()
+    }
+}
+
+/// Stores a record, a snapshot that lacks room and another record, and then does `next`. Returns
+/// what is on the disk, and the last token that was told.
+fn without_room(
+    token: Option<u64>,
+    next: fn(&GroupCommit, StoreId, &AtomicBool),
+) -> (Recovered, u64) {
+    let (disk, has_room) = (Simulated::new(), Arc::new(AtomicBool::new(false)));
+    let (done, rounds) = channel();
+    let commit = GroupCommit::start(move |completed| done.send(completed).unwrap()).unwrap();
+    let open = || Log::open(Box::new(disk.clone()), OWNER).unwrap();
+    let id = commit.add(2, Box::new(Cramped(open().0, Arc::clone(&has_room))));
+    commit.append(id, 1, vec![record("before")]);
+    commit.save_snapshot(id, token, vec![part("all")]);
+    commit.append(id, 3, vec![record("after")]);
+    let mut all: Vec<Completed> = Vec::new();
+    while all.last().is_none_or(|last| last.without_room != [id]) {
+        all.push(rounds.recv_timeout(TIMEOUT).unwrap());
+    }
+    next(&commit, id, &has_room);
+    drop(commit);
+    all.extend(rounds);
+    assert!(all.iter().all(|round| round.failed.is_empty()));
+    let told = all.iter().flat_map(|round| &round.durable);
+    (open().1, told.map(|(_, token)| *token).max().unwrap())
+}
+
+fn close(commit: &GroupCommit, id: StoreId) {
+    let (done, closed) = channel();
+    commit.remove(id, move || done.send(()).unwrap());
+    closed.recv_timeout(TIMEOUT).unwrap();
+}
+
+#[test]
+fn a_snapshot_without_room_is_left_out_if_nothing_depends_on_it() {
+    let (found, told) = without_room(None, |_, _, _| ());
+    assert_eq!((found.snapshot, told), (None, 3));
+    assert_eq!(found.records, [record("before"), record("after")]);
+}
+
+#[test]
+fn a_snapshot_on_which_records_depend_waits_for_room() {
+    let (found, told) = without_room(Some(2), |_, _, has_room| {
+        has_room.store(true, Ordering::Relaxed);
+    });
+    assert_eq!((found.snapshot, told), (Some(part("all")), 3));
+    assert_eq!(found.records, [record("after")]);
+}
+
+#[test]
+fn a_store_that_is_closed_meanwhile_keeps_nothing_that_depends_on_the_snapshot() {
+    let removed = without_room(Some(2), |commit, id, _| close(commit, id));
+    let stopped = without_room(Some(2), |_, _, _| ());
+    for (found, told) in [removed, stopped] {
+        assert_eq!((found.snapshot, told), (None, 1));
+        assert_eq!(found.records, [record("before")]);
+    }
 }

@@ -7,7 +7,7 @@ use super::{Disk, DiskFile};
 use crate::storage::descriptors::{Descriptors, IdleId};
 use crate::storage::private;
 use crate::storage::room::{self, Room};
-use rustix::fs::{FallocateFlags, fallocate};
+use rustix::fs::{FallocateFlags, StatVfs, fallocate, fstatvfs};
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -77,6 +77,10 @@ impl RealDisk {
 }
 
 impl Disk for RealDisk {
+    fn duplicate(&self) -> Box<dyn Disk> {
+        Box::new(self.clone())
+    }
+
     fn describe(&self, name: &str) -> String {
         self.folder.join(name).display().to_string()
     }
@@ -176,6 +180,13 @@ impl DiskFile for RealFile {
         // Other errors are left to the writes. Not every file system can allocate in advance.
         let Ok(file) = self.take() else { return true };
         let file = self.unsynced.insert(file);
+        // An attempt that fails fills the disk for a moment, so a hopeless one is not made.
+        let fits = |system: StatVfs| {
+            system.f_blocks == 0 || system.f_bavail.saturating_mul(system.f_frsize) >= bytes
+        };
+        if !fstatvfs(&*file).map_or(true, fits) {
+            return false;
+        }
         let allocated = fallocate(&*file, FallocateFlags::KEEP_SIZE, 0, bytes);
         let is_lacking = allocated.is_err_and(|error| room::is_lacking(&error.into()));
         if is_lacking {

@@ -205,6 +205,10 @@ impl Simulated {
 }
 
 impl Disk for Simulated {
+    fn duplicate(&self) -> Box<dyn Disk> {
+        Box::new(self.clone())
+    }
+
     fn describe(&self, name: &str) -> String {
         format!("simulated/{name}")
     }

@@ -9,7 +9,7 @@ use crate::wire::{Part, Reader, WireError, Writer};
 
 const MAGIC: [u8; 8] = *b"CMSLsnp1";
 /// What a file is called until it is whole.
-pub(super) const UNFINISHED: &str = "snapshot.new";
+pub(in crate::storage) const UNFINISHED: &str = "snapshot.new";
 
 /// Size of the header and the checksum.
 const FRAME_BYTES: u64 = 56 + 32;
@@ -21,6 +21,7 @@ const WRITTEN_BYTES: usize = 128 << 10;
 
 /// A snapshot that is being written, beside what it is to stand for.
 pub(super) struct Unfinished {
+    disk: Box<dyn Disk>,
     file: Box<dyn DiskFile>,
     path: String,
     owner: Owner,
@@ -29,7 +30,7 @@ pub(super) struct Unfinished {
 
 /// Begins a snapshot of all records below `first`.
 pub(super) fn begin(
-    disk: &mut dyn Disk,
+    mut disk: Box<dyn Disk>,
     owner: Owner,
     first: u64,
 ) -> Result<Unfinished, StorageError> {
@@ -37,6 +38,7 @@ pub(super) fn begin(
     let file = disk.create(UNFINISHED);
     let file = file.map_err(|error| StorageError::io("create", path.clone(), &error))?;
     Ok(Unfinished {
+        disk,
         file,
         path,
         owner,
@@ -45,7 +47,7 @@ pub(super) fn begin(
 }
 
 /// Puts the snapshot of all records below `first` in place, durably: it is written.
-pub(super) fn end(disk: &mut dyn Disk, first: u64) -> Result<(), StorageError> {
+fn install(disk: &mut dyn Disk, first: u64) -> Result<(), StorageError> {
     let name = snapshot_name(first);
     let path = disk.describe(&name);
     let renamed = disk.rename(UNFINISHED, &name);
@@ -86,6 +88,11 @@ impl Snapshot for Unfinished {
         }
         self.append(hasher.finalize().as_bytes())?;
         self.sync()
+    }
+
+    fn end(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError> {
+        install(self.disk.as_mut(), self.first)?;
+        super::recovery::remove_older(self.disk.as_mut(), self.first)
     }
 }
 
