@@ -152,6 +152,8 @@ fn a_member_that_was_excluded_while_suspended_follows_the_decision_of_the_others
             pair.run_for(500);
         }
         pair.finish(0);
+        // After this time it is too far behind to become a member again as it is.
+        pair.run_for(1000);
         pair.is_cut = false;
         pair.run_for(500);
         assert_eq!(pair.modes(1).last(), Some(&expected));
