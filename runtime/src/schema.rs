@@ -31,6 +31,8 @@ pub struct Present<'a> {
     pub attributes: Vec<Declared<'a>>,
     /// What attributes were called.
     pub former: Vec<Declared<'a>>,
+    /// The stored names of its bases, and last its own.
+    pub line: Vec<&'a str>,
 }
 
 /// What becomes of a stored attribute: its place in the present class, or nothing.
@@ -66,6 +68,8 @@ pub enum Misfit {
         name: String,
         /// Its type.
         was: String,
+        /// The class whose objects had it, if that derives from `class` no more.
+        heir: Option<String>,
     },
     /// The values of an attribute do not fit into the present one.
     Changed {
@@ -92,7 +96,20 @@ impl Misfit {
     #[must_use]
     pub fn what(&self) -> String {
         match self {
-            Self::Gone { class, name, was } => {
+            Self::Gone {
+                class,
+                name,
+                was,
+                heir: Some(heir),
+            } => format!(
+                "class `{heir}` was stored with `{was} {name}` of class `{class}`, which is its base no more"
+            ),
+            Self::Gone {
+                class,
+                name,
+                was,
+                heir: None,
+            } => {
                 format!("class `{class}` was stored with `{was} {name}`, which it has no more")
             }
             Self::Changed {
@@ -113,6 +130,14 @@ impl Misfit {
     #[must_use]
     pub fn advice(&self) -> String {
         match self {
+            Self::Gone {
+                class,
+                name,
+                heir: Some(heir),
+                ..
+            } => format!(
+                "derive `{heir}` from `{class}` again, or write `drop {name};` in `{heir}` to give these values up"
+            ),
             Self::Gone { name, .. } => format!(
                 "write `was {name}` behind the attribute that has these values now, or `drop {name};` in the \
                  class to give them up"
@@ -195,6 +220,11 @@ fn step(class: &Present<'_>, was: Declared<'_>, found: Place) -> Result<Step, Mi
         class: was.class.to_owned(),
         name: was.name.to_owned(),
         was: was.is.to_owned(),
+        heir: class
+            .line
+            .last()
+            .filter(|_| !class.line.contains(&was.class))
+            .map(|own| (*own).to_owned()),
     };
     let place = match found {
         Place::At(place) => place,

@@ -236,3 +236,33 @@ fn a_renamed_relation_is_recorded_under_its_present_name() {
     let names: Vec<String> = inverses.map(|id| program.relation_name(id)).collect();
     assert_eq!(names, ["player::loves", "team::fans"]);
 }
+
+#[test]
+fn the_attribute_of_a_former_base_is_dropped_in_the_class_that_had_it() {
+    let with_note = (
+        "class tagged { }",
+        "class tagged { attribute string note; }",
+    );
+    let deployed = schema(&edited(&[with_note]));
+    let check = |team| {
+        cmsl::misfits(
+            &edited(&[with_note, ("class team : tagged {", team)]),
+            &deployed,
+        )
+    };
+    let [found] = &check("class team {")[..] else {
+        panic!("one error")
+    };
+    assert_eq!(
+        found.message,
+        "class `team` was stored with `string note` of class `tagged`, which is its base no more"
+    );
+    assert!(
+        found
+            .help
+            .as_ref()
+            .unwrap()
+            .contains("`drop note;` in `team`")
+    );
+    assert_eq!(codes(&check("class team { drop note;")), "");
+}

@@ -204,7 +204,9 @@ fn surplus(class: &ClassInfo, steps: &[Result<Step, Misfit>]) -> Option<Surplus>
     let misfits: Vec<&Misfit> = steps.iter().filter_map(|it| it.as_ref().err()).collect();
     let first = misfits.first()?;
     let attributes = misfits.iter().map(|misfit| match misfit {
-        Misfit::Gone { class, name, was } => Some(format!("{was} {class}::{name}")),
+        Misfit::Gone {
+            class, name, was, ..
+        } => Some(format!("{was} {class}::{name}")),
         Misfit::Changed { .. } | Misfit::Unknown { .. } => None,
     });
     // Otherwise an attribute may have been renamed.

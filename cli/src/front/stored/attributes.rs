@@ -30,7 +30,10 @@ impl Compared<'_> {
                 Err(Misfit::Gone { .. } | Misfit::Unknown { .. }) => None,
             };
             let field = place.and_then(|place| Some(self.program.field(*fields.get(place)?)));
-            let owner = self.present.get(&before.class).copied().unwrap_or(id);
+            let owner = self.present.get(&before.class).copied();
+            let owner = owner
+                .filter(|owner| self.program.ancestry(id).any(|base| base == *owner))
+                .unwrap_or(id);
             let change = Change {
                 before,
                 step,

@@ -133,7 +133,13 @@ impl<'a> Compared<'a> {
         let stored: Vec<[String; 3]> = stored.collect();
         let attributes = self.program.stored_attributes(self.program.class(id));
         let former = self.program.former_attributes(self.program.class(id));
+        let line: Vec<String> = self
+            .program
+            .ancestry(id)
+            .map(|id| self.program.stored_class_name(id))
+            .collect();
         let present = Present {
+            line: line.iter().rev().map(String::as_str).collect(),
             attributes: declared(&attributes),
             former: declared(&former),
         };

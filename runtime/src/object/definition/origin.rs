@@ -26,7 +26,12 @@ pub(super) fn present(class: &ClassInfo) -> Present<'static> {
     let mut present = Present::default();
     // Each class has those of its base first.
     for info in (class.blank)().line() {
-        let Present { attributes, former } = &mut present;
+        let Present {
+            attributes,
+            former,
+            line,
+        } = &mut present;
+        line.push(info.stored_name());
         for (all, pairs) in [(attributes, info.attributes), (former, info.former)] {
             let own = pairs.get(all.len()..).unwrap_or_default();
             all.extend(own.iter().map(|&(name, is)| Declared {
