@@ -122,7 +122,13 @@ fn a_call_that_takes_too_much_raises_and_ends_no_host() {
 
 #[test]
 fn arguments_that_exceed_a_message_are_refused_with_their_method() {
-    let said = Hosts::with_servers("executive").says("oversize");
+    let hosts = Hosts::with_servers("executive");
+    let said = hosts.says("oversize constructor");
+    assert!(
+        said.starts_with("raised: relay: relay was called with 1966"),
+        "{said}"
+    );
+    let said = hosts.says("oversize");
     assert!(
         said.starts_with("raised: counter: take was called with 3145"),
         "{said}"

@@ -19,12 +19,11 @@ use std::fmt::Display;
 /// Beginning of the message of a copy that was stopped for its size.
 const TOO_LONG: &str = "a message of more than";
 
+/// Beginning of the message for changes that exceed a message.
+const CHANGES: &str = "the changes of one command";
+
 /// Beginnings of the messages that are raised where the running method is not known.
-const UNNAMED: [&str; 3] = [
-    TOO_LONG,
-    "the changes of one command",
-    "a method that calls servers may learn",
-];
+const UNNAMED: [&str; 3] = [TOO_LONG, CHANGES, "a method that calls servers may learn"];
 
 /// The name of the method with this number.
 pub(crate) fn method_name(calls: &[(&'static str, u64)], number: u64) -> &'static str {
@@ -117,6 +116,17 @@ pub(super) fn named(class: &str, raised: Raised, call: &[u8], environment: &Envi
         Cause::Predefined(kind @ Predefined::ResourceExhausted, why)
             if !is_legacy(environment) && UNNAMED.iter().any(|start| why.starts_with(start)) =>
         {
+            let why = match why
+                .split_once("; at most")
+                .filter(|_| why.starts_with(CHANGES))
+            {
+                // That limit is not the one to stay below.
+                Some((size, _)) => format!(
+                    "{size}; the limit of one call is {} MiB",
+                    EFFECT_BYTES_MAX >> 20
+                ),
+                None => why.clone(),
+            };
             let why = format!("{class}: {}: {why}", called(call, environment));
             Raised::at(Cause::Predefined(*kind, why), raised.position().clone())
         }
@@ -205,6 +215,14 @@ mod tests {
         assert_eq!(messages(CallLimits::default(), Executors::One), expected);
         let all = Executors::All { is_origin: false };
         assert_eq!(messages(CallLimits::EVERYWHERE, all), expected);
+    }
+
+    #[test]
+    fn changes_that_exceed_a_message_are_refused_with_the_limit_of_a_call() {
+        let raised = nowhere(format!("{CHANGES} take 40000016 bytes; at most 15728640"));
+        let environment = environment(CallLimits::default(), Executors::One);
+        let why = named("store", raised, &CALL, &environment).to_string();
+        assert!(why.contains("fill: the changes of one command take 40000016 bytes; the limit of one call is 4 MiB"), "{why}");
     }
 
     #[test]

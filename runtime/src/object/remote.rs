@@ -11,7 +11,9 @@ use super::exception::{Outcome, Predefined, Raised};
 use super::graph::Encoder;
 use super::parameters::append_names;
 use super::reference::{Item, Ref, Server};
-use super::{Damaged, Decoder, Host, checked_arguments};
+use super::{
+    ARGUMENT_BYTES_MAX, Damaged, Decoder, Host, arguments_too_large, checked_arguments, method_name,
+};
 use crate::call::directory::Replication;
 use crate::client::{CallError, Client, Model, ServerSpec, Ticket};
 use crate::identity::ServerId;
@@ -407,6 +409,14 @@ pub(crate) fn start_encoded<T: Class>(
     create: Create,
     cx: &mut Context,
 ) -> Outcome<Ref<T>> {
+    if arguments.len() > ARGUMENT_BYTES_MAX && !cx.is_legacy_call {
+        let why = arguments_too_large(
+            T::INFO.name,
+            method_name(T::INFO.calls, constructor),
+            arguments.len(),
+        );
+        return Err(Raised::resource_exhausted(why));
+    }
     let args = [&constructor.to_le_bytes(), arguments].concat();
     let hosts = options.hosts.iter().flat_map(List::iter);
     let durable_by_model = options.model != Model::Correct;
