@@ -192,6 +192,8 @@ pub enum ToClient {
         data_bytes: u64,
         /// Servers whose replicas could not take a snapshot.
         skipped: Vec<ServerId>,
+        /// Servers whose snapshots do not fit on the disk, with the size of each.
+        without_room: Vec<(ServerId, u64)>,
     },
 }
 

@@ -132,6 +132,13 @@ fn a_host_with_a_full_disk_lets_others_go_on_and_catches_up_without_a_restart() 
             assert_eq!(add(&mut client, server), Ok(expected));
         }
         await_log(&cluster, full, "the disk is full");
+        assert_eq!(cluster.view(server).unwrap().effective_tolerance, 0);
+        let compact = output(&["compact", "--data", cluster.data(full).to_str().unwrap()]);
+        assert!(
+            said(&compact).contains("its disk is full"),
+            "{}",
+            said(&compact)
+        );
         let later = client.create(&greedy(3, protocol)).unwrap()[0];
         assert_eq!(add(&mut client, later), Ok(1));
         fs::remove_file(cluster.data(full).join("filler")).unwrap();
@@ -164,7 +171,7 @@ fn a_server_that_fills_its_only_disk_is_refused_until_there_is_room() {
     let compact = || output(&["compact", "--data", data.to_str().unwrap()]);
     let without_room = said(&compact());
     assert!(
-        without_room.contains(&format!("except {server};")),
+        without_room.contains(&format!("except {server}, whose snapshot needs 8")),
         "{without_room}"
     );
     await_log(&cluster, 0, "no room for a snapshot");
@@ -208,4 +215,17 @@ fn a_snapshot_that_does_not_fit_leaves_the_disk_usable_at_a_stop_and_a_start() {
     cluster.set(RESERVE, "0");
     cluster.restart(0);
     assert_eq!(add(&mut client, server), Ok(2));
+}
+
+#[test]
+#[ignore = "needs root"]
+fn calls_that_write_fast_are_refused_before_the_disks_are_full() {
+    let (cluster, _disks) = with_small_disks(HOSTS);
+    let mut client = cluster.client();
+    let server = client.create(&greedy(3, Replication::Executive)).unwrap()[0];
+    let text = "a".repeat(400_000);
+    while !call_with(&mut client, server, PUT, &text).unwrap().raised {}
+    for host in 0..HOSTS {
+        assert!(!cluster.log(host).contains("the disk is full"));
+    }
 }

@@ -3,6 +3,7 @@
 //! Hosts compact one after the other, so that only one disk is busy at a time.
 
 use super::link::Link;
+use super::remedies::status_of;
 use crate::contact::Contact;
 use crate::identity::HostInfo;
 use crate::message::{ToClient, ToKernel};
@@ -22,10 +23,15 @@ const TIMEOUT: Duration = Duration::from_secs(60 * 60);
 pub fn compact(cluster: &Contact) -> Result<String, String> {
     let access = cluster.access();
     let (_, _, hosts) = Link::first(&cluster.addresses, &access, NAME)?;
+    let status = status_of(cluster, &access)?;
     let mut lines = Vec::new();
     let mut is_complete = true;
     for host in &hosts {
-        let outcome = compact_host(host, &access);
+        let disk = status.answer(host.id).and_then(|answer| answer.disk);
+        let outcome = match disk.is_some_and(|disk| disk.is_full) {
+            true => Err("its disk is full; make some room first".to_owned()),
+            false => compact_host(host, &access),
+        };
         is_complete &= outcome.is_ok();
         let (Ok(line) | Err(line)) = outcome;
         lines.push(format!("{}: {line}", host.name));
@@ -44,19 +50,29 @@ fn compact_host(host: &HostInfo, access: &Access) -> Result<String, String> {
             ToClient::Compacted {
                 data_bytes,
                 skipped,
-            } => Some((data_bytes, skipped)),
+                without_room,
+            } => Some((data_bytes, skipped, without_room)),
             _ => None,
         })
     });
-    let (data_bytes, skipped) = answer.map_err(|why| format!("does not answer ({why})"))?;
-    let done = format!("compacted to {}", size_text(data_bytes));
-    if skipped.is_empty() {
-        return Ok(done);
+    let (data_bytes, skipped, without_room) =
+        answer.map_err(|why| format!("does not answer ({why})"))?;
+    let mut line = format!("compacted to {}", size_text(data_bytes));
+    if skipped.is_empty() && without_room.is_empty() {
+        return Ok(line);
     }
-    let skipped: Vec<String> = skipped.iter().map(ToString::to_string).collect();
-    Err(format!(
-        "{done}, except {}; `status` shows whether the disk lacks room for a snapshot, or a replica lags, \
-         cannot read the state, or still runs a method",
-        skipped.join(", ")
-    ))
+    for (server, bytes) in without_room {
+        line += &format!(
+            ", except {server}, whose snapshot needs {} of free space",
+            size_text(bytes)
+        );
+    }
+    if !skipped.is_empty() {
+        let skipped: Vec<String> = skipped.iter().map(ToString::to_string).collect();
+        line += &format!(
+            ", except {}; `status` shows whether a replica lags, cannot read the state, or still runs a method",
+            skipped.join(", ")
+        );
+    }
+    Err(line)
 }

@@ -108,8 +108,11 @@ struct Core {
     stores: BTreeMap<ServerId, StoreId>,
     /// Servers whose stores are being closed, to be opened again perhaps.
     closing: BTreeSet<ServerId>,
-    /// Servers for whose snapshot there was no room, since their last compaction began.
-    without_room: BTreeSet<ServerId>,
+    /// The sizes of the snapshots that lacked room, since their server's last compaction began.
+    without_room: BTreeMap<ServerId, u64>,
+    /// Size of the records that were handed to the disk since its space was measured after a
+    /// commit.
+    unmeasured_bytes: usize,
     /// Hosts under whose name a second process was turned away since the first connected.
     turned_away: BTreeSet<HostId>,
     /// Methods that may run on the thread which finds them.
@@ -129,7 +132,8 @@ impl Core {
             replies: Replies::default(),
             stores: BTreeMap::new(),
             closing: BTreeSet::new(),
-            without_room: BTreeSet::new(),
+            without_room: BTreeMap::new(),
+            unmeasured_bytes: 0,
             turned_away: BTreeSet::new(),
             ready: Vec::new(),
             scheduled: Time::NEVER,

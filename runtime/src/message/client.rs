@@ -1,6 +1,7 @@
 //! The encoding of the messages between a client and a kernel.
 
 use super::{LOOKS, Refusal, ToClient, ToKernel};
+use crate::identity::ServerId;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 impl Wire for Refusal {
@@ -173,10 +174,15 @@ impl Wire for ToClient {
             Self::Compacted {
                 data_bytes,
                 skipped,
+                without_room,
             } => {
                 to.u8(10);
                 to.u64(*data_bytes);
                 skipped.write(to);
+                to.sequence(without_room, |to, (server, bytes)| {
+                    server.write(to);
+                    to.u64(*bytes);
+                });
             }
         }
     }
@@ -223,6 +229,9 @@ impl Wire for ToClient {
             10 => Ok(Self::Compacted {
                 data_bytes: from.u64()?,
                 skipped: from.value()?,
+                without_room: from.sequence(ServerId::BYTES_MIN + 8, |from| {
+                    Ok((from.value()?, from.u64()?))
+                })?,
             }),
             11 => Ok(Self::Expired {
                 request: from.value()?,

@@ -140,7 +140,12 @@ fn view(about: &ServerStatus, reports: &Placed<'_>) -> ServerView {
         let votes = replicas
             .iter()
             .any(|(id, replica)| id == host && replica.votes);
-        votes && heard.is_none_or(|(_, leader)| leader.hears.contains(host))
+        let is_full =
+            |report: &HostStatus| about.durable && report.disk.is_some_and(|disk| disk.is_full);
+        let can_write = !reports
+            .iter()
+            .any(|(id, report)| id == host && is_full(report));
+        votes && can_write && heard.is_none_or(|(_, leader)| leader.hears.contains(host))
     };
     let quorum = about.hosts.len() / 2 + 1;
     let (helping, missing): (Vec<HostId>, Vec<HostId>) =

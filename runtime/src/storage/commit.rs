@@ -33,8 +33,8 @@ pub struct Completed {
     pub durable: Vec<(StoreId, u64)>,
     /// Stores that failed. They take nothing more, and their replicas must fall silent.
     pub failed: Vec<(StoreId, StorageError)>,
-    /// Stores for whose snapshot the disk has no room. Their logs are whole.
-    pub without_room: Vec<StoreId>,
+    /// Stores for whose snapshot the disk has no room, with its size. Their logs are whole.
+    pub without_room: Vec<(StoreId, u64)>,
 }
 
 /// The thread, and the queue before it.
@@ -75,8 +75,8 @@ enum Request {
     AfterCompactions(Box<dyn FnOnce() + Send>),
     /// The work on the snapshot that was begun is over.
     Saved(Result<Written, StorageError>),
-    /// The disk has no room for it.
-    NoRoom,
+    /// The disk has no room for that many bytes of it.
+    NoRoom(u64),
     Remove(Box<dyn FnOnce() + Send>),
 }
 
@@ -274,8 +274,10 @@ impl<F: FnMut(Completed)> Writer<F> {
                     self.after_compactions.push(done);
                     continue;
                 }
-                Request::NoRoom => {
-                    completed.without_room.extend(self.lacks_room(id));
+                Request::NoRoom(bytes) => {
+                    completed
+                        .without_room
+                        .extend(self.lacks_room(id).zip(Some(bytes)));
                     continue;
                 }
                 Request::Remove(closed) => {

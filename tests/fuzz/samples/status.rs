@@ -77,6 +77,7 @@ pub(super) fn about_space() -> [Vec<u8>; 3] {
     let compacted = ToClient::Compacted {
         data_bytes: 1 << 20,
         skipped: vec![ServerId(3)],
+        without_room: vec![(ServerId(4), 5 << 20)],
     };
     let too_large = ToClient::TooLarge {
         request: request(),

@@ -17,6 +17,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+/// The free space is measured after this much was written, besides at regular intervals.
+const UNMEASURED_BYTES_MAX: usize = 128 << 10;
 /// Between two looks whether a store is closed.
 const CLOSING: Duration = Duration::from_millis(5);
 
@@ -109,7 +111,8 @@ impl Driver {
         }
     }
 
-    fn persist(&self, core: &Core, server: ServerId, token: Token, records: Vec<Bytes>) {
+    fn persist(&self, core: &mut Core, server: ServerId, token: Token, records: Vec<Bytes>) {
+        core.unmeasured_bytes += records.iter().map(|record| record.len()).sum::<usize>();
         if let Some((commit, store)) = self.store_of(core, server) {
             commit.append(store, token.0, records);
         }
@@ -350,17 +353,22 @@ impl Driver {
         if !completed.without_room.is_empty() {
             self.lacks_room(&completed.without_room);
         }
-        let durable: Vec<(ServerId, Token)> = {
-            let core = self.core();
+        let (durable, is_measurement_due): (Vec<(ServerId, Token)>, bool) = {
+            let mut core = self.core();
+            let is_due = core.unmeasured_bytes >= UNMEASURED_BYTES_MAX;
+            if is_due {
+                core.unmeasured_bytes = 0;
+            }
             let find = |store: StoreId| core.stores.iter().find(|(_, known)| **known == store);
-            completed
-                .durable
-                .iter()
-                .filter_map(|(store, token)| {
-                    find(*store).map(|(server, _)| (*server, Token(*token)))
-                })
-                .collect()
+            let durable = completed.durable.iter().filter_map(|(store, token)| {
+                find(*store).map(|(server, _)| (*server, Token(*token)))
+            });
+            (durable.collect(), is_due)
         };
+        // Before the replies leave, so that the next calls meet the new measurement.
+        if is_measurement_due {
+            self.measure_disk();
+        }
         self.dispatch(move |host, now, effects| {
             for (server, token) in durable {
                 host.handle(Event::Durable { server, token }, now, effects);

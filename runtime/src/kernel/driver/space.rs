@@ -7,7 +7,7 @@ use crate::kernel::host::Event;
 use crate::kernel::replica::ClientId;
 use crate::message::ToClient;
 use crate::protocol::Token;
-use crate::status::DiskSpace;
+use crate::status::{DiskSpace, size_text};
 use crate::storage::StoreId;
 use crate::thread;
 use crate::wire::Part;
@@ -79,17 +79,16 @@ impl Driver {
     }
 
     /// Logs that the snapshots of these stores lack room, and remembers it for a compaction.
-    pub(super) fn lacks_room(&self, stores: &[StoreId]) {
+    pub(super) fn lacks_room(&self, snapshots: &[(StoreId, u64)]) {
         let mut core = self.core();
-        let Core {
-            stores: open,
-            without_room,
-            ..
-        } = &mut *core;
-        for (server, _) in open.iter().filter(|(_, store)| stores.contains(store)) {
-            without_room.insert(*server);
+        for (store, bytes) in snapshots {
+            let Some((&server, _)) = core.stores.iter().find(|(_, open)| *open == store) else {
+                continue;
+            };
+            core.without_room.insert(server, *bytes);
+            let size = size_text(*bytes);
             self.note(format_args!(
-                "{server}: the disk has no room for a snapshot"
+                "{server}: the disk has no room for a snapshot of {size}"
             ));
         }
     }
@@ -115,7 +114,7 @@ impl Driver {
     }
 
     /// Answers a request for a compaction when its snapshots have replaced the old files.
-    pub(super) fn answer_compaction(self: &Arc<Self>, to: ClientId, mut skipped: Vec<ServerId>) {
+    pub(super) fn answer_compaction(self: &Arc<Self>, to: ClientId, skipped: Vec<ServerId>) {
         let Some(commit) = self.commit.get() else {
             return;
         };
@@ -127,16 +126,17 @@ impl Driver {
                 };
                 let data_bytes = driver.data_bytes().unwrap_or(0);
                 let core = driver.core();
-                let without_room = core.without_room.iter().copied();
-                skipped.extend(without_room.filter(|server| core.stores.contains_key(server)));
-                skipped.sort_unstable();
-                skipped.dedup();
+                let without_room = core.without_room.clone().into_iter();
+                let without_room = without_room
+                    .filter(|(server, _)| core.stores.contains_key(server))
+                    .collect();
                 let client = core.clients.get(&to).cloned();
                 drop(core);
                 if let Some(client) = client {
                     let message = ToClient::Compacted {
                         data_bytes,
                         skipped,
+                        without_room,
                     };
                     send_client(&client, &message);
                 }

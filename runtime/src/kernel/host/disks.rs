@@ -60,7 +60,7 @@ impl Disks {
                 Level::Warning,
                 format!(
                     "the disk is nearly full: {free} are free, and the reserve is {reserve}. Servers that \
-                     depend on this host refuse calls that change data"
+                     depend on this host refuse calls that change data. Make room, or lower CMSL_DISK_RESERVE_MIB"
                 ),
             )),
             None => Some((

@@ -128,8 +128,8 @@ impl Host {
         let reason = status.unreadable.as_ref().map(|it| it.reason.as_str());
         let waits = if reason == Some(Unreadable::OTHER_BUILD) {
             "; the replica here waits, because another program text has stored calls that it must execute. \
-             If no host runs that text any more, start it once and stop it with SIGTERM. If release 0.2.0 stored \
-             them with this very text, start with CMSL_ASSUME_UNCHANGED=1"
+             If no host runs that text any more, start it once and stop it with SIGTERM, while the disk has room \
+             for a snapshot. If release 0.2.0 stored them with this very text, start with CMSL_ASSUME_UNCHANGED=1"
         } else {
             ""
         };

@@ -66,11 +66,11 @@ impl Saving {
         let is_free = match request {
             Request::Append { .. } => self.token.is_none(),
             Request::Snapshot { token, .. } => token.is_none(),
-            Request::Saved(_) | Request::NoRoom | Request::AfterCompactions(_) => true,
+            Request::Saved(_) | Request::NoRoom(_) | Request::AfterCompactions(_) => true,
             Request::Add { .. } | Request::Remove(_) | Request::Share(_) => false,
         };
         !is_free
-            || (!self.held.is_empty() && !matches!(request, Request::Saved(_) | Request::NoRoom))
+            || (!self.held.is_empty() && !matches!(request, Request::Saved(_) | Request::NoRoom(_)))
     }
 }
 
@@ -209,7 +209,8 @@ impl Job {
         if self.snapshot.allocate(&self.parts) {
             return true;
         }
-        self.shared.push(self.id, Request::NoRoom);
+        let bytes = self.parts.iter().map(|part| part.len() as u64).sum();
+        self.shared.push(self.id, Request::NoRoom(bytes));
         while self.must_wait {
             let is_last = self.is_removed.load(Ordering::Relaxed) || self.shared.queue().stopping;
             if self.snapshot.allocate(&self.parts) {

@@ -555,7 +555,7 @@ fn without_room(
     commit.save_snapshot(id, token, vec![part("all")]);
     commit.append(id, 3, vec![record("after")]);
     let mut all: Vec<Completed> = Vec::new();
-    while all.last().is_none_or(|last| last.without_room != [id]) {
+    while all.last().is_none_or(|last| last.without_room != [(id, 3)]) {
         all.push(rounds.recv_timeout(TIMEOUT).unwrap());
     }
     next(&commit, id, &has_room);
