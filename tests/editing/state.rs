@@ -342,7 +342,9 @@ fn refused(was: &Program, is: &Program, class: usize) -> Vec<String> {
                 typed(is, &now.ty)
             )),
             None if line.iter().any(is_dropped) => {}
-            None => refusals.push(format!(
+            None if let Some((base, _)) = was.find(stored.id) && !line.contains(&base) => refusals.push(format!(
+"class `c{class}` was stored with `{ty} {}` of class `c{base}`, which is its base no more", stored.name)),
+None => refusals.push(format!(
                 "{} `{ty} {}`, which it has no more",
                 begin(was, stored.id),
                 stored.name

@@ -260,6 +260,16 @@ impl Class for Store {
             (Store::CALL_NOTE, &["k", "counts", "letters", "numbers"]),
             (Store::CALL_TIMES, &["d", "t", "at", "length"]),
             (Store::CALL_VALUES, &["b", "o", "u", "v", "w", "f", "e"]),
+        ])
+        .with_calls(&[
+            ("store", Store::CALL_NEW),
+            ("add", Store::CALL_ADD),
+            ("take", Store::CALL_TAKE),
+            ("note", Store::CALL_NOTE),
+            ("times", Store::CALL_TIMES),
+            ("values", Store::CALL_VALUES),
+            ("all", Store::CALL_ALL),
+            ("self", Store::CALL_SELF_),
         ]);
 
     fn attributes<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute)) {
@@ -664,16 +674,7 @@ static PROGRAM: Program = Program {
         unreplicable: false,
         blank: || ServerObject::<Store>::boxed(&CODE),
         queries: &[],
-        calls: &[
-            ("store", Store::CALL_NEW),
-            ("add", Store::CALL_ADD),
-            ("take", Store::CALL_TAKE),
-            ("note", Store::CALL_NOTE),
-            ("times", Store::CALL_TIMES),
-            ("values", Store::CALL_VALUES),
-            ("all", Store::CALL_ALL),
-            ("self", Store::CALL_SELF_),
-        ],
+        calls: Store::INFO.calls,
         first_calls: &[],
     }],
     main: start_main,
