@@ -238,7 +238,7 @@ fn a_program_that_is_new_to_a_folder_is_refused_until_it_is_declared_previous() 
     let declared = command(&PREVIOUS, "--rollback").env("CMSL_PREVIOUS_PROGRAM", "1");
     assert_contains(&declared.run().expect_status(0).stdout, &["shop::extra"]);
     let call = command(&PREVIOUS, "-- sell").env("CMSL_UNAVAILABLE_SECONDS", "2");
-    assert_contains(&call.run().stdout, &["--rollback"]);
+    assert_contains(&call.run().expect_status(0).stdout, &["--rollback"]);
     let _ = run(&PREVIOUS, "--rollback --yes").expect_status(0);
     assert_eq!(run(&PREVIOUS, "-- sell").stdout, "2\n");
 }

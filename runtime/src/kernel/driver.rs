@@ -55,7 +55,7 @@ use logger::Logger;
 use replies::Replies;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, Once, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
@@ -96,6 +96,8 @@ pub(super) struct Driver {
     turns: Arc<Turns<Job>>,
     /// Threads for methods that have exceeded their memory limit.
     greedy: Greedy,
+    /// Number of writes to the files of the data folder that have not finished, logs excepted.
+    folder_writes: AtomicUsize,
 }
 
 struct Core {

@@ -67,9 +67,6 @@ pub struct HostOptions {
     pub assumes_unchanged: bool,
     /// The ids of the programs that have run on this data.
     pub programs: Vec<u64>,
-    /// The operator has declared this program to be a previous version of the one that wrote the
-    /// data.
-    pub is_previous: bool,
     /// Nothing is kept on disk.
     pub volatile: bool,
     /// How far it has come in belonging to a cluster.

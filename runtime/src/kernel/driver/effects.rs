@@ -14,6 +14,7 @@ use crate::thread;
 use crate::transport::{Connection, Listed, Rights};
 use crate::wire::{Part, Wire, Writer, frame_with};
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
@@ -220,12 +221,14 @@ impl Driver {
         write: impl FnOnce(&Folder) -> Result<(), StorageError> + Send + 'static,
     ) {
         let driver = Arc::clone(self);
+        self.folder_writes.fetch_add(1, Ordering::Relaxed);
         self.beside(move || {
             if let Some(folder) = &driver.folder
                 && let Err(error) = write(folder)
             {
                 driver.fail(&error.to_string());
             }
+            driver.folder_writes.fetch_sub(1, Ordering::Release);
         });
     }
 

@@ -69,6 +69,7 @@ impl Embedded {
             std::thread::park();
         }
         hand_over(&running.driver);
+        finish_folder_writes(&running.driver);
         let outcome = ending.end();
         clear_up(runtime, running, |cleared| {
             tell.send_replace(Some(outcome.and(cleared)));
@@ -120,6 +121,18 @@ pub(super) fn drain(driver: &Arc<Driver>) {
         if Instant::now() > deadline {
             return driver.note("stops although a method that calls other servers still runs; only the same program text can finish it");
         }
+        std::thread::sleep(LOOK_AGAIN);
+    }
+}
+
+/// Waits for the writes to the data folder. One may record that this program has run here, which
+/// lets it start again after a later one.
+pub(super) fn finish_folder_writes(driver: &Driver) {
+    let deadline = Instant::now() + PATIENCE;
+    while driver.folder_writes.load(Ordering::Acquire) > 0
+        && !driver.ending.is_over()
+        && Instant::now() < deadline
+    {
         std::thread::sleep(LOOK_AGAIN);
     }
 }

@@ -1,6 +1,6 @@
 //! A kernel that is a process of its own: it ends with a signal, and the process with it.
 
-use super::embedded::{LOOK_AGAIN, PATIENCE, drain};
+use super::embedded::{LOOK_AGAIN, PATIENCE, drain, finish_folder_writes};
 use super::ending::Ending;
 use super::start::{StartError, launch};
 use super::{Driver, LimitSettings, logger};
@@ -34,6 +34,7 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     runtime.block_on(told_to_end(options.with_parent));
     drain(&running.driver);
     rest(&running.driver);
+    finish_folder_writes(&running.driver);
     drop(running);
     // Methods that never return must not keep the process.
     runtime.shutdown_background();

@@ -14,6 +14,7 @@ use super::service::keep_main;
 use super::space::configured_reserve;
 use super::turns::Turns;
 use super::{BLOCKING_THREADS_MAX, Core, Driver};
+use crate::clock::Time;
 use crate::contact::address;
 use crate::identity::{HostId, ServerId, Standing};
 use crate::kernel::host::{Host, HostOptions, Peer};
@@ -33,7 +34,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::num::NonZero;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Condvar, Mutex, Once, OnceLock, Weak};
 use std::thread::available_parallelism;
 use std::time::Duration;
@@ -247,16 +248,15 @@ fn start(
     Ok(Running { driver, listening })
 }
 
-fn driver(
+/// The core of the kernel.
+fn host(
     program: &'static Program,
     options: &KernelOptions,
-    (peers, access, carriers): (&BTreeMap<HostId, Peer>, Arc<Access>, Carriers),
-    (folder, standing, founded): (Option<Folder>, Standing, Arc<OnceLock<u128>>),
-    runtime: &Runtime,
-    (ending, limits): (Arc<Ending>, CallLimits),
-) -> Result<Arc<Driver>, StartError> {
-    let clock = WallClock::new();
-    let host = Host::new(
+    peers: &BTreeMap<HostId, Peer>,
+    (folder, standing): (Option<&Folder>, Standing),
+    now: Time,
+) -> Result<Host, StartError> {
+    let mut host = Host::new(
         HostOptions {
             me: options.me,
             peers: peers.clone(),
@@ -264,10 +264,10 @@ fn driver(
             replace_after: options.replace_after,
             classes: program.classes,
             fingerprint: program.fingerprint,
-            first_classes: first_classes(folder.as_ref())?,
+            first_classes: first_classes(folder)?,
             assumes_unchanged: is_set("CMSL_ASSUME_UNCHANGED"),
-            programs: programs(folder.as_ref())?,
-            is_previous: is_set("CMSL_PREVIOUS_PROGRAM"),
+            programs: programs(folder)?,
+
             volatile: options.data.is_none(),
             standing,
             new_cluster: new_cluster(),
@@ -278,8 +278,33 @@ fn driver(
             receive_packets: crate::transport::udp::receive_packets(),
             configure: Arc::new(|_| {}),
         },
-        clock.now(),
+        now,
     );
+    if is_set("CMSL_PREVIOUS_PROGRAM")
+        && let Some(folder) = folder
+        && let Some(id) = host.declare_previous()
+    {
+        folder.record_program(id).map_err(StartError::Storage)?;
+    }
+    Ok(host)
+}
+
+fn driver(
+    program: &'static Program,
+    options: &KernelOptions,
+    (peers, access, carriers): (&BTreeMap<HostId, Peer>, Arc<Access>, Carriers),
+    (folder, standing, founded): (Option<Folder>, Standing, Arc<OnceLock<u128>>),
+    runtime: &Runtime,
+    (ending, limits): (Arc<Ending>, CallLimits),
+) -> Result<Arc<Driver>, StartError> {
+    let clock = WallClock::new();
+    let host = host(
+        program,
+        options,
+        peers,
+        (folder.as_ref(), standing),
+        clock.now(),
+    )?;
     let driver = Arc::new(Driver {
         core: Mutex::new(Core::new(host, carriers)),
         intake: Intake::default(),
@@ -305,6 +330,7 @@ fn driver(
         disk_reserve: configured_reserve().map_err(StartError::Setting)?,
         turns: Turns::new(available_parallelism().map_or(1, NonZero::get)),
         greedy: Greedy::default(),
+        folder_writes: AtomicUsize::new(0),
     });
     let weak: Weak<Driver> = Arc::downgrade(&driver);
     let commit = GroupCommit::start(move |completed| {

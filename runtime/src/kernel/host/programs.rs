@@ -2,6 +2,7 @@
 //!
 //! A recorded program may start although it cannot read every server. Any other is refused in that
 //! case, and is recorded only when it has read all that the host had stored.
+//! One that the operator declares to be a previous version is recorded before the host starts.
 
 use super::{Effect, Host, HostOptions};
 use crate::identity::ServerId;
@@ -12,8 +13,7 @@ use crate::kernel::replica::Replica;
 pub(super) enum Record {
     /// It has never run here.
     New,
-    /// The same, but the operator has declared it to be a previous version.
-    Declared,
+
     /// The host is about to end with an error.
     Refused,
     Recorded,
@@ -23,22 +23,26 @@ impl Record {
     pub(super) fn of(program: u64, options: &HostOptions) -> Self {
         if options.programs.contains(&program) {
             Self::Recorded
-        } else if options.is_previous {
-            Self::Declared
         } else {
             Self::New
         }
     }
 
     pub(super) fn has_run(self) -> bool {
-        matches!(self, Self::Declared | Self::Recorded)
+        self == Self::Recorded
     }
 }
 
 impl Host {
+    /// Takes this program for one that has run here. Returns its id if that is not recorded yet.
+    pub fn declare_previous(&mut self) -> Option<u64> {
+        let before = std::mem::replace(&mut self.record, Record::Recorded);
+        (before != Record::Recorded).then_some(self.program)
+    }
+
     /// Records the program once all replicas have started, unless these effects end the host.
     pub(super) fn record_program(&mut self, effects: &mut Vec<Effect>) {
-        if !matches!(self.record, Record::New | Record::Declared) {
+        if self.record != Record::New {
             return;
         }
         if effects.iter().any(|it| matches!(it, Effect::Fail(_))) {

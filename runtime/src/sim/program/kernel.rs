@@ -103,7 +103,6 @@ impl SimulatedHost {
             first_classes: Vec::new(),
             assumes_unchanged: false,
             programs: Vec::new(),
-            is_previous: false,
             me: self.me,
             peers: (0..hosts)
                 .map(|host| {
