@@ -91,7 +91,8 @@ impl Offered {
         bytes_max: usize,
         now: Time,
     ) -> Option<Piece> {
-        let former = self.former.as_mut().filter(|one| one.number == number);
+        let is_begun = |one: &&mut Snapshot| one.number == number && offset > 0;
+        let former = self.former.as_mut().filter(is_begun);
         let kept = former.or(self.latest.as_mut())?;
         let total = kept.len();
         let begin = usize::try_from(offset).unwrap_or(usize::MAX).min(total);
@@ -134,5 +135,28 @@ impl Snapshot {
         }
         self.summed = (end, sum);
         sum
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A replica that cannot read a snapshot asks anew for one of at least the same number.
+    #[test]
+    fn a_transfer_goes_on_with_the_former_snapshot_but_none_begins_with_it() {
+        let (mut offered, now) = (Offered::default(), Time::ZERO);
+        let parts = [Part::from(vec![7; 4 << 20])];
+        offered.keep(Number(1), &parts, now);
+        let first = offered.piece((Number(1), 0, 0), 1 << 20, now).unwrap();
+        offered.keep(Number(2), &parts, now);
+        let has = (
+            Number(1),
+            first.bytes.len() as u64,
+            checksum_from(0, &first.bytes),
+        );
+        let mut number_after = |has| offered.piece(has, 1 << 20, now).unwrap().number;
+        assert_eq!(number_after(has), Number(1));
+        assert_eq!(number_after((Number(1), 0, 0)), Number(2));
     }
 }
