@@ -98,8 +98,8 @@ pub(super) struct Replies {
 pub(super) struct Settled(Vector<Arc<Reply>>);
 
 impl Replies {
-    /// What a call is answered without running, if its id is known. `call` [identifies](identify)
-    /// it.
+    /// The stored reply for a request id, if there is one. `call` computes the [hash](identify) of
+    /// the method and its arguments.
     pub(super) fn repeated(&self, id: u128, call: impl FnOnce() -> u64) -> Option<Execution> {
         let known = self.by_id.get(&id)?;
         let (reply, raised) = if known.call == call() {

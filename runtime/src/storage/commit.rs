@@ -75,7 +75,7 @@ enum Request {
     AfterCompactions(Box<dyn FnOnce() + Send>),
     /// The work on the snapshot that was begun is over.
     Saved(Result<Written, StorageError>),
-    /// The disk has no room for that many bytes of it.
+    /// The snapshot that was begun does not fit on the disk. Holds its size in bytes.
     NoRoom(u64),
     Remove(Box<dyn FnOnce() + Send>),
 }

@@ -48,7 +48,7 @@ pub(super) struct Saving {
     compaction: Option<Vec<Part>>,
     /// What was asked of the store since and has to wait, in order.
     held: Vec<Request>,
-    /// Among that is the removal of the store.
+    /// Set when the removal of the store is among the held requests.
     is_removed: Arc<AtomicBool>,
 }
 
