@@ -52,9 +52,9 @@ pub type Bytes = Arc<[u8]>;
 /// The identity of a replica within its group. A replica that lost its disk must not reuse its
 /// identity as a voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Device(pub u16);
+pub struct ReplicaId(pub u16);
 
-impl fmt::Display for Device {
+impl fmt::Display for ReplicaId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.0)
     }
@@ -138,7 +138,7 @@ pub struct Stamped {
     /// For `random()`.
     pub seed: u64,
     /// For `my_host()`.
-    pub device: Device,
+    pub replica_id: ReplicaId,
     /// The system clock of that device, for `now()`.
     pub now: Time,
     /// The way in which this replica executes it.
@@ -186,7 +186,7 @@ pub enum Input<'a> {
     /// A message arrived. Bytes that are not a message of this protocol are ignored and counted.
     Message {
         /// Who sent it (as authenticated by the transport).
-        from: Device,
+        from: ReplicaId,
         /// The message.
         message: &'a [u8],
     },
@@ -235,7 +235,7 @@ pub enum Input<'a> {
     /// protocol works without it.
     Reachable {
         /// The devices, this one included or not.
-        devices: BTreeSet<Device>,
+        replica_ids: BTreeSet<ReplicaId>,
     },
     /// The system clock is this many nanoseconds ahead of the `now` of events; at first 0.
     Clock(i64),
@@ -250,7 +250,7 @@ pub enum Input<'a> {
     /// was issued when it first heard them.
     Members {
         /// They.
-        devices: BTreeSet<Device>,
+        replica_ids: BTreeSet<ReplicaId>,
     },
     /// What the directory has decided about the members, for a protocol that asks it.
     Group(&'a multicast::Group),
@@ -280,7 +280,7 @@ pub enum Refusal {
     /// This device does not lead; try the one named, or any other.
     NotLeader {
         /// Who leads, as far as this device knows.
-        hint: Option<Device>,
+        hint: Option<ReplicaId>,
     },
     /// The request's number lies at or below what its session has acknowledged: it is done with and
     /// was not run again.
@@ -302,7 +302,9 @@ pub enum Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Refusal::NotLeader { hint: Some(device) } => write!(f, "device {device} leads"),
+            Refusal::NotLeader {
+                hint: Some(replica_id),
+            } => write!(f, "device {replica_id} leads"),
             Refusal::NotLeader { hint: None } => write!(f, "no leader is known"),
             Refusal::Trimmed => write!(f, "the request was acknowledged before"),
             Refusal::UnknownSession => write!(f, "the session is not known any more"),
@@ -320,7 +322,7 @@ pub enum Output {
     /// Send a message to another device.
     Send {
         /// To whom; never to itself.
-        to: Device,
+        to: ReplicaId,
         /// The message; shared between the copies of a broadcast.
         message: Bytes,
     },
@@ -328,7 +330,7 @@ pub enum Output {
     /// them joined.
     Multicast {
         /// To whom; never to itself.
-        to: Vec<Device>,
+        to: Vec<ReplicaId>,
         /// None is larger than [`multicast::PACKET_BYTES_MAX`].
         packets: Vec<Vec<u8>>,
     },
@@ -337,7 +339,7 @@ pub enum Output {
     /// Another replica has come to other results than this one: somebody should be told.
     Differs {
         /// That replica.
-        device: Device,
+        replica_id: ReplicaId,
         /// A command after which they differ.
         number: Number,
         /// The calls since they were last seen to agree.
@@ -485,11 +487,11 @@ pub enum Reason {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
     /// This device.
-    pub device: Device,
+    pub replica_id: ReplicaId,
     /// What it does.
     pub role: Role,
     /// Who leads, as far as it knows.
-    pub leader: Option<Device>,
+    pub leader: Option<ReplicaId>,
     /// The highest ballot that it promised: its round.
     pub round: u64,
     /// Number of the last command that it knows issued.
@@ -503,9 +505,9 @@ pub struct Status {
     /// Why it began the ballot in which it leads, if it does.
     pub stood_for: Option<Reason>,
     /// The devices of the group, as the issued commands say.
-    pub devices: Vec<Device>,
+    pub replica_ids: Vec<ReplicaId>,
     /// The devices (itself included) that it hears and that hear it.
-    pub connected: Vec<Device>,
+    pub connected: Vec<ReplicaId>,
     /// Whether those are a quorum.
     pub quorum_connected: bool,
     /// Whether it has a vote.

@@ -22,7 +22,7 @@ use cmsl_runtime::protocol::executive::{
     Advice, Answered, Ballot, Command, CommandId, Entry as Executed, Frontier, Heartbeat, Message,
     Recalled, Record, Stands, Timing, Vote, What,
 };
-use cmsl_runtime::protocol::{Bytes, Device, Number, RequestId, Step};
+use cmsl_runtime::protocol::{Bytes, Number, ReplicaId, RequestId, Step};
 use cmsl_runtime::storage::disk::{Disk, Simulated};
 use cmsl_runtime::storage::{Log, Store};
 use cmsl_runtime::wire::{Wire, Writer, frame};
@@ -64,7 +64,7 @@ fn frames() -> Vec<Vec<u8>> {
 fn ballot(round: u64) -> Ballot {
     Ballot {
         round,
-        device: Device(2),
+        replica_id: ReplicaId(2),
     }
 }
 

@@ -14,7 +14,7 @@ use cmsl_runtime::message::{ToClient, ToKernel, ToPeer};
 use cmsl_runtime::protocol::executive::{
     Config, Configuration, Executive, Message, Record, Recovered,
 };
-use cmsl_runtime::protocol::{Bytes, Device, multicast};
+use cmsl_runtime::protocol::{Bytes, ReplicaId, multicast};
 use cmsl_runtime::storage::disk::{Disk, Simulated};
 use cmsl_runtime::storage::{Log, Owner, Store};
 use cmsl_runtime::transport::udp::{Notice, Sources as Senders};
@@ -160,8 +160,8 @@ pub(super) fn recovery(bytes: &[u8]) {
     for record in &recovered.records {
         stable::<Record>(record);
     }
-    let configuration = Configuration::new((0..3).map(Device).collect()).unwrap();
-    let config = Config::new(Device(1), configuration);
+    let configuration = Configuration::new((0..3).map(ReplicaId).collect()).unwrap();
+    let config = Config::new(ReplicaId(1), configuration);
     let _ = Executive::recover(config, 1, Time::ZERO, &recovered, &mut Vec::new());
 }
 

@@ -31,7 +31,7 @@ use crate::clock::Time;
 use crate::identity::{HostId, Secret, ServerId, Standing};
 use crate::message::ToPeer;
 use crate::program::ServerClass;
-use crate::protocol::{Device, Input};
+use crate::protocol::{Input, ReplicaId};
 use crate::transport::{Listed, Rights};
 use belonging::Told;
 pub use clients::ListedReplica;
@@ -361,7 +361,7 @@ impl Host {
             }
             ToPeer::Group { server, message } => {
                 let input = Input::Message {
-                    from: Device(from.0),
+                    from: ReplicaId(from.0),
                     message,
                 };
                 self.with_replica(server, now, effects, |replica, around| {
@@ -433,14 +433,14 @@ impl Host {
             Some(_) => self.peers.keys().copied().collect(),
             None => replica.group(),
         };
-        let devices = group
+        let replica_ids = group
             .into_iter()
             .filter(|host| membership.is_alive(*host))
-            .map(|host| Device(host.0))
+            .map(|host| ReplicaId(host.0))
             .collect();
         let share = membership.share(&replica.entry.hosts);
         self.with_replica(server, now, effects, |replica, around| {
-            replica.step(Input::Reachable { devices }, around)?;
+            replica.step(Input::Reachable { replica_ids }, around)?;
             replica.set_share(share, around)
         })
     }

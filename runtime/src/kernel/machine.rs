@@ -4,7 +4,7 @@ use super::host::{Kept, Stored};
 use crate::clock::Time;
 use crate::protocol::executive::{Config, Configuration, Executive, Recovered};
 use crate::protocol::multicast::{self, Group, Logical, Member, Storage};
-use crate::protocol::{Device, Output, Protocol};
+use crate::protocol::{Output, Protocol, ReplicaId};
 use std::sync::Arc;
 
 /// Changes the usual settings of a protocol.
@@ -12,11 +12,11 @@ pub type Configure = Arc<dyn Fn(&mut Config) + Send + Sync>;
 
 /// What a machine is told at its start.
 pub(super) struct MachineOptions {
-    pub me: Device,
+    pub me: ReplicaId,
     /// Those with which the group was made.
-    pub devices: Vec<Device>,
+    pub replica_ids: Vec<ReplicaId>,
     /// Those that may know more if this one is not among them.
-    pub contacts: Vec<Device>,
+    pub contacts: Vec<ReplicaId>,
     pub seed: u64,
     pub kept: Kept,
     pub configure: Configure,
@@ -39,7 +39,7 @@ pub(super) fn machine(
     stored: Stored,
     now: Time,
 ) -> Result<(Box<dyn Protocol>, Vec<Output>), String> {
-    let configuration = Configuration::new(options.devices)
+    let configuration = Configuration::new(options.replica_ids)
         .ok_or_else(|| "a group of no or too many hosts".to_owned())?;
     let mut config = Config::new(options.me, configuration);
     config.contacts = options.contacts;
@@ -54,7 +54,7 @@ pub(super) fn machine(
     if let Some(logical) = options.logical {
         let config = multicast::Config {
             me: Member {
-                device: options.me,
+                replica_id: options.me,
                 incarnation: logical.incarnation,
             },
             group: logical.group,

@@ -426,7 +426,7 @@ impl Replica {
             Some(_) if status.role == Role::Leading => return,
             Some(_) => ToClient::Redirect {
                 request,
-                leader: status.leader.map(|device| HostId(device.0)),
+                leader: status.leader.map(|replica_id| HostId(replica_id.0)),
                 hosts: self.entry.hosts.clone(),
                 is_untaken: false,
             },
@@ -521,14 +521,17 @@ impl Replica {
 
     /// Who leads, as far as is known here.
     pub(super) fn leader(&self) -> Option<HostId> {
-        self.machine.status().leader.map(|device| HostId(device.0))
+        self.machine
+            .status()
+            .leader
+            .map(|replica_id| HostId(replica_id.0))
     }
 
     /// Who leads, why if it is this host, and how many commands are known to be issued elsewhere
     /// and not here.
     pub(super) fn follows(&self) -> (Option<HostId>, Option<Reason>, u64) {
         let status = self.machine.status();
-        let leader = status.leader.map(|device| HostId(device.0));
+        let leader = status.leader.map(|replica_id| HostId(replica_id.0));
         (leader, status.stood_for, status.behind)
     }
 
@@ -543,7 +546,7 @@ impl Replica {
 
     /// The hosts of the group, as its issued commands say, in the order of their numbers.
     pub(super) fn group(&self) -> Vec<HostId> {
-        let devices = self.machine.status().devices.into_iter();
-        devices.map(|device| HostId(device.0)).collect()
+        let replica_ids = self.machine.status().replica_ids.into_iter();
+        replica_ids.map(|replica_id| HostId(replica_id.0)).collect()
     }
 }

@@ -63,7 +63,7 @@ pub use super::sessions::SessionLimits;
 pub use backup::Backup;
 pub use command::{Ballot, Command, CommandId, Entry, Vote, What};
 pub use config::{Announce, Config};
-pub use configuration::{Configuration, DEVICES_MAX, Devices};
+pub use configuration::{Configuration, REPLICAS_MAX, ReplicaSet};
 pub use heartbeat::{Advice, Heartbeat, Stands, Timing};
 pub use history::initial_history;
 pub use message::{Frontier, Message};
@@ -87,7 +87,7 @@ use super::stable::Stable;
 use crate::clock::Time;
 use crate::identity::Caller;
 use crate::protocol::{
-    Bytes, Device, Footprint, Input, MayLead, Number, Output, Protocol, Role, Status,
+    Bytes, Footprint, Input, MayLead, Number, Output, Protocol, ReplicaId, Role, Status,
 };
 use crate::wire::{Part, Wire};
 
@@ -143,7 +143,7 @@ impl Executive {
     #[must_use]
     pub fn new(config: Config, seed: u64, now: Time) -> Executive {
         let election = Election::new(&config);
-        let mut device = Executive {
+        let mut replica_id = Executive {
             random: Random::new(seed),
             now,
             last_tried: Ballot::ZERO,
@@ -168,8 +168,8 @@ impl Executive {
             garbage: 0,
             config,
         };
-        device.start_election_timer();
-        device
+        replica_id.start_election_timer();
+        replica_id
     }
 
     /// The last number that it knows issued.
@@ -190,28 +190,28 @@ impl Executive {
     }
 
     /// Whether this many devices are a quorum.
-    fn is_quorum(&self, devices: Devices) -> bool {
-        self.configuration().is_quorum(devices)
+    fn is_quorum(&self, replica_ids: ReplicaSet) -> bool {
+        self.configuration().is_quorum(replica_ids)
     }
 
     /// A set with the device itself.
-    fn only_me(&self) -> Devices {
-        let mut devices = Devices::default();
-        if let Some(position) = self.configuration().position(self.config.device) {
-            devices.insert(position);
+    fn only_me(&self) -> ReplicaSet {
+        let mut replica_ids = ReplicaSet::default();
+        if let Some(position) = self.configuration().position(self.config.replica_id) {
+            replica_ids.insert(position);
         }
-        devices
+        replica_ids
     }
 
     /// Asserts an invariant. A broken one ends the process: a crashed replica is a fault that the
     /// others tolerate, a wrong one is not.
     #[track_caller]
     fn check(&self, holds: bool, invariant: &str) {
-        assert!(holds, "device {}: {invariant}", self.config.device);
+        assert!(holds, "device {}: {invariant}", self.config.replica_id);
     }
 
     /// Sends a message that depends on nothing that is not yet stable.
-    fn send(&self, to: Device, message: &Message, out: &mut Vec<Output>) {
+    fn send(&self, to: ReplicaId, message: &Message, out: &mut Vec<Output>) {
         let message = Bytes::from(message.to_bytes());
         out.push(Output::Send { to, message });
     }
@@ -219,8 +219,8 @@ impl Executive {
     /// Sends such a message to all others, encoded once.
     fn broadcast(&self, message: &Message, out: &mut Vec<Output>) {
         let message = Bytes::from(message.to_bytes());
-        for to in self.configuration().devices() {
-            if *to != self.config.device {
+        for to in self.configuration().replica_ids() {
+            if *to != self.config.replica_id {
                 out.push(Output::Send {
                     to: *to,
                     message: Bytes::clone(&message),
@@ -230,14 +230,14 @@ impl Executive {
     }
 
     /// Sends a message once everything that this device has written is stable.
-    fn send_when_stable(&mut self, to: Device, message: &Message) {
+    fn send_when_stable(&mut self, to: ReplicaId, message: &Message) {
         let message = Bytes::from(message.to_bytes());
         self.stable.hold(Held::Send { to, message });
     }
 
-    fn handle_message(&mut self, from: Device, bytes: &[u8], out: &mut Vec<Output>) {
+    fn handle_message(&mut self, from: ReplicaId, bytes: &[u8], out: &mut Vec<Output>) {
         let message = Message::from_bytes(bytes).ok();
-        let Some(message) = message.filter(|_| from != self.config.device) else {
+        let Some(message) = message.filter(|_| from != self.config.replica_id) else {
             self.garbage += 1;
             return;
         };
@@ -429,9 +429,9 @@ impl Protocol for Executive {
             Input::WantSnapshot => self.handle_want_snapshot(out),
             Input::TrimHistory => self.log.trim(self.snapshots.offered.number(), 0),
             Input::Tick => self.handle_tick(out),
-            Input::Reachable { devices } => self.handle_reachable(&devices),
+            Input::Reachable { replica_ids } => self.handle_reachable(&replica_ids),
             Input::MayLead(may_lead) => self.may_lead = may_lead,
-            Input::Members { devices } => self.handle_members(devices, out),
+            Input::Members { replica_ids } => self.handle_members(replica_ids, out),
             // Its own commands say who its devices are, and its leader alone executes.
             Input::Group(_) | Input::Clock(_) | Input::Abandon(_) | Input::Contradicted(_) => {}
         }
@@ -454,14 +454,14 @@ impl Protocol for Executive {
 
     fn status(&self) -> Status {
         let connected = self.election.connected(&self.config, self.now);
-        let devices = self.configuration().devices();
+        let replica_ids = self.configuration().replica_ids();
         let at = |position: &usize| connected.contains(*position);
         let reads = match &self.role {
             RoleState::Leading(leader) => leader.reads.len(),
             RoleState::Following | RoleState::Trying(_) => 0,
         };
         Status {
-            device: self.config.device,
+            replica_id: self.config.replica_id,
             role: match self.role {
                 RoleState::Following => Role::Following,
                 RoleState::Trying(_) => Role::Trying,
@@ -476,13 +476,13 @@ impl Protocol for Executive {
             stood_for: matches!(self.role, RoleState::Leading(_))
                 .then_some(self.election.stood_for)
                 .flatten(),
-            connected: (0..devices.len())
+            connected: (0..replica_ids.len())
                 .filter(at)
-                .filter_map(|position| devices.get(position).copied())
+                .filter_map(|position| replica_ids.get(position).copied())
                 .collect(),
             quorum_connected: self.is_quorum(connected),
             votes: self.votes(),
-            devices: devices.to_vec(),
+            replica_ids: replica_ids.to_vec(),
             waiting: self.executor.waiting() + reads,
             needs_other_build: false,
             garbage: self.garbage,

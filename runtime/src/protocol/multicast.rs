@@ -64,7 +64,7 @@ use super::executive::Random;
 use super::offered::Offered;
 use super::recovered::{Damaged, Recovered};
 use super::stable::Stable;
-use super::{Bytes, Device, Footprint, Input, MayLead, Number, Output, Protocol, Role, Status};
+use super::{Bytes, Footprint, Input, MayLead, Number, Output, Protocol, ReplicaId, Role, Status};
 use crate::clock::Time;
 use crate::identity::Caller;
 use crate::wire::{Part, Wire};
@@ -104,7 +104,7 @@ pub struct Logical {
     /// What it waits for, and since when.
     awaited: (Awaited, Time),
     /// The members whose other results were reported.
-    differing: BTreeSet<Device>,
+    differing: BTreeSet<ReplicaId>,
     /// When the next heartbeat is due, the next proposal may leave, and the driver will tick.
     beat: Time,
     proposed: Time,
@@ -122,7 +122,7 @@ enum Pending {
         count: u64,
     },
     /// That donor is told that the cut of that epoch is here.
-    Installed(Device, u64),
+    Installed(ReplicaId, u64),
     /// Storage counts as whole.
     Trusted,
     /// The snapshot with this number is saved.
@@ -142,7 +142,7 @@ impl Logical {
         recovered: &Recovered,
         out: &mut Vec<Output>,
     ) -> Result<Self, Damaged> {
-        let mut device = Self {
+        let mut replica_id = Self {
             me: config.me,
             random: Random::new(seed),
             now,
@@ -169,25 +169,26 @@ impl Logical {
             garbage: 0,
             config,
         };
-        device.read_storage(recovered, out)?;
+        replica_id.read_storage(recovered, out)?;
         let is_blank = recovered.snapshot.is_none() && recovered.records.is_empty();
-        let (storage, active) = (device.config.storage, &device.epochs.group.active);
-        let is_first = is_blank && active.number == 1 && active.place(device.me.device).is_some();
-        let founds = is_first && active.members.contains(&device.me);
+        let (storage, active) = (replica_id.config.storage, &replica_id.epochs.group.active);
+        let is_first =
+            is_blank && active.number == 1 && active.place(replica_id.me.replica_id).is_some();
+        let founds = is_first && active.members.contains(&replica_id.me);
         if !founds {
-            device.me.incarnation = device.random.bits();
+            replica_id.me.incarnation = replica_id.random.bits();
         }
         if is_blank {
             // A first member that has written nothing has acknowledged nothing.
             let holds = founds || (is_first && matches!(storage, Storage::Whole | Storage::Copied));
-            device.write(Record::Adopted(u64::from(holds)));
+            replica_id.write(Record::Adopted(u64::from(holds)));
         }
         if storage == Storage::Lost {
-            device.trust_storage();
+            replica_id.trust_storage();
         }
-        device.follow_group();
-        device.end_step(out);
-        Ok(device)
+        replica_id.follow_group();
+        replica_id.end_step(out);
+        Ok(replica_id)
     }
 
     /// The last commands that were delivered here, with their numbers, the latest first.
@@ -211,19 +212,24 @@ impl Logical {
     }
 
     /// Sends a message to these devices, but not to itself.
-    fn send(&self, to: impl IntoIterator<Item = Device>, message: &Message, out: &mut Vec<Output>) {
+    fn send(
+        &self,
+        to: impl IntoIterator<Item = ReplicaId>,
+        message: &Message,
+        out: &mut Vec<Output>,
+    ) {
         let message = Bytes::from(message.to_bytes());
-        let others = to.into_iter().filter(|to| *to != self.me.device);
+        let others = to.into_iter().filter(|to| *to != self.me.replica_id);
         out.extend(others.map(|to| Output::Send {
             to,
             message: Bytes::clone(&message),
         }));
     }
 
-    fn handle_message(&mut self, from: Device, message: Message, out: &mut Vec<Output>) {
+    fn handle_message(&mut self, from: ReplicaId, message: Message, out: &mut Vec<Output>) {
         match message {
             Message::InEpoch(epoch, traffic) => self.handle_traffic(from, epoch, traffic, out),
-            Message::Heartbeat(other) if other.member.device != from => self.garbage += 1,
+            Message::Heartbeat(other) if other.member.replica_id != from => self.garbage += 1,
             Message::Heartbeat(other) => self.handle_heartbeat(*other, out),
             Message::Install(install) => self.handle_install(from, install, out),
             Message::MoreCut(epoch, first) => self.handle_more_cut(from, epoch, first, out),
@@ -254,7 +260,7 @@ impl Logical {
                     member.order.hold(source, count);
                 }
             }
-            Pending::Installed(donor, epoch) if donor == self.me.device => {
+            Pending::Installed(donor, epoch) if donor == self.me.replica_id => {
                 self.handle_installed(donor, epoch, out)
             }
             Pending::Installed(donor, epoch) => self.send([donor], &Message::Installed(epoch), out),
@@ -314,7 +320,7 @@ impl Protocol for Logical {
         self.now = self.now.max(now);
         match input {
             Input::Message { from, message } => match Message::all(message) {
-                Ok(all) if from != self.me.device => all
+                Ok(all) if from != self.me.replica_id => all
                     .into_iter()
                     .for_each(|one| self.handle_message(from, one, out)),
                 Ok(_) | Err(_) => self.garbage += 1,
@@ -338,8 +344,8 @@ impl Protocol for Logical {
                     self.handle_beat(out);
                 }
             }
-            Input::Reachable { devices } => {
-                self.epochs.reachable = Some(devices);
+            Input::Reachable { replica_ids } => {
+                self.epochs.reachable = Some(replica_ids);
                 self.propose(out);
             }
             Input::MayLead(may_lead) => {
@@ -350,7 +356,7 @@ impl Protocol for Logical {
             Input::Clock(offset) => self.clock_offset = offset,
             Input::Abandon(id) => self.handle_abandon(id, out),
             Input::Contradicted(ticket) => self.vote.contradicted(ticket, out),
-            Input::Members { devices } => self.epochs.wanted = devices,
+            Input::Members { replica_ids } => self.epochs.wanted = replica_ids,
             Input::Group(group) => self.handle_group(group, out),
         }
         self.end_step(out);
@@ -360,13 +366,13 @@ impl Protocol for Logical {
         let (me, active) = (self.me, &self.epochs.group.active);
         let is_heard = |member: &&Member| {
             **member == me
-                || (member.device != me.device && !self.epochs.is_gone(**member, self.now))
+                || (member.replica_id != me.replica_id && !self.epochs.is_gone(**member, self.now))
         };
-        let connected: Vec<Device> = active
+        let connected: Vec<ReplicaId> = active
             .members
             .iter()
             .filter(is_heard)
-            .map(|member| member.device)
+            .map(|member| member.replica_id)
             .collect();
         let answers = self.takes_requests();
         let is_needed = answers || (self.stops && !self.is_at_rest());
@@ -380,14 +386,14 @@ impl Protocol for Logical {
             other.build != self.config.build && active.members.contains(&other.member)
         };
         Status {
-            device: me.device,
+            replica_id: me.replica_id,
             role: if answers {
                 Role::Leading
             } else {
                 Role::Following
             },
             leader: is_needed
-                .then_some(me.device)
+                .then_some(me.replica_id)
                 .or_else(|| self.other_member()),
             round: active.number,
             issued: self.store.length(),
@@ -395,7 +401,7 @@ impl Protocol for Logical {
             behind: furthest.map_or(0, |number| number.0.saturating_sub(self.vote.number().0)),
             leader_changes: 0,
             stood_for: None,
-            devices: active.devices().collect(),
+            replica_ids: active.replica_ids().collect(),
             quorum_connected: answers
                 && self.member.is_some()
                 && connected.len() == active.members.len(),

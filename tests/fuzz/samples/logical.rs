@@ -7,7 +7,7 @@ use cmsl_runtime::protocol::multicast::{
     Ack, Batch, Epoch, Fragment, Group, Install, Mark, Member, Message, Nak, Record, Rules, Stamp,
     Traffic,
 };
-use cmsl_runtime::protocol::{Device, Number, Request};
+use cmsl_runtime::protocol::{Number, ReplicaId, Request};
 use cmsl_runtime::wire::Wire;
 
 fn batch() -> Arc<Batch> {
@@ -19,7 +19,7 @@ fn batch() -> Arc<Batch> {
     Arc::new(Batch {
         stamp: Stamp {
             time: 2,
-            device: Device(1),
+            replica_id: ReplicaId(1),
         },
         build: 3,
         rules: Rules::Current,
@@ -31,13 +31,13 @@ fn batch() -> Arc<Batch> {
 }
 
 fn group() -> Group {
-    let member = |device| Member {
-        device: Device(device),
+    let member = |replica_id| Member {
+        replica_id: ReplicaId(replica_id),
         incarnation: 7,
     };
-    let epoch = |number, devices: [u16; 2]| Epoch {
+    let epoch = |number, replica_ids: [u16; 2]| Epoch {
         number,
-        members: devices.map(member).to_vec(),
+        members: replica_ids.map(member).to_vec(),
     };
     Group {
         active: epoch(1, [0, 1]),

@@ -12,7 +12,7 @@ use super::faults::Swarm;
 use super::scenario::{Asked, Script};
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::Random;
-use cmsl_runtime::protocol::{Bytes, Device, Refusal, Request, RequestId};
+use cmsl_runtime::protocol::{Bytes, Refusal, ReplicaId, Request, RequestId};
 use cmsl_runtime::wire::Wire;
 
 /// One client.
@@ -20,7 +20,7 @@ use cmsl_runtime::wire::Wire;
 pub struct Client {
     session: u128,
     home: usize,
-    devices: u16,
+    replica_ids: u16,
     depth: usize,
     next: u64,
     next_read: u64,
@@ -34,7 +34,7 @@ pub struct Client {
     held: VecDeque<Call>,
     waiting: BTreeMap<u64, Waiting>,
     /// The device that it takes for the leader.
-    leader: Device,
+    leader: ReplicaId,
     /// When it makes its next request.
     next_at: Time,
     /// How many more it makes; unlimited while faults go on.
@@ -53,7 +53,7 @@ pub enum Action {
     /// It makes a request for the first time.
     Invoke(RequestId, Call),
     /// It sends a request to a device.
-    Send(Device, Request),
+    Send(ReplicaId, Request),
     /// It stops waiting.
     GiveUp(RequestId),
 }
@@ -61,12 +61,12 @@ pub enum Action {
 impl Client {
     /// The client with this index.
     #[must_use]
-    pub fn new(index: u64, devices: usize, swarm: &Swarm, random: &mut Random) -> Client {
+    pub fn new(index: u64, replica_ids: usize, swarm: &Swarm, random: &mut Random) -> Client {
         let only_reads = index.is_multiple_of(3);
         Client {
             session: (u128::from(index) + 1) << 64 | u128::from(random.bits()),
-            home: random.below(devices as u64) as usize,
-            devices: devices as u16,
+            home: random.below(replica_ids as u64) as usize,
+            replica_ids: replica_ids as u16,
             depth: swarm.depth,
             next: 1,
             next_read: RequestId::READS + 1,
@@ -75,7 +75,7 @@ impl Client {
             script: VecDeque::new(),
             held: VecDeque::new(),
             waiting: BTreeMap::new(),
-            leader: Device(random.below(devices as u64) as u16),
+            leader: ReplicaId(random.below(replica_ids as u64) as u16),
             next_at: Time::ZERO,
             left: None,
         }
@@ -83,17 +83,22 @@ impl Client {
 
     /// A client that follows a script, and makes no request by chance until it is told to.
     #[must_use]
-    pub fn scripted(index: u64, devices: usize, script: &Script, random: &mut Random) -> Client {
+    pub fn scripted(
+        index: u64,
+        replica_ids: usize,
+        script: &Script,
+        random: &mut Random,
+    ) -> Client {
         Client {
             home: script.home,
             depth: script.depth,
             pace: script.pace,
             script: script.calls.iter().copied().collect(),
-            leader: Device(0),
+            leader: ReplicaId(0),
             next_at: Time::ZERO + script.begins,
             left: Some(0),
             // Not the first, which would only read.
-            ..Client::new(index + 1, devices, &Swarm::calm(), random)
+            ..Client::new(index + 1, replica_ids, &Swarm::calm(), random)
         }
     }
 
@@ -166,7 +171,7 @@ impl Client {
             .map(|(n, _)| *n)
             .collect();
         if !overdue.is_empty() {
-            self.leader = Device(random.below(u64::from(self.devices)) as u16);
+            self.leader = ReplicaId(random.below(u64::from(self.replica_ids)) as u16);
         }
         for sequence in overdue {
             if self.left.is_none() && random.one_in(150) {

@@ -51,12 +51,12 @@ fn crash_in(scenario: &Scenario, plan: &Plan, crashes: &mut Crashes) {
         crashes.note(format!("{name}, without a crash"), violation);
         return;
     }
-    for (device, effects) in calm.effects.iter().enumerate() {
+    for (replica_id, effects) in calm.effects.iter().enumerate() {
         crashes.effects += effects;
         for effect in 0..*effects {
             for (moment, unsynced, down) in WAYS {
                 let crash = CrashAt {
-                    device,
+                    replica_id,
                     effect,
                     moment,
                     unsynced,

@@ -12,7 +12,7 @@
 //! they are first met, and each step is computed once: a state of the whole is a few numbers, and
 //! most steps are found in a table.
 
-mod device;
+mod replica;
 mod universe;
 
 use std::collections::BTreeSet;
@@ -22,8 +22,8 @@ use std::time::Duration;
 
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
-pub use self::device::BROKEN;
-use self::device::Event;
+pub use self::replica::BROKEN;
+use self::replica::Event;
 use self::universe::Universe;
 
 /// How far the search goes.
@@ -49,7 +49,7 @@ pub struct Searched {
     /// The longest path to a state.
     pub depth: usize,
     /// Distinct states of one device, and distinct messages.
-    pub devices_and_messages: (usize, usize),
+    pub replicas_and_messages: (usize, usize),
     /// Whether every reachable state was seen.
     pub exhausted: bool,
     /// The property that does not hold, and the way to where it does not.
@@ -70,14 +70,14 @@ pub enum Action {
 /// The state of the whole, in numbers of the universe.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct State {
-    devices: [u32; DEVICES],
+    replica_ids: [u32; REPLICAS],
     /// What was sent, ascending.
     messages: Vec<u32>,
     restarts: u8,
 }
 
 /// How many devices there are.
-pub const DEVICES: usize = 3;
+pub const REPLICAS: usize = 3;
 
 /// No two devices issue different commands for a number.
 const AGREEMENT: &str = "agreement";
@@ -105,18 +105,18 @@ struct Group {
 }
 
 impl Group {
-    fn step(&self, state: &State, device: usize, event: Event) -> Option<State> {
-        let before = state.devices[device];
+    fn step(&self, state: &State, replica_id: usize, event: Event) -> Option<State> {
+        let before = state.replica_ids[replica_id];
         let done = self.universe.step(before, event);
         let new = done
             .sent
             .iter()
             .any(|message| state.messages.binary_search(message).is_err());
-        if done.device == before && !new {
+        if done.replica_id == before && !new {
             return None;
         }
         let mut next = state.clone();
-        next.devices[device] = done.device;
+        next.replica_ids[replica_id] = done.replica_id;
         if new {
             next.messages.extend(done.sent.iter());
             next.messages.sort_unstable();
@@ -132,25 +132,26 @@ impl Model for Group {
 
     fn init_states(&self) -> Vec<State> {
         vec![State {
-            devices: std::array::from_fn(|device| self.universe.first(device)),
+            replica_ids: std::array::from_fn(|replica_id| self.universe.first(replica_id)),
             messages: Vec::new(),
             restarts: 0,
         }]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        for (device, id) in state.devices.iter().enumerate() {
+        for (replica_id, id) in state.replica_ids.iter().enumerate() {
             let look = self.universe.look(*id);
             if look.ballots < self.bounds.ballots {
-                actions.push(Action::Happen(device, Event::Stand));
+                actions.push(Action::Happen(replica_id, Event::Stand));
             }
             if look.takes_requests {
                 let requests = 1..=self.bounds.requests;
-                actions
-                    .extend(requests.map(|client| Action::Happen(device, Event::Request(client))));
+                actions.extend(
+                    requests.map(|client| Action::Happen(replica_id, Event::Request(client))),
+                );
             }
             if state.restarts < self.bounds.restarts {
-                actions.push(Action::Happen(device, Event::Restart));
+                actions.push(Action::Happen(replica_id, Event::Restart));
             }
         }
         actions.extend(state.messages.iter().copied().map(Action::Deliver));
@@ -162,8 +163,8 @@ impl Model for Group {
                 let to = self.universe.receiver(message);
                 self.step(state, to, Event::Message(message))
             }
-            Action::Happen(device, event) => {
-                let mut next = self.step(state, device, event)?;
+            Action::Happen(replica_id, event) => {
+                let mut next = self.step(state, replica_id, event)?;
                 next.restarts += u8::from(event == Event::Restart);
                 Some(next)
             }
@@ -173,7 +174,7 @@ impl Model for Group {
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
             Property::always(AGREEMENT, |group: &Group, state: &State| {
-                let looks = state.devices.map(|id| group.universe.look(id));
+                let looks = state.replica_ids.map(|id| group.universe.look(id));
                 let agree = |one: usize, other: usize| {
                     let both = looks[one].issued.iter().zip(&looks[other].issued);
                     both.into_iter().all(|(one, other)| one == other)
@@ -193,15 +194,15 @@ impl Model for Group {
                 holds(group, state, 3)
             }),
             Property::sometimes(REACHABLE[0], |group: &Group, state: &State| {
-                let looks = state.devices.iter().map(|id| group.universe.look(*id));
+                let looks = state.replica_ids.iter().map(|id| group.universe.look(*id));
                 looks.filter(|look| !look.issued.is_empty()).count() > 1
             }),
             Property::sometimes(REACHABLE[1], |group: &Group, state: &State| {
-                let mut looks = state.devices.iter().map(|id| group.universe.look(*id));
+                let mut looks = state.replica_ids.iter().map(|id| group.universe.look(*id));
                 looks.any(|look| look.proposed_again > 1)
             }),
             Property::sometimes(REACHABLE[2], |group: &Group, state: &State| {
-                let looks = state.devices.iter().map(|id| group.universe.look(*id));
+                let looks = state.replica_ids.iter().map(|id| group.universe.look(*id));
                 looks.filter(|look| look.has_led).count() > 1
             }),
             Property::sometimes(ENOUGH, |group: &Group, _: &State| {
@@ -213,7 +214,7 @@ impl Model for Group {
 
 /// Whether this property of single devices holds for each.
 fn holds(group: &Group, state: &State, property: usize) -> bool {
-    let mut looks = state.devices.iter().map(|id| group.universe.look(*id));
+    let mut looks = state.replica_ids.iter().map(|id| group.universe.look(*id));
     looks.all(|look| {
         look.broken
             .as_ref()
@@ -251,13 +252,16 @@ pub fn search(bounds: Bounds) -> Searched {
             let last = path.last_state().clone();
             let actions = path.clone().into_actions().into_iter();
             let told = actions.map(|action| universe.tell(action));
-            (*name, told.chain(universe.broken(&last.devices)).collect())
+            (
+                *name,
+                told.chain(universe.broken(&last.replica_ids)).collect(),
+            )
         });
     Searched {
         states: checker.unique_state_count(),
         steps: checker.state_count(),
         depth: checker.max_depth(),
-        devices_and_messages: universe.sizes(),
+        replicas_and_messages: universe.sizes(),
         exhausted: violation.is_none() && checker.unique_state_count() < bounds.states,
         violation,
         reached: REACHABLE

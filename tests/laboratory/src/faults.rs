@@ -10,7 +10,7 @@ use cmsl_runtime::protocol::executive::Random;
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// How many devices.
-    pub devices: usize,
+    pub replica_ids: usize,
     /// At least so many requests are answered.
     pub commands: u64,
     /// At least so many faults have an effect.
@@ -23,9 +23,9 @@ pub struct Plan {
 impl Plan {
     /// The plan of the test command: 3 or 5 devices, 200 commands, 10 faults.
     #[must_use]
-    pub fn usual(devices: usize) -> Plan {
+    pub fn usual(replica_ids: usize) -> Plan {
         Plan {
-            devices,
+            replica_ids,
             commands: 200,
             faults: 10,
             changing: None,
@@ -276,43 +276,49 @@ impl Swarm {
 }
 
 /// Makes a cut around the device `center`.
-pub fn cut(cut: Cut, center: usize, devices: usize, network: &mut Network, random: &mut Random) {
-    let others = (0..devices).filter(|other| *other != center);
+pub fn cut(
+    cut: Cut,
+    center: usize,
+    replica_ids: usize,
+    network: &mut Network,
+    random: &mut Random,
+) {
+    let others = (0..replica_ids).filter(|other| *other != center);
     match cut {
         Cut::Isolated => others.for_each(|other| network.cut_both(center, other)),
         Cut::Deaf => others.for_each(|other| network.cut(other, center)),
         Cut::Mute => others.for_each(|other| network.cut(center, other)),
         Cut::Thread => {
-            let friend = (center + 1) % devices;
+            let friend = (center + 1) % replica_ids;
             others
                 .filter(|other| *other != friend)
                 .for_each(|other| network.cut_both(center, other));
         }
         Cut::Pair => {
-            let friend = (center + 1) % devices;
+            let friend = (center + 1) % replica_ids;
             let rest: Vec<usize> = others.filter(|other| *other != friend).collect();
             for other in rest {
                 network.cut_both(center, other);
                 network.cut_both(friend, other);
             }
         }
-        Cut::Star => pairs(devices)
+        Cut::Star => pairs(replica_ids)
             .filter(|(one, other)| *one != center && *other != center)
             .for_each(|(one, other)| network.cut_both(one, other)),
         Cut::Chain => {
-            let place = |device: usize| (device + devices - center) % devices;
-            pairs(devices)
+            let place = |replica_id: usize| (replica_id + replica_ids - center) % replica_ids;
+            pairs(replica_ids)
                 .filter(|(one, other)| place(*one).abs_diff(place(*other)) > 1)
                 .for_each(|(one, other)| network.cut_both(one, other));
         }
         Cut::Halves => {
             let half = random.bits();
-            pairs(devices)
+            pairs(replica_ids)
                 .filter(|(one, other)| (half >> one) & 1 != (half >> other) & 1)
                 .for_each(|(one, other)| network.cut_both(one, other));
         }
         Cut::Chance => {
-            for (one, other) in pairs(devices) {
+            for (one, other) in pairs(replica_ids) {
                 if random.one_in(2) {
                     network.cut(one, other);
                 }
@@ -324,6 +330,6 @@ pub fn cut(cut: Cut, center: usize, devices: usize, network: &mut Network, rando
     }
 }
 
-fn pairs(devices: usize) -> impl Iterator<Item = (usize, usize)> {
-    (0..devices).flat_map(move |one| (one + 1..devices).map(move |other| (one, other)))
+fn pairs(replica_ids: usize) -> impl Iterator<Item = (usize, usize)> {
+    (0..replica_ids).flat_map(move |one| (one + 1..replica_ids).map(move |other| (one, other)))
 }

@@ -7,7 +7,7 @@ use cmsl_runtime::clock::Time;
 use cmsl_runtime::object::{Damaged, Environment, Execution, Service, Verdict};
 use cmsl_runtime::protocol::executive::{Command, Config, Configuration};
 use cmsl_runtime::protocol::{
-    Bytes, Device, Input, Output, Protocol, Refusal, Request, RequestId, Status,
+    Bytes, Input, Output, Protocol, Refusal, ReplicaId, Request, RequestId, Status,
 };
 
 use crate::replica::Replica;
@@ -47,12 +47,14 @@ impl<S: Service + Default> Group<S> {
     /// # Panics
     /// If there is none, or there are too many.
     #[must_use]
-    pub fn new(devices: usize, seed: u64, settings: impl Fn(usize, &mut Config)) -> Group<S> {
-        let all: Vec<Device> = (0..devices).map(|device| Device(device as u16)).collect();
+    pub fn new(replica_ids: usize, seed: u64, settings: impl Fn(usize, &mut Config)) -> Group<S> {
+        let all: Vec<ReplicaId> = (0..replica_ids)
+            .map(|replica_id| ReplicaId(replica_id as u16))
+            .collect();
         let configuration = Configuration::new(all.clone()).expect("so many can be a group");
-        let config = |device: &Device| {
-            let mut config = Config::new(*device, configuration.clone());
-            settings(usize::from(device.0), &mut config);
+        let config = |replica_id: &ReplicaId| {
+            let mut config = Config::new(*replica_id, configuration.clone());
+            settings(usize::from(replica_id.0), &mut config);
             config
         };
         Group {
@@ -60,9 +62,9 @@ impl<S: Service + Default> Group<S> {
             wires: Vec::new(),
             now: Time::from_nanos(1),
             answers: Vec::new(),
-            issued: vec![Vec::new(); devices],
+            issued: vec![Vec::new(); replica_ids],
             configs: all.iter().map(config).collect(),
-            wakes: vec![Time::NEVER; devices],
+            wakes: vec![Time::NEVER; replica_ids],
             seed,
         }
     }
@@ -99,8 +101,8 @@ impl<S: Service + Default> Group<S> {
                     message,
                 }),
                 Output::Issued { number } => {
-                    let device = self.replicas[index].device.as_ref();
-                    let command = device.and_then(|device| device.issued(number));
+                    let replica_id = self.replicas[index].replica_id.as_ref();
+                    let command = replica_id.and_then(|replica_id| replica_id.issued(number));
                     self.issued[index].extend(command.map(|command| Command::clone(command)));
                 }
                 Output::Reply { id, reply } => self.answers.push((id, Ok(reply))),
@@ -113,7 +115,7 @@ impl<S: Service + Default> Group<S> {
 
     /// A message arrives.
     pub fn deliver(&mut self, wired: &Wired) {
-        let from = Device(wired.from as u16);
+        let from = ReplicaId(wired.from as u16);
         let message = &wired.message;
         self.step(wired.to, Input::Message { from, message });
     }
@@ -141,8 +143,8 @@ impl<S: Service + Default> Group<S> {
     /// A look at a device that runs.
     #[must_use]
     pub fn status(&self, index: usize) -> Option<Status> {
-        let device = self.replicas[index].device.as_ref();
-        device.map(Protocol::status)
+        let replica_id = self.replicas[index].replica_id.as_ref();
+        replica_id.map(Protocol::status)
     }
 }
 

@@ -8,7 +8,7 @@ use super::disk::Disk;
 use super::payout::Post;
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::{Command, Message};
-use cmsl_runtime::protocol::{Bytes, Device, Number, RequestId};
+use cmsl_runtime::protocol::{Bytes, Number, ReplicaId, RequestId};
 
 /// One thing that happened.
 #[derive(Debug)]
@@ -16,7 +16,7 @@ pub enum Observation<'a> {
     /// A device sent a message (other than a heartbeat).
     Sent {
         /// Who.
-        from: Device,
+        from: ReplicaId,
         /// What.
         message: &'a Message,
         /// Its disk at that moment.
@@ -27,28 +27,28 @@ pub enum Observation<'a> {
     /// A device issued a command.
     Issued {
         /// Who.
-        device: Device,
+        replica_id: ReplicaId,
         /// The command.
         command: &'a Arc<Command>,
     },
     /// A device went to the state after this number by a snapshot.
     Installed {
         /// Who.
-        device: Device,
+        replica_id: ReplicaId,
         /// The number.
         number: Number,
     },
     /// A device came back after a crash and begins with what was stable.
     Restarted {
         /// Who.
-        device: Device,
+        replica_id: ReplicaId,
         /// Whether that was an older copy.
         is_copied: bool,
     },
     /// A device's service has settled everything up to this number.
     Settled {
         /// Who.
-        device: Device,
+        replica_id: ReplicaId,
         /// The number.
         number: Number,
         /// The hash of its settled state.
@@ -64,7 +64,7 @@ pub enum Observation<'a> {
     /// The run is over: everything is healed and quiet.
     Ended {
         /// Where each device stands.
-        issued: &'a [(Device, Number)],
+        issued: &'a [(ReplicaId, Number)],
     },
 }
 
@@ -93,7 +93,7 @@ pub struct History {
     /// The calls that the other server made, each with its receipt.
     pub posts: BTreeMap<RequestId, (Post, i64)>,
     /// The devices with which the group began.
-    pub first: Vec<Device>,
+    pub first: Vec<ReplicaId>,
     /// The protocol's window.
     pub window: u64,
 }
@@ -120,9 +120,11 @@ impl History {
 
     /// The devices of the group when a number was to be given.
     #[must_use]
-    pub fn group(&self, number: Number) -> &[Device] {
+    pub fn group(&self, number: Number) -> &[ReplicaId] {
         let before = self.issued.range(..number).rev();
         let mut changes = before.filter_map(|(_, command)| command.members());
-        changes.next().map_or(&self.first, |group| group.devices())
+        changes
+            .next()
+            .map_or(&self.first, |group| group.replica_ids())
     }
 }

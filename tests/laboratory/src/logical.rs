@@ -19,7 +19,7 @@ use std::time::Duration;
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::Random;
 use cmsl_runtime::protocol::multicast::Proposal;
-use cmsl_runtime::protocol::{Bytes, Device, Input, Number, Refusal, Request, RequestId};
+use cmsl_runtime::protocol::{Bytes, Input, Number, Refusal, ReplicaId, Request, RequestId};
 
 pub use host::Host;
 pub use seeds::{Figures, Report, Setup, run};
@@ -40,7 +40,7 @@ pub struct Cluster {
     /// The links. The directory has the place after the last host.
     pub network: Network,
     /// Which host reported other results of which, after which command, and the calls it named.
-    pub differences: Vec<(usize, Device, Number, Vec<Bytes>)>,
+    pub differences: Vec<(usize, ReplicaId, Number, Vec<Bytes>)>,
     setup: Setup,
     random: Random,
     now: Time,
@@ -70,7 +70,7 @@ enum Event {
 
 #[derive(Debug, Clone)]
 enum Local {
-    Message(Device, Bytes),
+    Message(ReplicaId, Bytes),
     Request(Request),
     /// The entry of the directory with this index.
     Entry(usize),
@@ -154,7 +154,7 @@ impl Cluster {
             Local::Message(from, ref message) => {
                 self.drive(index, Input::Message { from, message })
             }
-            Local::Request(request) if host.replica.device.is_none() => {
+            Local::Request(request) if host.replica.replica_id.is_none() => {
                 self.answer(index, request.id, Err(Refusal::NotLeader { hint: None }));
             }
             Local::Request(request) => self.drive(index, Input::Request(request)),
@@ -191,6 +191,6 @@ impl Cluster {
     }
 }
 
-fn device(index: usize) -> Device {
-    Device(index as u16)
+fn replica_id(index: usize) -> ReplicaId {
+    ReplicaId(index as u16)
 }

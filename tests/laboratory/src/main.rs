@@ -214,10 +214,10 @@ fn tell([figure, reached, asked]: &[String; 3]) {
 }
 
 fn tell_states(searched: &Searched) -> usize {
-    let (devices, messages) = searched.devices_and_messages;
+    let (replica_ids, messages) = searched.replicas_and_messages;
     let whole = if searched.exhausted { "all" } else { "not all" };
     println!(
-        "states: {} ({whole}), {} steps, {devices} states of a device, {messages} messages",
+        "states: {} ({whole}), {} steps, {replica_ids} states of a device, {messages} messages",
         searched.states, searched.steps
     );
     let Some((property, way)) = &searched.violation else {

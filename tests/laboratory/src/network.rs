@@ -40,7 +40,7 @@ pub struct Traffic {
 /// Links, cuts and chance.
 #[derive(Debug)]
 pub struct Network {
-    devices: usize,
+    replica_ids: usize,
     /// The current weather.
     pub weather: Weather,
     /// Whether the link from the row to the column is cut.
@@ -54,11 +54,11 @@ pub struct Network {
 impl Network {
     /// Fine weather between so many devices.
     #[must_use]
-    pub fn new(devices: usize) -> Network {
+    pub fn new(replica_ids: usize) -> Network {
         Network {
-            devices,
+            replica_ids,
             weather: Weather::default(),
-            cut: vec![false; devices * devices],
+            cut: vec![false; replica_ids * replica_ids],
             traffic: Traffic::default(),
             cut_now: 0,
         }
@@ -66,7 +66,7 @@ impl Network {
 
     /// Cuts the link from one device to another, in this direction.
     pub fn cut(&mut self, from: usize, to: usize) {
-        if let Some(link) = self.cut.get_mut(from * self.devices + to) {
+        if let Some(link) = self.cut.get_mut(from * self.replica_ids + to) {
             *link = true;
         }
     }
@@ -80,7 +80,7 @@ impl Network {
     /// Whether the link from one device to another is not cut.
     #[must_use]
     pub fn is_whole(&self, from: usize, to: usize) -> bool {
-        self.cut.get(from * self.devices + to) != Some(&true)
+        self.cut.get(from * self.replica_ids + to) != Some(&true)
     }
 
     /// Repairs all links.

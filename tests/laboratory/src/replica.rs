@@ -23,7 +23,7 @@ use crate::payout::Post;
 #[derive(Debug, Clone)]
 pub struct Replica<S, P = Executive> {
     /// The running device; none while it is down.
-    pub device: Option<P>,
+    pub replica_id: Option<P>,
     /// The disk, which survives a crash.
     pub disk: Disk,
     /// The replicated service.
@@ -79,7 +79,7 @@ pub enum Done {
 impl<S: Default, P> Default for Replica<S, P> {
     fn default() -> Self {
         Replica {
-            device: None,
+            replica_id: None,
             disk: Disk::default(),
             service: S::default(),
             operations: VecDeque::new(),
@@ -97,8 +97,8 @@ impl<S: Service + Default> Replica<S> {
         let (recovered, mut out) = (self.disk.recovered(), Vec::new());
         self.service = S::default();
         self.operations.clear();
-        let device = Executive::recover(config, seed, now, &recovered, &mut out);
-        self.device = Some(device.expect("it reads what it wrote"));
+        let replica_id = Executive::recover(config, seed, now, &recovered, &mut out);
+        self.replica_id = Some(replica_id.expect("it reads what it wrote"));
         self.perform_all(out, now, seed)
     }
 
@@ -108,8 +108,8 @@ impl<S: Service + Default> Replica<S> {
     #[must_use]
     pub fn step(&mut self, input: Input<'_>, now: Time, seed: u64) -> Vec<Output> {
         let mut out = Vec::new();
-        if let Some(device) = &mut self.device {
-            device.step(input, now, &mut out);
+        if let Some(replica_id) = &mut self.replica_id {
+            replica_id.step(input, now, &mut out);
         }
         self.perform_all(out, now, seed)
     }
@@ -142,9 +142,9 @@ impl<S: Service + Default> Replica<S> {
                     self.work(now, seed)
                 }
             };
-            if let Some((input, device)) = input.zip(self.device.as_mut()) {
+            if let Some((input, replica_id)) = input.zip(self.replica_id.as_mut()) {
                 let mut out = Vec::new();
-                device.step(input, now, &mut out);
+                replica_id.step(input, now, &mut out);
                 queue.extend(out);
             }
         }
@@ -166,7 +166,7 @@ impl<S: Service + Default> Replica<S> {
 impl<S: Service + Default, P> Replica<S, P> {
     /// The process is gone, and with it everything that is not on the disk.
     pub fn stop(&mut self) {
-        self.device = None;
+        self.replica_id = None;
         self.service = S::default();
         self.operations.clear();
     }

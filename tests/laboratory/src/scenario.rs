@@ -20,7 +20,7 @@ pub struct Scenario {
     /// What it is about.
     pub name: &'static str,
     /// How many devices.
-    pub devices: usize,
+    pub replica_ids: usize,
     /// The clients.
     pub clients: Vec<Script>,
     /// What happens when, ascending.
@@ -86,7 +86,7 @@ pub enum Happening {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CrashAt {
     /// Whose.
-    pub device: usize,
+    pub replica_id: usize,
     /// Which of its effects, from 0.
     pub effect: u64,
     /// Before it or after it.
@@ -123,7 +123,7 @@ impl Scenario {
     pub fn calm(name: &'static str) -> Scenario {
         Scenario {
             name,
-            devices: 3,
+            replica_ids: 3,
             clients: Vec::new(),
             happenings: Vec::new(),
             lasts: Duration::from_millis(400),

@@ -144,12 +144,12 @@ fn disturbed_requests() -> Vec<Scenario> {
             ..calm("answers that are lost and asked for again")
         },
         Scenario {
-            devices: 1,
+            replica_ids: 1,
             clients: vec![client(0, &deposits(3))],
             ..calm("one device alone")
         },
         Scenario {
-            devices: 2,
+            replica_ids: 2,
             clients: vec![client(1, &deposits(3))],
             ..calm("two devices")
         },
@@ -235,13 +235,13 @@ fn elections() -> Vec<Scenario> {
         Scenario {
             clients: vec![client(1, &deposits(3))],
             happenings: (0..3)
-                .map(|device| (ms(300), Happening::Crash(device, ms(20))))
+                .map(|replica_id| (ms(300), Happening::Crash(replica_id, ms(20))))
                 .collect(),
             lasts: ms(800),
             ..calm("all crash at once")
         },
         Scenario {
-            devices: 5,
+            replica_ids: 5,
             clients: vec![client(1, &deposits(3))],
             happenings: vec![
                 (ms(BEGIN), Happening::Isolate(3)),
@@ -314,7 +314,7 @@ fn transfers() -> Vec<Scenario> {
         Scenario {
             clients: vec![client(1, &deposits(6))],
             happenings: [(150, 2), (200, 0)]
-                .map(|(at, device)| (ms(at), Happening::Crash(device, ms(250))))
+                .map(|(at, replica_id)| (ms(at), Happening::Crash(replica_id, ms(250))))
                 .to_vec(),
             snapshot_bytes: 300,
             log_keep: 0,

@@ -52,7 +52,7 @@ impl Seeds {
         let (plan, begun) = (plan(seed), elapsed());
         let (report, history) = record(seed, &plan, check::all());
         let lasted = report.lasted.as_secs_f64();
-        if plan.devices == 3 {
+        if plan.replica_ids == 3 {
             self.three.0 += (elapsed() - begun).as_secs_f64();
             self.three.1 += lasted;
         }
@@ -73,9 +73,9 @@ impl Seeds {
         self.seconds += lasted;
         self.traces = self.traces.wrapping_add(report.trace);
         let mut found = |what: String| {
-            let devices = plan.devices;
+            let replica_ids = plan.replica_ids;
             self.violations
-                .push(format!("seed {seed} of {devices} devices: {what}"));
+                .push(format!("seed {seed} of {replica_ids} devices: {what}"));
         };
         if let Some(violation) = &report.violation {
             found(violation.to_string());

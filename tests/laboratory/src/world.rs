@@ -26,7 +26,7 @@ use super::scenario::{Moment, is_effect};
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::{Config, Configuration, Executive, Message, Random};
 use cmsl_runtime::protocol::{
-    Bytes, Device, Input, Number, Output, Protocol, Refusal, Request, RequestId, Role,
+    Bytes, Input, Number, Output, Protocol, Refusal, ReplicaId, Request, RequestId, Role,
 };
 use cmsl_runtime::wire::Wire;
 
@@ -124,7 +124,7 @@ pub fn record(seed: u64, plan: &Plan, judges: Vec<Box<dyn Property>>) -> (Report
     let mut world = World::with(seed, plan, Swarm::draw);
     world.properties = judges;
     world.clients = (0..world.swarm.clients)
-        .map(|index| Client::new(index, plan.devices, &world.swarm, &mut world.random))
+        .map(|index| Client::new(index, plan.replica_ids, &world.swarm, &mut world.random))
         .collect();
     world.play();
     world.report(seed)
@@ -135,9 +135,9 @@ impl World {
     fn with(seed: u64, plan: &Plan, swarm: impl FnOnce(&mut Random) -> Swarm) -> World {
         let mut random = Random::new(seed ^ 0x5eed_0000_0000_0000);
         let swarm = swarm(&mut random);
-        let mut network = Network::new(plan.devices);
+        let mut network = Network::new(plan.replica_ids);
         network.weather = swarm.weather;
-        let hosts = (0..plan.devices)
+        let hosts = (0..plan.replica_ids)
             .map(|_| Host::new(Duration::from_millis(random.below(3_600_000))))
             .collect();
         let history = History {
@@ -216,16 +216,16 @@ impl World {
             self.handle(event);
         }
         if self.violation.is_none() {
-            let issued: Vec<(Device, Number)> = (0..self.hosts.len())
+            let issued: Vec<(ReplicaId, Number)> = (0..self.hosts.len())
                 .filter_map(|host| {
                     self.hosts
                         .get(host)?
                         .replica
-                        .device
+                        .replica_id
                         .as_ref()
-                        .map(|device| device.status())
+                        .map(|replica_id| replica_id.status())
                 })
-                .map(|status| (status.device, status.issued))
+                .map(|status| (status.replica_id, status.issued))
                 .collect();
             self.observe(&Observation::Ended { issued: &issued });
         }
@@ -271,9 +271,9 @@ impl World {
             .unwrap_or_default();
         self.hosts.iter().all(|host| {
             host.replica
-                .device
+                .replica_id
                 .as_ref()
-                .is_some_and(|device| device.last_issued() == last)
+                .is_some_and(|replica_id| replica_id.last_issued() == last)
                 && host.busy(self.now).is_none()
         })
     }
@@ -286,7 +286,7 @@ impl World {
                     self.drive(
                         to,
                         Input::Message {
-                            from: Device(from),
+                            from: ReplicaId(from),
                             message: &message,
                         },
                     );
@@ -351,7 +351,7 @@ impl World {
         };
         let now = self.now;
         let host = self.hosts.get_mut(host)?;
-        host.replica.device.as_ref()?;
+        host.replica.replica_id.as_ref()?;
         if life.is_some_and(|life| life != host.life) {
             return None;
         }
@@ -377,9 +377,9 @@ impl World {
         let mut out = std::mem::take(&mut self.out);
         let now = self.now;
         if let Some(host) = self.hosts.get_mut(index)
-            && let Some(device) = &mut host.replica.device
+            && let Some(replica_id) = &mut host.replica.replica_id
         {
-            device.step(input, now + host.offset, &mut out);
+            replica_id.step(input, now + host.offset, &mut out);
             self.perform(index, &mut out);
             self.out = out;
             self.work(index);
@@ -414,9 +414,9 @@ impl World {
                 Output::Install { number, .. } => Some(*number),
                 _ => None,
             };
-            let device = Device(index as u16);
+            let replica_id = ReplicaId(index as u16);
             if let Some(number) = installed {
-                self.observe(&Observation::Installed { device, number });
+                self.observe(&Observation::Installed { replica_id, number });
             }
             if let Some(number) = issued {
                 self.note_issued(index, number);

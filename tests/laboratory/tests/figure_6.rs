@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::{Ballot, Command, CommandId, Vote, initial_history};
-use cmsl_runtime::protocol::{Device, Number};
+use cmsl_runtime::protocol::{Number, ReplicaId};
 
 const A: CommandId = id(1, 1);
 const B: CommandId = id(2, 2);
@@ -19,7 +19,7 @@ const C_PRIME: CommandId = id(29, 3);
 const fn ballot(round: u64) -> Ballot {
     Ballot {
         round,
-        device: Device(0),
+        replica_id: ReplicaId(0),
     }
 }
 

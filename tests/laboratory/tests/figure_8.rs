@@ -40,8 +40,8 @@ fn until_p_recovers(lab: &mut Lab) {
     assert_eq!(lab.deliver("p", "q"), "Success(1, <A=500>)");
     assert_eq!(lab.deliver("p", "r"), "Success(1, <A=500>)");
     lab.lose_the_rest();
-    for device in ["p", "q", "r"] {
-        assert_eq!(lab.goods(device), [500, 0, 0]);
+    for replica_id in ["p", "q", "r"] {
+        assert_eq!(lab.goods(replica_id), [500, 0, 0]);
     }
 }
 
@@ -80,8 +80,8 @@ fn until_r_leads(lab: &mut Lab) {
     let both = "Success(2, <A=400 B=100>), Success(3, <A=300 B=200>)";
     assert_eq!(lab.deliver("r", "q"), both);
     assert_eq!(lab.deliver("r", "p"), both);
-    for device in ["p", "q", "r"] {
-        assert_eq!(lab.goods(device), [300, 200, 0], "{device}");
+    for replica_id in ["p", "q", "r"] {
+        assert_eq!(lab.goods(replica_id), [300, 200, 0], "{replica_id}");
     }
 }
 
@@ -103,9 +103,9 @@ fn the_supply_chain_goes_as_in_the_figure() {
     let success = "Success(4, <B=0 A=500>), Success(5, <A=0 C=500>)";
     assert_eq!(lab.deliver("r", "q"), success);
     assert!(lab.deliver("r", "p").ends_with(success));
-    for device in ["p", "q", "r"] {
-        assert_eq!(lab.goods(device), [0, 0, 500], "{device}");
-        assert_eq!(lab.issued(device).len(), 5);
+    for replica_id in ["p", "q", "r"] {
+        assert_eq!(lab.goods(replica_id), [0, 0, 500], "{replica_id}");
+        assert_eq!(lab.issued(replica_id).len(), 5);
     }
     assert_eq!(lab.answers(), 5);
 }
@@ -129,10 +129,10 @@ fn a_transfer_is_never_issued_without_the_one_it_depends_on() {
     lab.deliver("q", "p");
     lab.lose_the_rest();
     lab.restart("r");
-    for device in ["p", "q", "r"] {
-        assert_eq!(lab.last(device).0, 3);
+    for replica_id in ["p", "q", "r"] {
+        assert_eq!(lab.last(replica_id).0, 3);
         assert_eq!(
-            lab.goods(device),
+            lab.goods(replica_id),
             [300, 200, 0],
             "0/200/500 must never occur"
         );

@@ -9,7 +9,7 @@ use std::time::Duration;
 use cmsl_laboratory::group::{Group, Wired};
 use cmsl_runtime::object::{Damaged, Environment, Execution, Service, Verdict};
 use cmsl_runtime::protocol::executive::{Ballot, Command, Config, Message, Record};
-use cmsl_runtime::protocol::{Bytes, Device, Input, MayLead, Number, Token};
+use cmsl_runtime::protocol::{Bytes, Input, MayLead, Number, ReplicaId, Token};
 use cmsl_runtime::wire::Wire;
 
 /// Amounts of goods in the warehouses A, B and C.
@@ -269,10 +269,10 @@ fn show_command(command: &Command) -> String {
 }
 
 /// The ballot of this round that a device owns.
-pub fn ballot(round: u64, device: u16) -> Ballot {
+pub fn ballot(round: u64, replica_id: u16) -> Ballot {
     Ballot {
         round,
-        device: Device(device),
+        replica_id: ReplicaId(replica_id),
     }
 }
 

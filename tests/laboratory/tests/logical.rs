@@ -22,7 +22,7 @@ fn cluster(hosts: usize, members: usize, storage: Storage) -> Cluster {
 fn delivered(cluster: &Cluster, host: usize) -> String {
     let history = cluster.hosts[host]
         .replica
-        .device
+        .replica_id
         .as_ref()
         .unwrap()
         .history();
@@ -39,8 +39,8 @@ fn members(cluster: &Cluster) -> Vec<u16> {
     let mut members: Vec<u16> = cluster
         .group()
         .active
-        .devices()
-        .map(|device| device.0)
+        .replica_ids()
+        .map(|replica_id| replica_id.0)
         .collect();
     members.sort_unstable();
     members

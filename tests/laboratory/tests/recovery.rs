@@ -9,7 +9,7 @@ use std::time::Duration;
 use cmsl_laboratory::group::{Echo, Group};
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::{Config, Configuration, Random};
-use cmsl_runtime::protocol::{Device, Role};
+use cmsl_runtime::protocol::{ReplicaId, Role};
 
 /// What a message takes, and a step of time.
 const STEP: Duration = Duration::from_millis(1);
@@ -32,8 +32,8 @@ struct Linked {
 struct Links(Vec<Vec<bool>>);
 
 impl Links {
-    fn whole(devices: usize) -> Links {
-        Links(vec![vec![true; devices]; devices])
+    fn whole(replica_ids: usize) -> Links {
+        Links(vec![vec![true; replica_ids]; replica_ids])
     }
 
     fn cut(&mut self, from: usize, to: usize) {
@@ -45,8 +45,8 @@ impl Links {
         self.cut(other, one);
     }
 
-    fn cut_off(&mut self, device: usize) {
-        (0..self.0.len()).for_each(|other| self.cut_between(device, other));
+    fn cut_off(&mut self, replica_id: usize) {
+        (0..self.0.len()).for_each(|other| self.cut_between(replica_id, other));
     }
 
     fn hold(&self, from: usize, to: usize) -> bool {
@@ -54,31 +54,31 @@ impl Links {
     }
 
     fn are_two_way(&self) -> bool {
-        let devices = 0..self.0.len();
-        let mut pairs = devices
+        let replica_ids = 0..self.0.len();
+        let mut pairs = replica_ids
             .clone()
-            .flat_map(|one| devices.clone().map(move |other| (one, other)));
+            .flat_map(|one| replica_ids.clone().map(move |other| (one, other)));
         pairs.all(|(one, other)| self.hold(one, other) == self.hold(other, one))
     }
 
     /// Whether some device and those that it hears and that hear it are a quorum.
     fn connect_a_quorum(&self) -> bool {
-        let devices = self.0.len();
-        (0..devices).any(|one| {
-            let others = (0..devices).filter(|other| *other != one);
+        let replica_ids = self.0.len();
+        (0..replica_ids).any(|one| {
+            let others = (0..replica_ids).filter(|other| *other != one);
             let connected = others.filter(|other| self.hold(one, *other) && self.hold(*other, one));
-            1 + connected.count() > devices / 2
+            1 + connected.count() > replica_ids / 2
         })
     }
 }
 
 /// All ways in which links may be cut in both directions.
-fn cuts(devices: usize) -> impl Iterator<Item = Links> {
-    let pairs: Vec<(usize, usize)> = (0..devices)
-        .flat_map(|one| (one + 1..devices).map(move |other| (one, other)))
+fn cuts(replica_ids: usize) -> impl Iterator<Item = Links> {
+    let pairs: Vec<(usize, usize)> = (0..replica_ids)
+        .flat_map(|one| (one + 1..replica_ids).map(move |other| (one, other)))
         .collect();
     (0..1_u64 << pairs.len()).map(move |cut| {
-        let mut links = Links::whole(devices);
+        let mut links = Links::whole(replica_ids);
         for (bit, (one, other)) in pairs.iter().enumerate() {
             if cut >> bit & 1 == 1 {
                 links.cut_between(*one, *other);
@@ -89,12 +89,12 @@ fn cuts(devices: usize) -> impl Iterator<Item = Links> {
 }
 
 impl Linked {
-    fn new(devices: usize, seed: u64) -> Linked {
-        let configuration = Configuration::new(vec![Device(0)]).unwrap();
+    fn new(replica_ids: usize, seed: u64) -> Linked {
+        let configuration = Configuration::new(vec![ReplicaId(0)]).unwrap();
         Linked {
-            group: Group::new(devices, seed, |_, _| {}).started(),
-            links: Links::whole(devices),
-            election_max: Config::new(Device(0), configuration).election_max,
+            group: Group::new(replica_ids, seed, |_, _| {}).started(),
+            links: Links::whole(replica_ids),
+            election_max: Config::new(ReplicaId(0), configuration).election_max,
             sequence: 0,
         }
     }
@@ -148,8 +148,8 @@ fn away(links: &Links, behind: Option<usize>, seed: u64) -> Option<Duration> {
     for _ in 0..20 {
         group.answers()?;
     }
-    if let Some(device) = behind {
-        group.links.cut_off(device);
+    if let Some(replica_id) = behind {
+        group.links.cut_off(replica_id);
         for _ in 0..20 {
             group.answers()?;
         }
@@ -172,15 +172,15 @@ fn away(links: &Links, behind: Option<usize>, seed: u64) -> Option<Duration> {
 
 /// Links of which chance cuts some, at most so many, each with `cut`.
 fn some_cuts(
-    devices: usize,
+    replica_ids: usize,
     most: u64,
     cut: fn(&mut Links, usize, usize),
 ) -> impl FnMut() -> Links {
     let mut random = Random::new(1);
     move || {
-        let mut links = Links::whole(devices);
+        let mut links = Links::whole(replica_ids);
         for _ in 0..=random.below(most) {
-            let [one, other] = [(); 2].map(|()| random.below(devices as u64));
+            let [one, other] = [(); 2].map(|()| random.below(replica_ids as u64));
             cut(&mut links, one as usize, other as usize);
         }
         links
@@ -205,7 +205,7 @@ fn answer_soon(cases: impl Iterator<Item = (Links, Option<usize>)>) {
     println!("{count} ways of cutting, at most {longest:?} without an answer");
 }
 
-fn three_devices(times: usize) {
+fn three_replicas(times: usize) {
     let behind = [None, Some(0), Some(1), Some(2)];
     let cases = behind
         .into_iter()
@@ -214,58 +214,58 @@ fn three_devices(times: usize) {
     answer_soon((0..times).flat_map(|_| cases.clone()));
 }
 
-fn five_devices(one_in: usize) {
+fn five_replicas(one_in: usize) {
     answer_soon(cuts(5).step_by(one_in).map(|links| (links, None)));
 }
 
 /// Each of those that do not lead lacks, in turn, what was issued last, and may be the one that has
 /// the links.
-fn five_devices_of_which_one_is_behind(one_in: usize) {
+fn five_replicas_of_which_one_is_behind(one_in: usize) {
     let cases = cuts(5).zip((1..5).cycle()).step_by(one_in);
     answer_soon(cases.map(|(links, behind)| (links, Some(behind))));
 }
 
-fn seven_devices(ways: usize) {
+fn seven_replicas(ways: usize) {
     let mut links = some_cuts(7, 14, Links::cut_between);
     answer_soon((0..ways).map(|_| (links(), None)));
 }
 
 /// Links that are cut in one direction only.
-fn five_devices_of_which_some_are_deaf_or_mute(ways: usize) {
+fn five_replicas_of_which_some_are_deaf_or_mute(ways: usize) {
     let mut links = some_cuts(5, 12, Links::cut);
     answer_soon((0..ways).map(|_| (links(), None)));
 }
 
 #[test]
 fn groups_answer_soon_whatever_is_cut() {
-    three_devices(1);
-    five_devices(37);
-    five_devices_of_which_one_is_behind(41);
-    seven_devices(10);
-    five_devices_of_which_some_are_deaf_or_mute(30);
+    three_replicas(1);
+    five_replicas(37);
+    five_replicas_of_which_one_is_behind(41);
+    seven_replicas(10);
+    five_replicas_of_which_some_are_deaf_or_mute(30);
 }
 
 #[test]
 #[ignore = "takes long"]
-fn three_and_seven_devices_answer_soon_whatever_is_cut() {
-    three_devices(20);
-    seven_devices(300);
+fn three_and_seven_replicas_answer_soon_whatever_is_cut() {
+    three_replicas(20);
+    seven_replicas(300);
 }
 
 #[test]
 #[ignore = "takes long"]
-fn five_devices_answer_soon_whatever_is_cut() {
-    five_devices(1);
+fn five_replicas_answer_soon_whatever_is_cut() {
+    five_replicas(1);
 }
 
 #[test]
 #[ignore = "takes long"]
-fn five_devices_answer_soon_although_one_is_behind() {
-    five_devices_of_which_one_is_behind(1);
+fn five_replicas_answer_soon_although_one_is_behind() {
+    five_replicas_of_which_one_is_behind(1);
 }
 
 #[test]
 #[ignore = "takes long"]
-fn five_devices_answer_soon_although_some_are_deaf_or_mute() {
-    five_devices_of_which_some_are_deaf_or_mute(1_000);
+fn five_replicas_answer_soon_although_some_are_deaf_or_mute() {
+    five_replicas_of_which_some_are_deaf_or_mute(1_000);
 }

@@ -16,8 +16,8 @@ fn seeds() -> u64 {
 #[test]
 fn seeds_hold() {
     for seed in 0..seeds() {
-        let devices = if seed % 2 == 0 { 3 } else { 5 };
-        let report = run(seed, &Plan::usual(devices));
+        let replica_ids = if seed % 2 == 0 { 3 } else { 5 };
+        let report = run(seed, &Plan::usual(replica_ids));
         assert_eq!(report.violation, None, "seed {seed}");
     }
 }
@@ -51,13 +51,13 @@ fn cost(scenario: &Scenario) -> String {
 }
 
 /// What seeds cost all together, with faults and a network that loses, doubles and delays.
-fn cost_among_faults(devices: usize) -> String {
+fn cost_among_faults(replica_ids: usize) -> String {
     let reports: Vec<Report> = (0..SEEDS)
-        .map(|seed| run(seed, &Plan::usual(devices)))
+        .map(|seed| run(seed, &Plan::usual(replica_ids)))
         .collect();
     let sum = |of: fn(&Report) -> u64| reports.iter().map(of).sum::<u64>();
     format!(
-        "{SEEDS} seeds of {devices} devices: {} messages, {} effects, {} commands, {} requests in sequence and {} reads answered, {:?}",
+        "{SEEDS} seeds of {replica_ids} devices: {} messages, {} effects, {} commands, {} requests in sequence and {} reads answered, {:?}",
         sum(|report| report.traffic.sent),
         sum(|report| report.effects.iter().sum()),
         sum(|report| report.issued),

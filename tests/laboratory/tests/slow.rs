@@ -13,7 +13,7 @@ use cmsl_runtime::clock::Time;
 use cmsl_runtime::object::Environment;
 use cmsl_runtime::protocol::executive::{Config, Configuration};
 use cmsl_runtime::protocol::{
-    Bytes, Device, Input, Output, Protocol, Request, RequestId, Role, Status,
+    Bytes, Input, Output, Protocol, ReplicaId, Request, RequestId, Role, Status,
 };
 
 /// What each message needs on a wire besides its own bytes.
@@ -73,7 +73,7 @@ struct World {
 
 impl World {
     fn new(paces: &[Pace], seed: u64) -> World {
-        let all: Vec<Device> = (0..paces.len()).map(|at| Device(at as u16)).collect();
+        let all: Vec<ReplicaId> = (0..paces.len()).map(|at| ReplicaId(at as u16)).collect();
         let configuration = Configuration::new(all.clone()).unwrap();
         let count = paces.len();
         let mut world = World {
@@ -91,8 +91,8 @@ impl World {
             answered: 0,
             leaders: Vec::new(),
         };
-        for (index, device) in all.into_iter().enumerate() {
-            let mut config = Config::new(device, configuration.clone());
+        for (index, replica_id) in all.into_iter().enumerate() {
+            let mut config = Config::new(replica_id, configuration.clone());
             config.snapshot_bytes = usize::MAX;
             let seed = seed << 8 | index as u64;
             let out = world.replicas[index].start(config, seed, world.now);
@@ -110,8 +110,8 @@ impl World {
 
     fn step(&mut self, index: usize, input: Input<'_>) {
         let mut out = Vec::new();
-        let device = self.replicas[index].device.as_mut().unwrap();
-        device.step(input, self.now, &mut out);
+        let replica_id = self.replicas[index].replica_id.as_mut().unwrap();
+        replica_id.step(input, self.now, &mut out);
         self.perform(index, out);
     }
 
@@ -170,10 +170,11 @@ impl World {
     }
 
     /// When a message that now enters a device's link, in this direction, has gone through it.
-    fn through(&mut self, device: usize, way: usize, message: &[u8]) -> Time {
+    fn through(&mut self, replica_id: usize, way: usize, message: &[u8]) -> Time {
         let bytes = (message.len() + HEADERS) as u64;
-        let takes = Duration::from_nanos(bytes * 1_000_000_000 / self.paces[device].bytes_a_second);
-        let free = &mut self.free[device][way];
+        let takes =
+            Duration::from_nanos(bytes * 1_000_000_000 / self.paces[replica_id].bytes_a_second);
+        let free = &mut self.free[replica_id][way];
         *free = self.now.max(*free) + takes;
         *free
     }
@@ -213,7 +214,7 @@ impl World {
                     self.at(here, Event::Message(from, to, message));
                 }
                 Event::Message(from, to, message) => {
-                    let (from, message) = (Device(from as u16), &message);
+                    let (from, message) = (ReplicaId(from as u16), &message);
                     self.step(to, Input::Message { from, message });
                 }
                 Event::Synced(index) => {
@@ -235,7 +236,7 @@ impl World {
     }
 
     fn status(&self, index: usize) -> Status {
-        self.replicas[index].device.as_ref().unwrap().status()
+        self.replicas[index].replica_id.as_ref().unwrap().status()
     }
 
     /// The highest ballot.
@@ -269,9 +270,9 @@ impl World {
 fn longest(pace: Pace, least: u64) -> Duration {
     let groups = [3, 5]
         .into_iter()
-        .flat_map(|devices| (0..5).map(move |seed| (devices, seed)));
-    let times = groups.map(|(devices, seed)| {
-        let mut world = World::new(&vec![pace; devices], seed);
+        .flat_map(|replica_ids| (0..5).map(move |seed| (replica_ids, seed)));
+    let times = groups.map(|(replica_ids, seed)| {
+        let mut world = World::new(&vec![pace; replica_ids], seed);
         let took = world.first_answer();
         // Whoever else stood at the beginning has given up by then.
         world.pass(ms(3_000));
@@ -290,13 +291,13 @@ fn slow_disks_find_a_leader_and_keep_it() {
 }
 
 #[test]
-fn far_devices_find_a_leader_and_keep_it() {
+fn far_replicas_find_a_leader_and_keep_it() {
     let distance = ms(75);
     assert!(longest(Pace { distance, ..FAST }, 60) < ms(3_000));
 }
 
 #[test]
-fn far_devices_with_slow_disks_find_a_leader_and_keep_it() {
+fn far_replicas_with_slow_disks_find_a_leader_and_keep_it() {
     let (distance, sync) = (ms(75), ms(500));
     let pace = Pace {
         distance,
@@ -353,7 +354,7 @@ fn a_leader_behind_a_thin_link_gives_way_once() {
 
 /// Where all links are equally thin, nobody is better placed.
 #[test]
-fn equally_slow_devices_keep_their_leader() {
+fn equally_slow_replicas_keep_their_leader() {
     let pace = Pace {
         bytes_a_second: 64_000,
         ..FAST

@@ -16,8 +16,8 @@ fn play() -> (Option<String>, Option<String>) {
         config.batch_max = 1;
     };
     let mut lab = Lab::new(&["p", "q", "r", "s", "t"], settings);
-    for (name, device) in [("p", 0), ("q", 0), ("r", 0), ("s", 0), ("t", 0)] {
-        let promised = crate::lab::ballot(1, device);
+    for (name, replica_id) in [("p", 0), ("q", 0), ("r", 0), ("s", 0), ("t", 0)] {
+        let promised = crate::lab::ballot(1, replica_id);
         lab.write(
             name,
             &cmsl_runtime::protocol::executive::Record::Promised(promised),

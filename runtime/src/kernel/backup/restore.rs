@@ -11,7 +11,7 @@ use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::driver::{new_cluster, tenant};
 use crate::kernel::options::KernelOptions;
 use crate::program::Program;
-use crate::protocol::Device;
+use crate::protocol::ReplicaId;
 use crate::protocol::executive::Backup;
 use crate::protocol::multicast::Snapshot;
 use crate::storage::{Folder, Store, log_name};
@@ -144,13 +144,13 @@ fn write(
     };
     save(
         ServerId::DIRECTORY,
-        directory.founds(Device(host.0), generation),
+        directory.founds(ReplicaId(host.0), generation),
     )
     .map_err(Failed::new)?;
     for entry in catalogue.entries() {
         let parts = match entry.group {
             Some(_) => read(whole, entry.id, Snapshot::read)?.founds(generation),
-            None => read(whole, entry.id, Backup::read)?.founds(Device(host.0), generation),
+            None => read(whole, entry.id, Backup::read)?.founds(ReplicaId(host.0), generation),
         };
         save(entry.id, parts).map_err(Failed::new)?;
     }

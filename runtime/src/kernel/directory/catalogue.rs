@@ -52,9 +52,9 @@ impl Entry {
     #[must_use]
     pub fn all_hosts(&self) -> Vec<HostId> {
         let mut hosts = self.hosts.clone();
-        for device in self.group.iter().flat_map(Group::devices) {
-            if !hosts.contains(&HostId(device.0)) {
-                hosts.push(HostId(device.0));
+        for replica_id in self.group.iter().flat_map(Group::replica_ids) {
+            if !hosts.contains(&HostId(replica_id.0)) {
+                hosts.push(HostId(replica_id.0));
             }
         }
         hosts

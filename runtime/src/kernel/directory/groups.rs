@@ -5,8 +5,8 @@ use super::{Change, Directory, Entry};
 use crate::call::directory::{DirectoryReply, ServerSpec};
 use crate::identity::{HostId, ServerId};
 use crate::program::ServerClass;
-use crate::protocol::Device;
-use crate::protocol::executive::DEVICES_MAX;
+use crate::protocol::ReplicaId;
+use crate::protocol::executive::REPLICAS_MAX;
 use crate::protocol::multicast::{Group, Member, Proposal};
 use crate::wire::Wire;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// The group of a new server on these hosts, in these incarnations.
 pub(super) fn first_group(hosts: &[HostId], incarnations: &[u64]) -> Group {
     let member = |(host, incarnation): (&HostId, &u64)| Member {
-        device: Device(host.0),
+        replica_id: ReplicaId(host.0),
         incarnation: *incarnation,
     };
     Group::new(hosts.iter().zip(incarnations).map(member).collect())
@@ -52,9 +52,9 @@ impl Directory {
         }
         let replicas = spec.replicas.max(tolerance + 1);
         // One more is a member while a replica moves.
-        if (DEVICES_MAX..=hosts).contains(&(replicas as usize)) {
+        if (REPLICAS_MAX..=hosts).contains(&(replicas as usize)) {
             return Err(DirectoryReply::Invalid(format!(
-                "server {class}: protocol logical has fewer than {DEVICES_MAX} replicas"
+                "server {class}: protocol logical has fewer than {REPLICAS_MAX} replicas"
             )));
         }
         Ok(replicas)
@@ -79,7 +79,7 @@ impl Directory {
             .live
             .entry(server)
             .filter(|entry| entry.group.is_some())?;
-        let is_other = entry.hosts != hosts && (1..DEVICES_MAX).contains(&hosts.len());
+        let is_other = entry.hosts != hosts && (1..REPLICAS_MAX).contains(&hosts.len());
         is_other.then(|| {
             Change::of_entry(Entry {
                 hosts: hosts.to_vec(),

@@ -11,7 +11,7 @@ use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::machine::LogicalOptions;
 use crate::kernel::replica::{ForHost, Replica};
 use crate::program::ServerClass;
-use crate::protocol::{Device, Input};
+use crate::protocol::{Input, ReplicaId};
 use crate::status::Unreadable;
 use crate::wire::Wire;
 use std::sync::Arc;
@@ -47,9 +47,9 @@ impl Host {
             let Some(group) = &entry.group else {
                 return Ok(());
             };
-            let devices = entry.hosts.iter().map(|host| Device(host.0)).collect();
+            let replica_ids = entry.hosts.iter().map(|host| ReplicaId(host.0)).collect();
             replica.step(Input::Clock(around.clocks.offset()), around)?;
-            replica.step(Input::Members { devices }, around)?;
+            replica.step(Input::Members { replica_ids }, around)?;
             replica.step(Input::Group(group), around)
         })
     }
@@ -101,7 +101,8 @@ impl Host {
                     .get(*host)
                     .is_some_and(|member| member.leaves)
         };
-        let is_member = |host: &HostId| group.devices().any(|device| device.0 == host.0);
+        let is_member =
+            |host: &HostId| group.replica_ids().any(|replica_id| replica_id.0 == host.0);
         let is_gone = |host: &HostId| {
             !stays(host)
                 || (!is_member(host) && self.membership.silent_for(*host, now) > SPARE_AFTER)

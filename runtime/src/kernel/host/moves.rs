@@ -11,7 +11,7 @@ use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
 use crate::kernel::directory::{Catalogue, Coming, Entry};
 use crate::kernel::replica::Replica;
-use crate::protocol::{Device, Input};
+use crate::protocol::{Input, ReplicaId};
 use crate::wire::Wire;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -38,7 +38,7 @@ impl Host {
 
     /// Tells the groups whose leaders are here who is to be in them.
     fn change_groups(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
-        let mut wanted: BTreeMap<ServerId, BTreeSet<Device>> = BTreeMap::new();
+        let mut wanted: BTreeMap<ServerId, BTreeSet<ReplicaId>> = BTreeMap::new();
         {
             let shared = self.shared();
             let moving = shared.settled.moving().chain([ServerId::DIRECTORY]);
@@ -55,7 +55,10 @@ impl Host {
                     changed_group(&shared.settled, id, &replica.group())
                 };
                 if let Some(group) = group {
-                    wanted.insert(id, group.into_iter().map(|host| Device(host.0)).collect());
+                    wanted.insert(
+                        id,
+                        group.into_iter().map(|host| ReplicaId(host.0)).collect(),
+                    );
                 }
             }
         }
@@ -63,12 +66,12 @@ impl Host {
         for server in std::mem::take(&mut self.told_members) {
             wanted.entry(server).or_default();
         }
-        for (server, devices) in wanted {
-            if !devices.is_empty() {
+        for (server, replica_ids) in wanted {
+            if !replica_ids.is_empty() {
                 self.told_members.insert(server);
             }
             self.with_replica(server, now, effects, |replica, around| {
-                replica.step(Input::Members { devices }, around)
+                replica.step(Input::Members { replica_ids }, around)
             })?;
         }
         Ok(())

@@ -9,7 +9,7 @@ use crate::kernel::machine::{MachineOptions, machine};
 use crate::kernel::replica::{IF_PREVIOUS, Replica};
 use crate::object::{Service, Stranger};
 use crate::program::ServerClass;
-use crate::protocol::Device;
+use crate::protocol::ReplicaId;
 use std::sync::Arc;
 
 impl Host {
@@ -158,11 +158,11 @@ impl Host {
         }
         let volatile = self.is_volatile(&entry);
         let (first, contacts) = self.group_at_first(&entry);
-        let devices = |hosts: Vec<HostId>| hosts.iter().map(|host| Device(host.0)).collect();
+        let replica_ids = |hosts: Vec<HostId>| hosts.iter().map(|host| ReplicaId(host.0)).collect();
         let options = MachineOptions {
-            me: Device(self.options.me.0),
-            devices: devices(first),
-            contacts: devices(contacts),
+            me: ReplicaId(self.options.me.0),
+            replica_ids: replica_ids(first),
+            contacts: replica_ids(contacts),
             seed: self.seeds.draw(),
             kept,
             configure: Arc::clone(&self.options.configure),

@@ -38,7 +38,10 @@ impl Replica {
                     });
                 }
                 Output::Multicast { to, packets } => {
-                    let to = to.into_iter().map(|device| HostId(device.0)).collect();
+                    let to = to
+                        .into_iter()
+                        .map(|replica_id| HostId(replica_id.0))
+                        .collect();
                     around.effects.push(Effect::Multicast {
                         to,
                         server,
@@ -49,11 +52,12 @@ impl Replica {
                     around.for_host.push((server, ForHost::Proposal(proposal)))
                 }
                 Output::Differs {
-                    device,
+                    replica_id,
                     number,
                     calls,
                 } => {
-                    let differs = ForHost::Differs(HostId(device.0), number, self.names_of(&calls));
+                    let differs =
+                        ForHost::Differs(HostId(replica_id.0), number, self.names_of(&calls));
                     around.for_host.push((server, differs));
                 }
                 Output::Drawn { ticket, step } => self.drawn(ticket, step),
@@ -153,7 +157,7 @@ impl Replica {
         match why {
             protocol::Refusal::NotLeader { hint } => ToClient::Redirect {
                 request,
-                leader: hint.map(|device| HostId(device.0)),
+                leader: hint.map(|replica_id| HostId(replica_id.0)),
                 hosts: self.entry.hosts.clone(),
                 is_untaken: false,
             },

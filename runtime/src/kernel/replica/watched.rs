@@ -88,7 +88,7 @@ impl Replica {
             hears: status
                 .connected
                 .iter()
-                .map(|device| HostId(device.0))
+                .map(|replica_id| HostId(replica_id.0))
                 .collect(),
             has_quorum: status.quorum_connected,
             waiting: status.waiting as u64,

@@ -277,8 +277,11 @@ impl Replica {
         told: Option<Box<Journaled>>,
         stamped: Option<Stamped>,
     ) {
-        if let Some(Stamped { seed, device, .. }) = stamped {
-            (job.environment.seed, job.environment.host) = (seed, HostId(device.0));
+        if let Some(Stamped {
+            seed, replica_id, ..
+        }) = stamped
+        {
+            (job.environment.seed, job.environment.host) = (seed, HostId(replica_id.0));
             job.environment.limits = CallLimits::EVERYWHERE;
         }
         let forgets = self.volatile && self.entry.hosts.len() == 1 && self.entry.group.is_none();

@@ -13,7 +13,7 @@ use super::command::{Ballot, Command, CommandId, Vote};
 use super::message::{Frontier, Message};
 use super::record::Record;
 use super::{Executive, RoleState};
-use crate::protocol::{Device, Number, Output};
+use crate::protocol::{Number, Output, ReplicaId};
 
 /// Issued commands in a BallotInfo or Commands message: about this many bytes, the rest is asked
 /// for.
@@ -26,12 +26,12 @@ impl Executive {
     /// Step 2, at q.
     pub(super) fn handle_next_ballot(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         ballot: Ballot,
         first: Number,
         out: &mut Vec<Output>,
     ) {
-        if ballot.device != from || !self.votes() {
+        if ballot.replica_id != from || !self.votes() {
             return;
         }
         if self.is_below_promise(ballot) {
@@ -68,7 +68,7 @@ impl Executive {
     }
 
     /// Tells the sender of a ballot that this device has promised a higher one.
-    pub(super) fn refuse_ballot(&mut self, to: Device) {
+    pub(super) fn refuse_ballot(&mut self, to: ReplicaId) {
         let message = Message::MyNextBallot {
             ballot: self.next_ballot,
             alive: self.owner_is_alive(),
@@ -79,13 +79,13 @@ impl Executive {
     /// Step 4, at q.
     pub(super) fn handle_begin_ballot(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         ballot: Ballot,
         command: Arc<Command>,
         frontier: Frontier,
         out: &mut Vec<Output>,
     ) {
-        if ballot.device != from || command.id.ballot > ballot {
+        if ballot.replica_id != from || command.id.ballot > ballot {
             self.garbage += 1;
             return;
         }
@@ -158,7 +158,7 @@ impl Executive {
             self.record_vote(ballot, command);
         }
         let voted = Message::Voted { ballot, id };
-        self.send_when_stable(ballot.device, &voted);
+        self.send_when_stable(ballot.replica_id, &voted);
     }
 
     /// Writes a vote, and the promise that it raises, as one record.
@@ -195,7 +195,7 @@ impl Executive {
     }
 
     /// Step 4, for a number that is known issued: the answer is the issued command.
-    fn answer_issued(&mut self, to: Device, proposed: CommandId, out: &mut Vec<Output>) {
+    fn answer_issued(&mut self, to: ReplicaId, proposed: CommandId, out: &mut Vec<Output>) {
         let frontier = self.log.frontier();
         let message = match self.log.command(proposed.number) {
             Some(command) if command.id != proposed => Message::Commands {

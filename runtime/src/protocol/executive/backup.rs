@@ -7,7 +7,7 @@
 use super::snapshot::{Saved, Shared};
 use super::{Ballot, Configuration, Executive};
 use crate::identity::Caller;
-use crate::protocol::{Device, Number, Output};
+use crate::protocol::{Number, Output, ReplicaId};
 use crate::wire::{Part, WireError};
 
 /// The state of a group after one of its commands, with all that belongs to it.
@@ -51,12 +51,12 @@ impl Backup {
     /// The initial stable storage for the first replica of a group restored from this backup. The
     /// group refuses the old sessions; `generation` is the next one of the backup's directory.
     #[must_use]
-    pub fn founds(mut self, device: Device, generation: u64) -> Vec<Part> {
+    pub fn founds(mut self, replica_id: ReplicaId, generation: u64) -> Vec<Part> {
         let shared = &mut self.0;
         shared.sessions.end_all(generation);
         shared.journal.begin_session();
-        shared.configuration = Configuration::new(vec![device]);
-        let ballot: Ballot = shared.last.ballot.above(device);
+        shared.configuration = Configuration::new(vec![replica_id]);
+        let ballot: Ballot = shared.last.ballot.above(replica_id);
         let saved = Saved {
             shared: self.0,
             last_tried: ballot,
@@ -100,7 +100,7 @@ mod tests {
         assert!(!out.contains(&Output::TakeSnapshot { number }), "{out:?}");
         let state = b"the state".to_vec().into();
         let _ = bench.step(Input::SnapshotTaken { number, state });
-        let (taken, parts) = bench.device.snapshot().unwrap();
+        let (taken, parts) = bench.replica_id.snapshot().unwrap();
         assert_eq!(taken, number);
         Backup::read(&parts.concat().into()).unwrap()
     }
@@ -113,13 +113,13 @@ mod tests {
         let now = Time::from_nanos(1 << 60);
         let backup = backup.with_state(b"another".to_vec().into());
         let recovered = Recovered {
-            snapshot: Some(backup.founds(Device(0), 1).concat().into()),
+            snapshot: Some(backup.founds(ReplicaId(0), 1).concat().into()),
             records: Vec::new(),
         };
-        let alone = Configuration::new(vec![Device(0)]).unwrap();
-        let config = Config::new(Device(0), alone);
+        let alone = Configuration::new(vec![ReplicaId(0)]).unwrap();
+        let config = Config::new(ReplicaId(0), alone);
         let mut out = Vec::new();
-        let mut device = Executive::recover(config, 1, now, &recovered, &mut out).unwrap();
+        let mut replica_id = Executive::recover(config, 1, now, &recovered, &mut out).unwrap();
         let installed = Output::Install {
             number: Number(3),
             state: b"another".to_vec().into(),
@@ -127,13 +127,13 @@ mod tests {
         assert_eq!(out, [installed]);
         // Alone it leads as soon as nobody else turned out to.
         let mut at = now;
-        while device.status().role != Role::Leading {
+        while replica_id.status().role != Role::Leading {
             at = at + std::time::Duration::from_millis(100);
             out.clear();
-            device.step(Input::Tick, at, &mut out);
+            replica_id.step(Input::Tick, at, &mut out);
             for output in std::mem::take(&mut out) {
                 if let Output::Persist { token, .. } = output {
-                    device.step(Input::Durable { token }, at, &mut out);
+                    replica_id.step(Input::Durable { token }, at, &mut out);
                 }
             }
         }
@@ -147,7 +147,7 @@ mod tests {
             call: bytes("call"),
         };
         out.clear();
-        device.step(Input::Request(request), at, &mut out);
+        replica_id.step(Input::Request(request), at, &mut out);
         let refused = Output::Refused {
             id,
             why: Refusal::UnknownSession,

@@ -5,8 +5,8 @@ use super::heartbeat::{Advice, Heartbeat, Stands, Timing};
 use super::{CommandId, Config, Configuration, Executive, Frontier, Message, Record, RoleState};
 use crate::clock::Time;
 use crate::protocol::{
-    Bytes, Device, Execution, Input, Number, Output, Protocol, Refusal, Request, RequestId, Ticket,
-    Verdict,
+    Bytes, Execution, Input, Number, Output, Protocol, Refusal, ReplicaId, Request, RequestId,
+    Ticket, Verdict,
 };
 use crate::wire::Wire;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// A device with a disk that is instant.
 pub(super) struct Bench {
-    pub(super) device: Executive,
+    pub(super) replica_id: Executive,
     pub(super) now: Time,
 }
 
@@ -44,7 +44,7 @@ pub(super) fn refused(id: RequestId, why: Refusal) -> Output {
 
 /// The command with this number in the sequence of commands by one leader, with nothing in it.
 pub(super) fn command(number: u64) -> Arc<Command> {
-    let ballot = Ballot::ZERO.above(Device(1));
+    let ballot = Ballot::ZERO.above(ReplicaId(1));
     let id = |number| CommandId {
         ballot,
         number: Number(number),
@@ -61,28 +61,28 @@ pub(super) fn command(number: u64) -> Arc<Command> {
 }
 
 impl Bench {
-    pub(super) fn new(devices: u16) -> Bench {
-        let configuration = Configuration::new((0..devices).map(Device).collect()).unwrap();
-        let config = Config::new(Device(0), configuration);
+    pub(super) fn new(replica_ids: u16) -> Bench {
+        let configuration = Configuration::new((0..replica_ids).map(ReplicaId).collect()).unwrap();
+        let config = Config::new(ReplicaId(0), configuration);
         Bench {
-            device: Executive::new(config, 1, Time::ZERO),
+            replica_id: Executive::new(config, 1, Time::ZERO),
             now: Time::ZERO,
         }
     }
 
     /// The first of so many, which stands.
-    pub(super) fn trying(devices: u16) -> Bench {
-        let mut bench = Bench::new(devices);
-        while matches!(bench.device.role, RoleState::Following) {
+    pub(super) fn trying(replica_ids: u16) -> Bench {
+        let mut bench = Bench::new(replica_ids);
+        while matches!(bench.replica_id.role, RoleState::Following) {
             bench.now = bench.now + Duration::from_millis(50);
             for input in [None, Some(Input::Tick)] {
                 input.map(|tick| bench.step(tick));
-                for other in 1..devices {
+                for other in 1..replica_ids {
                     bench.says(other, &bench.heartbeat());
                 }
             }
         }
-        assert!(matches!(bench.device.role, RoleState::Trying(_)));
+        assert!(matches!(bench.replica_id.role, RoleState::Trying(_)));
         bench
     }
 
@@ -90,7 +90,7 @@ impl Bench {
     pub(super) fn leading() -> Bench {
         let mut bench = Bench::trying(3);
         bench.promises(1, frontier());
-        assert!(matches!(bench.device.role, RoleState::Leading(_)));
+        assert!(matches!(bench.replica_id.role, RoleState::Leading(_)));
         bench
     }
 
@@ -108,7 +108,7 @@ impl Bench {
     }
 
     pub(super) fn ballot(&self) -> Ballot {
-        self.device.last_tried
+        self.replica_id.last_tried
     }
 
     /// What another says that knows nothing of a leader and consents to whatever was asked.
@@ -140,7 +140,7 @@ impl Bench {
     /// writes.
     pub(super) fn step(&mut self, input: Input<'_>) -> Vec<Output> {
         let (mut all, mut out) = (Vec::new(), Vec::new());
-        self.device.step(input, self.now, &mut out);
+        self.replica_id.step(input, self.now, &mut out);
         while !out.is_empty() {
             let tokens: Vec<_> = out
                 .iter()
@@ -152,7 +152,7 @@ impl Bench {
             all.append(&mut out);
             for token in tokens {
                 let durable = Input::Durable { token };
-                self.device.step(durable, self.now, &mut out);
+                self.replica_id.step(durable, self.now, &mut out);
             }
         }
         all.retain(|output| !matches!(output, Output::Wake { .. } | Output::Persist { .. }));
@@ -160,7 +160,7 @@ impl Bench {
     }
 
     pub(super) fn says(&mut self, from: u16, message: &Message) -> Vec<Output> {
-        let (from, message) = (Device(from), message.to_bytes());
+        let (from, message) = (ReplicaId(from), message.to_bytes());
         self.step(Input::Message {
             from,
             message: &message,
@@ -169,15 +169,15 @@ impl Bench {
 
     /// What it writes after this, and a heartbeat later.
     pub(super) fn writes(&mut self, from: u16, message: &Message) -> Vec<Record> {
-        let (from, message) = (Device(from), message.to_bytes());
+        let (from, message) = (ReplicaId(from), message.to_bytes());
         let mut out = Vec::new();
         let input = Input::Message {
             from,
             message: &message,
         };
-        self.device.step(input, self.now, &mut out);
-        self.now = self.now + self.device.config.heartbeat;
-        self.device.step(Input::Tick, self.now, &mut out);
+        self.replica_id.step(input, self.now, &mut out);
+        self.now = self.now + self.replica_id.config.heartbeat;
+        self.replica_id.step(Input::Tick, self.now, &mut out);
         let records = out.iter().flat_map(|output| match output {
             Output::Persist { records, .. } => records.clone(),
             _ => Vec::new(),

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::command::{Ballot, Command, Vote};
-use super::configuration::Devices;
+use super::configuration::ReplicaSet;
 use super::election::Standing;
 use super::held::Held;
 use super::history::initial_history;
@@ -19,7 +19,7 @@ use super::message::{Frontier, Message};
 use super::record::Record;
 use super::{Executive, RoleState};
 use crate::clock::Time;
-use crate::protocol::{Device, Number, Output, Reason};
+use crate::protocol::{Number, Output, Reason, ReplicaId};
 
 /// A device that has begun a ballot.
 #[derive(Debug, Clone)]
@@ -30,8 +30,8 @@ pub(super) struct Candidate {
     /// When its own promise was stable, and the ballot thus begun.
     begun: Option<Time>,
     /// Who has promised, itself included.
-    promised: Devices,
-    infos: BTreeMap<Device, Info>,
+    promised: ReplicaSet,
+    infos: BTreeMap<ReplicaId, Info>,
     /// When it gives up, unless it makes progress.
     deadline: Time,
 }
@@ -55,14 +55,14 @@ impl Candidate {
     }
 
     /// The first frontier above `number` that a promise named, and whose it is.
-    fn ahead_of(&self, number: Number) -> Option<(Device, Frontier)> {
+    fn ahead_of(&self, number: Number) -> Option<(ReplicaId, Frontier)> {
         let ahead = self
             .infos
             .iter()
             .filter(|(_, info)| info.frontier.number > number);
         ahead
             .max_by_key(|(_, info)| info.frontier.number)
-            .map(|(device, info)| (*device, info.frontier))
+            .map(|(replica_id, info)| (*replica_id, info.frontier))
     }
 }
 
@@ -71,7 +71,7 @@ impl Executive {
     pub(super) fn stand(&mut self, reason: Reason, out: &mut Vec<Output>) {
         self.depose(out);
         let seen = self.next_ballot.max(self.election.highest_seen());
-        let ballot = self.last_tried.max(seen).above(self.config.device);
+        let ballot = self.last_tried.max(seen).above(self.config.replica_id);
         self.check(ballot > self.last_tried, "a ballot is tried once");
         self.last_tried = ballot;
         self.next_ballot = self.next_ballot.max(ballot);
@@ -82,7 +82,7 @@ impl Executive {
             ballot,
             first: self.log.next(),
             begun: None,
-            promised: Devices::default(),
+            promised: ReplicaSet::default(),
             infos: BTreeMap::new(),
             deadline: self.now + patience,
         });
@@ -126,11 +126,11 @@ impl Executive {
                 first: candidate.first,
             },
         );
-        for device in self.late_devices(begun) {
-            let position = self.configuration().position(device);
+        for replica_id in self.late_replicas(begun) {
+            let position = self.configuration().position(replica_id);
             if position.is_some_and(|position| !promised.contains(position)) {
-                self.election.repeats(device, self.now);
-                self.send(device, &message, out);
+                self.election.repeats(replica_id, self.now);
+                self.send(replica_id, &message, out);
             }
         }
     }
@@ -138,7 +138,7 @@ impl Executive {
     /// Step 3, at p: one answer.
     pub(super) fn handle_ballot_info(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         ballot: Ballot,
         issued: Vec<Arc<Command>>,
         votes: Vec<Vote>,
@@ -184,8 +184,8 @@ impl Executive {
         if candidate.begun.is_none() || !self.is_quorum(candidate.promised) {
             return;
         }
-        if let Some((device, _)) = candidate.ahead_of(self.log.last().number) {
-            self.ask_for_issued(device, out);
+        if let Some((replica_id, _)) = candidate.ahead_of(self.log.last().number) {
+            self.ask_for_issued(replica_id, out);
             return;
         }
         let begun = (candidate.ballot, candidate.promised);

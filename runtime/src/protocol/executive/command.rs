@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::configuration::Configuration;
 use crate::clock::Time;
 use crate::protocol::sessions::{Answer, Eviction, SessionLimits, Sessions};
-use crate::protocol::{Bytes, Device, Number, RequestId, Step};
+use crate::protocol::{Bytes, Number, ReplicaId, RequestId, Step};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// The number of an attempt to lead: totally ordered, and owned by one device (condition B1).
@@ -18,29 +18,29 @@ pub struct Ballot {
     /// The attempt; compared first.
     pub round: u64,
     /// Whose attempt.
-    pub device: Device,
+    pub replica_id: ReplicaId,
 }
 
 impl Ballot {
     /// Below every ballot that a device begins: nothing was tried or promised.
     pub const ZERO: Ballot = Ballot {
         round: 0,
-        device: Device(0),
+        replica_id: ReplicaId(0),
     };
 
-    /// The lowest ballot of `device` above this one in every respect.
+    /// The lowest ballot of `replica_id` above this one in every respect.
     #[must_use]
-    pub fn above(self, device: Device) -> Ballot {
+    pub fn above(self, replica_id: ReplicaId) -> Ballot {
         Ballot {
             round: self.round.saturating_add(1),
-            device,
+            replica_id,
         }
     }
 }
 
 impl fmt::Display for Ballot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.round, self.device)
+        write!(f, "{}.{}", self.round, self.replica_id)
     }
 }
 
@@ -49,15 +49,16 @@ impl Wire for Ballot {
 
     fn write(&self, to: &mut Writer) {
         to.varint(self.round);
-        to.varint(u64::from(self.device.0));
+        to.varint(u64::from(self.replica_id.0));
     }
 
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let round = from.varint()?;
-        let device = u16::try_from(from.varint()?).map_err(|_| WireError::BadValue("device"))?;
+        let replica_id =
+            u16::try_from(from.varint()?).map_err(|_| WireError::BadValue("device"))?;
         Ok(Ballot {
             round,
-            device: Device(device),
+            replica_id: ReplicaId(replica_id),
         })
     }
 }
@@ -168,7 +169,7 @@ impl Entry {
         64 + match &self.what {
             What::Done { reply, delta } => reply.len() + delta.len(),
             What::Journal { call, step } => call.len() + step.draws.len() + 16 * step.calls.len(),
-            What::Members(configuration) => 2 * configuration.devices().len(),
+            What::Members(configuration) => 2 * configuration.replica_ids().len(),
         }
     }
 

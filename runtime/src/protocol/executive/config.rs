@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::configuration::Configuration;
-use crate::protocol::Device;
+use crate::protocol::ReplicaId;
 use crate::protocol::sessions::SessionLimits;
 
 /// How the other devices learn that a command is issued (step 5).
@@ -19,11 +19,11 @@ pub enum Announce {
 #[derive(Debug, Clone)]
 pub struct Config {
     /// Which device this is.
-    pub device: Device,
+    pub replica_id: ReplicaId,
     /// The devices of its group: at first those with which it was made.
     pub configuration: Configuration,
     /// Others to whom it turns while it is not in the group.
-    pub contacts: Vec<Device>,
+    pub contacts: Vec<ReplicaId>,
     /// Whether it may vote. One that lost its stable storage may not: it may have voted before. It
     /// only learns.
     pub voter: bool,
@@ -77,9 +77,9 @@ impl Config {
 
     /// The usual settings: heartbeats every 50 ms, elections after 150 to 300 ms.
     #[must_use]
-    pub fn new(device: Device, configuration: Configuration) -> Config {
+    pub fn new(replica_id: ReplicaId, configuration: Configuration) -> Config {
         Config {
-            device,
+            replica_id,
             configuration,
             contacts: Vec::new(),
             voter: true,

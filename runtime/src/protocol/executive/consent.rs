@@ -12,7 +12,7 @@ mod tests;
 use super::heartbeat::{Advice, Heartbeat, Stands};
 use super::{Executive, RoleState, Standing};
 use crate::clock::Time;
-use crate::protocol::{Device, Output, Reason};
+use crate::protocol::{Output, Reason, ReplicaId};
 
 /// Whom a device asks and whom it has answered.
 #[derive(Debug, Clone, Copy, Default)]
@@ -20,7 +20,7 @@ pub(super) struct Consent {
     /// Since when it asks, if it does.
     asks: Option<Time>,
     /// To whom it last consented, and when.
-    given: Option<(Device, Time)>,
+    given: Option<(ReplicaId, Time)>,
 }
 
 impl Consent {
@@ -54,7 +54,7 @@ impl Executive {
     }
 
     /// Another device asks.
-    pub(super) fn handle_question(&mut self, from: Device, out: &mut Vec<Output>) {
+    pub(super) fn handle_question(&mut self, from: ReplicaId, out: &mut Vec<Output>) {
         if !self.consents(from) {
             return;
         }
@@ -70,13 +70,14 @@ impl Executive {
     }
 
     /// Whether this device would promise a ballot of that one.
-    fn consents(&self, to: Device) -> bool {
+    fn consents(&self, to: ReplicaId) -> bool {
         let (patience, _) = self.election_range();
         let leads_or_tries =
             !matches!(self.role, RoleState::Following) && self.standing() == Standing::Can;
         let Consent { asks, given } = self.election.consent;
-        let prefers_another = asks.is_some() && self.config.device < to
-            || given.is_some_and(|(device, at)| device != to && self.now.since(at) < patience);
+        let prefers_another = asks.is_some() && self.config.replica_id < to
+            || given
+                .is_some_and(|(replica_id, at)| replica_id != to && self.now.since(at) < patience);
         self.votes()
             && !leads_or_tries
             && !prefers_another
@@ -86,7 +87,7 @@ impl Executive {
     /// Another device consents; a quorum of them lets this one stand.
     pub(super) fn handle_consent(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         heartbeat: &Heartbeat,
         out: &mut Vec<Output>,
     ) {
@@ -106,7 +107,7 @@ impl Executive {
     /// What a heartbeat says of who should lead.
     pub(super) fn handle_advice(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         heartbeat: &Heartbeat,
         out: &mut Vec<Output>,
     ) {

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use super::command::Ballot;
 use super::config::Config;
-use super::configuration::{Configuration, Devices};
+use super::configuration::{Configuration, ReplicaSet};
 use super::consent::Consent;
 use super::handover::Handover;
 use super::heartbeat::{Heartbeat, Stands};
@@ -23,7 +23,7 @@ use super::links::Link;
 use super::recall::Answered;
 use super::{Executive, RoleState};
 use crate::clock::Time;
-use crate::protocol::{Device, MayLead, Number, Output, Reason};
+use crate::protocol::{MayLead, Number, Output, Reason, ReplicaId};
 
 /// So many times the longest election without a leader are too long.
 const PATIENCE: u32 = 10;
@@ -32,7 +32,7 @@ const PATIENCE: u32 = 10;
 #[derive(Debug, Clone)]
 pub(super) struct Election {
     configuration: Configuration,
-    me: Device,
+    me: ReplicaId,
     /// In the order of the configuration.
     peers: Vec<Peer>,
     heartbeat_at: Time,
@@ -44,8 +44,8 @@ pub(super) struct Election {
     direct: Option<Time>,
     /// Evidence up to here is void: the leader was reported gone.
     suspected: Time,
-    leader: Option<(Device, Ballot)>,
-    last_leader: Option<Device>,
+    leader: Option<(ReplicaId, Ballot)>,
+    last_leader: Option<ReplicaId>,
     leader_changes: u64,
     highest_seen: Ballot,
     /// When it sent its first heartbeat.
@@ -108,8 +108,8 @@ impl Election {
     pub(super) fn new(config: &Config) -> Election {
         Election {
             configuration: config.configuration.clone(),
-            me: config.device,
-            peers: vec![Peer::UNHEARD; config.configuration.devices().len()],
+            me: config.replica_id,
+            peers: vec![Peer::UNHEARD; config.configuration.replica_ids().len()],
             heartbeat_at: Time::ZERO,
             election_at: Time::ZERO,
             evidence: Time::ZERO,
@@ -130,36 +130,36 @@ impl Election {
 
     /// The group has these devices from now on.
     pub(super) fn follow(&mut self, configuration: &Configuration) {
-        let known = |device: &Device| {
-            let position = self.configuration.position(*device);
+        let known = |replica_id: &ReplicaId| {
+            let position = self.configuration.position(*replica_id);
             let peer = position.and_then(|position| self.peers.get(position));
             peer.cloned().unwrap_or(Peer::UNHEARD)
         };
-        self.peers = configuration.devices().iter().map(known).collect();
+        self.peers = configuration.replica_ids().iter().map(known).collect();
         self.configuration = configuration.clone();
     }
 
-    fn peer(&mut self, device: Device) -> Option<&mut Peer> {
-        let position = self.configuration.position(device)?;
+    fn peer(&mut self, replica_id: ReplicaId) -> Option<&mut Peer> {
+        let position = self.configuration.position(replica_id)?;
         self.peers.get_mut(position)
     }
 
     /// What is known of the way to a device.
-    pub(super) fn link(&self, device: Device) -> Option<&Link> {
-        let position = self.configuration.position(device)?;
+    pub(super) fn link(&self, replica_id: ReplicaId) -> Option<&Link> {
+        let position = self.configuration.position(replica_id)?;
         self.peers.get(position).map(|peer| &peer.link)
     }
 
     /// Whether a device of the group was silent for this time, or longer if the way to it is long.
-    pub(super) fn is_gone(&self, device: Device, least: Duration, now: Time) -> bool {
-        let position = self.configuration.position(device);
+    pub(super) fn is_gone(&self, replica_id: ReplicaId, least: Duration, now: Time) -> bool {
+        let position = self.configuration.position(replica_id);
         let peer = position.and_then(|position| self.peers.get(position));
         peer.is_some_and(|peer| !peer.is_heard(least, now))
     }
 
     /// Something is sent to a device again.
-    pub(super) fn repeats(&mut self, device: Device, now: Time) {
-        if let Some(peer) = self.peer(device) {
+    pub(super) fn repeats(&mut self, replica_id: ReplicaId, now: Time) {
+        if let Some(peer) = self.peer(replica_id) {
             peer.link.repeats(now);
         }
     }
@@ -179,11 +179,11 @@ impl Election {
     }
 
     /// A device consents; gives all that do, this one included.
-    pub(super) fn consented(&mut self, device: Device) -> Devices {
-        if let Some(peer) = self.peer(device) {
+    pub(super) fn consented(&mut self, replica_id: ReplicaId) -> ReplicaSet {
+        if let Some(peer) = self.peer(replica_id) {
             peer.consents = true;
         }
-        self.devices(|peer| peer.consents)
+        self.replica_ids(|peer| peer.consents)
     }
 
     /// This device stands.
@@ -212,22 +212,22 @@ impl Election {
     }
 
     /// A message of this device arrived.
-    pub(super) fn heard(&mut self, device: Device, now: Time) {
-        if let Some(peer) = self.peer(device) {
+    pub(super) fn heard(&mut self, replica_id: ReplicaId, now: Time) {
+        if let Some(peer) = self.peer(replica_id) {
             peer.heard = Some(now);
         }
     }
 
     /// This device answered that, and what it answered is stable there.
-    pub(super) fn note_answer(&mut self, device: Device, ballot: Ballot, number: Number) {
-        if let Some(peer) = self.peer(device) {
+    pub(super) fn note_answer(&mut self, replica_id: ReplicaId, ballot: Ballot, number: Number) {
+        if let Some(peer) = self.peer(replica_id) {
             peer.answered = peer.answered.with(ballot, number);
         }
     }
 
     /// The latest thing that this device answered.
-    pub(super) fn answered_by(&self, device: Device) -> Answered {
-        let position = self.configuration.position(device);
+    pub(super) fn answered_by(&self, replica_id: ReplicaId) -> Answered {
+        let position = self.configuration.position(replica_id);
         let peer = position.and_then(|position| self.peers.get(position));
         peer.map_or(Answered::NOTHING, |peer| peer.answered)
     }
@@ -243,9 +243,9 @@ impl Election {
     }
 
     /// A device asked for a promise.
-    pub(super) fn candidate_heard(&mut self, device: Device, now: Time) {
+    pub(super) fn candidate_heard(&mut self, replica_id: ReplicaId, now: Time) {
         self.evidence = now;
-        if let Some(peer) = self.peer(device) {
+        if let Some(peer) = self.peer(replica_id) {
             peer.stands = Stands::Tries;
         }
     }
@@ -256,12 +256,12 @@ impl Election {
         self.direct = Some(now);
         self.saw(ballot);
         if self.leader.is_none_or(|(_, led)| led <= ballot) {
-            self.leader = Some((ballot.device, ballot));
-            self.count_leader(ballot.device);
+            self.leader = Some((ballot.replica_id, ballot));
+            self.count_leader(ballot.replica_id);
         }
     }
 
-    fn count_leader(&mut self, leader: Device) {
+    fn count_leader(&mut self, leader: ReplicaId) {
         self.failures = 0;
         if self.last_leader != Some(leader) {
             // The first leader replaces nobody.
@@ -271,10 +271,10 @@ impl Election {
     }
 
     /// This device leads, or nobody is known to.
-    pub(super) fn leader_is(&mut self, leader: Option<Device>) {
-        self.leader = leader.map(|device| (device, self.highest_seen));
-        if let Some(device) = leader {
-            self.count_leader(device);
+    pub(super) fn leader_is(&mut self, leader: Option<ReplicaId>) {
+        self.leader = leader.map(|replica_id| (replica_id, self.highest_seen));
+        if let Some(replica_id) = leader {
+            self.count_leader(replica_id);
             self.election_at = Time::NEVER;
         }
     }
@@ -290,22 +290,24 @@ impl Election {
     }
 
     /// The devices that were heard lately, this one included.
-    pub(super) fn hears(&self, silence: Duration, now: Time) -> Devices {
-        self.devices(|peer| peer.is_heard(silence, now))
+    pub(super) fn hears(&self, silence: Duration, now: Time) -> ReplicaSet {
+        self.replica_ids(|peer| peer.is_heard(silence, now))
     }
 
     /// The devices with a vote to which there is a connection both ways, and this one.
-    pub(super) fn connected(&self, config: &Config, now: Time) -> Devices {
-        self.devices(|peer| peer.hears_me && peer.votes && peer.is_heard(config.election_min, now))
+    pub(super) fn connected(&self, config: &Config, now: Time) -> ReplicaSet {
+        self.replica_ids(|peer| {
+            peer.hears_me && peer.votes && peer.is_heard(config.election_min, now)
+        })
     }
 
     /// The ways to all others.
-    pub(super) fn links(&self) -> impl Iterator<Item = (Device, &Link)> {
-        let all = self.configuration.devices().iter().copied();
+    pub(super) fn links(&self) -> impl Iterator<Item = (ReplicaId, &Link)> {
+        let all = self.configuration.replica_ids().iter().copied();
         let others = all
             .zip(&self.peers)
-            .filter(|(device, _)| *device != self.me);
-        others.map(|(device, peer)| (device, &peer.link))
+            .filter(|(replica_id, _)| *replica_id != self.me);
+        others.map(|(replica_id, peer)| (replica_id, &peer.link))
     }
 
     /// The time since the last word of a leader from the leader itself.
@@ -313,14 +315,14 @@ impl Election {
         self.direct.map(|direct| now.since(direct))
     }
 
-    fn devices(&self, which: impl Fn(&Peer) -> bool) -> Devices {
-        let mut devices = Devices::default();
+    fn replica_ids(&self, which: impl Fn(&Peer) -> bool) -> ReplicaSet {
+        let mut replica_ids = ReplicaSet::default();
         for (position, peer) in self.peers.iter().enumerate() {
-            if self.configuration.devices().get(position) == Some(&self.me) || which(peer) {
-                devices.insert(position);
+            if self.configuration.replica_ids().get(position) == Some(&self.me) || which(peer) {
+                replica_ids.insert(position);
             }
         }
-        devices
+        replica_ids
     }
 }
 
@@ -328,9 +330,9 @@ impl Executive {
     /// Draws the time after which this device stands if it hears of no leader.
     pub(super) fn start_election_timer(&mut self) {
         let (least, most) = self.election_range();
-        let alone = self.configuration().devices() == [self.config.device];
+        let alone = self.configuration().replica_ids() == [self.config.replica_id];
         let fresh = self.next_ballot == Ballot::ZERO;
-        let first = self.configuration().position(self.config.device) == Some(0);
+        let first = self.configuration().position(self.config.replica_id) == Some(0);
         let beat = self.config.heartbeat;
         let delay = match (alone, fresh && first) {
             (true, _) => Duration::ZERO,
@@ -367,23 +369,23 @@ impl Executive {
     }
 
     /// Who leads, as far as this device knows.
-    pub(super) fn leader_hint(&self) -> Option<Device> {
+    pub(super) fn leader_hint(&self) -> Option<ReplicaId> {
         if matches!(self.role, RoleState::Leading(_)) {
-            return Some(self.config.device);
+            return Some(self.config.replica_id);
         }
         // Word through others says that somebody leads, and not who: the leader known here may be
         // one of old.
         let direct = self.election.direct?;
         let fresh = self.now.since(direct) < self.election_range().1;
         let (leader, _) = self.election.leader.filter(|_| fresh)?;
-        (leader != self.config.device).then_some(leader)
+        (leader != self.config.replica_id).then_some(leader)
     }
 
     /// Whether the owner of the ballot that this device promised was lately heard to lead or to
     /// try.
     pub(super) fn owner_is_alive(&self) -> bool {
-        let owner = self.next_ballot.device;
-        if owner == self.config.device {
+        let owner = self.next_ballot.replica_id;
+        if owner == self.config.replica_id {
             return !matches!(self.role, RoleState::Following);
         }
         let silence = self.config.election_min;
@@ -399,16 +401,16 @@ impl Executive {
     /// A heartbeat arrived.
     pub(super) fn handle_heartbeat(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         heartbeat: &Heartbeat,
         out: &mut Vec<Output>,
     ) {
-        let me = self.configuration().position(self.config.device);
+        let me = self.configuration().position(self.config.replica_id);
         let now = self.now;
         let began = self.election.began;
         if let Some(peer) = self.election.peer(from) {
             peer.link.heard(&heartbeat.timing, began, now);
-            peer.hears_me = me.is_some_and(|me| Devices(heartbeat.hears).contains(me));
+            peer.hears_me = me.is_some_and(|me| ReplicaSet(heartbeat.hears).contains(me));
             peer.stands = heartbeat.stands;
             peer.votes = heartbeat.votes;
             peer.promised = heartbeat.promised;
@@ -439,20 +441,20 @@ impl Executive {
     }
 
     /// The host's failure detector speaks.
-    pub(super) fn handle_reachable(&mut self, devices: &BTreeSet<Device>) {
+    pub(super) fn handle_reachable(&mut self, replica_ids: &BTreeSet<ReplicaId>) {
         let leader = self.election.leader.map(|(leader, _)| leader);
-        for device in self.config.configuration.devices() {
-            if *device == self.config.device || devices.contains(device) {
+        for replica_id in self.config.configuration.replica_ids() {
+            if *replica_id == self.config.replica_id || replica_ids.contains(replica_id) {
                 continue;
             }
-            let Some(peer) = self.election.peer(*device) else {
+            let Some(peer) = self.election.peer(*replica_id) else {
                 continue;
             };
             if peer.heard.take().is_none() {
                 continue;
             }
             peer.stands = Stands::No;
-            if leader == Some(*device) && matches!(self.role, RoleState::Following) {
+            if leader == Some(*replica_id) && matches!(self.role, RoleState::Following) {
                 // Time for the others to say that they still hear it.
                 let beat = self.config.heartbeat;
                 let delay = self.random.between(beat, beat * 2);

@@ -16,7 +16,7 @@ use std::time::Duration;
 use super::heartbeat::Advice;
 use super::{Executive, RoleState, Standing};
 use crate::clock::Time;
-use crate::protocol::{Device, MayLead, Output, Reason};
+use crate::protocol::{MayLead, Output, Reason, ReplicaId};
 
 /// A leader gives way only if its round trip is so many times that of another.
 const TIMES: u32 = 8;
@@ -54,10 +54,10 @@ impl Executive {
 
     /// The device that is to lead in place of this one, if there is one. It is named for a while;
     /// if it does not lead after that, something keeps it from it.
-    pub(super) fn successor(&mut self) -> Option<Device> {
+    pub(super) fn successor(&mut self) -> Option<ReplicaId> {
         let better = self.better_connected();
         let (now, handover) = (self.now, &mut self.election.handover);
-        let Some((device, own)) = better else {
+        let Some((replica_id, own)) = better else {
             handover.slow_since = None;
             return None;
         };
@@ -70,18 +70,18 @@ impl Executive {
             return None;
         }
         handover.gave_way = Some((now, own));
-        Some(device)
+        Some(replica_id)
     }
 
     /// The device with the best links, if they are much better than those of this one, which leads;
     /// with the round trip between this one and a quorum.
-    fn better_connected(&self) -> Option<(Device, Duration)> {
+    fn better_connected(&self) -> Option<(ReplicaId, Duration)> {
         if !matches!(self.role, RoleState::Leading(_)) {
             return None;
         }
         let own = self.quorum_round_trip()?;
-        let (best, device) = self.best_connected()?;
-        (own >= NOTICEABLE && own > best * TIMES).then_some((device, own))
+        let (best, replica_id) = self.best_connected()?;
+        (own >= NOTICEABLE && own > best * TIMES).then_some((replica_id, own))
     }
 
     /// Asks another device to lead, for this one's host stops. False if there is none, or it takes
@@ -90,31 +90,32 @@ impl Executive {
         if let Some(asked) = self.election.handover.asked {
             return self.now.since(asked) < self.election_range().1;
         }
-        let Some((_, device)) = self.best_connected() else {
+        let Some((_, replica_id)) = self.best_connected() else {
             return false;
         };
         self.election.handover.asked = Some(self.now);
-        self.tell(device, Advice::Lead, out);
+        self.tell(replica_id, Advice::Lead, out);
         true
     }
 
     /// The shortest round trip to a quorum among the other devices that may lead, and whose it is.
-    fn best_connected(&self) -> Option<(Duration, Device)> {
+    fn best_connected(&self) -> Option<(Duration, ReplicaId)> {
         let connected = self.election.connected(&self.config, self.now);
-        let devices = self.configuration().devices().iter().enumerate();
-        let others = devices.filter(|(position, device)| {
-            **device != self.config.device && connected.contains(*position)
+        let replica_ids = self.configuration().replica_ids().iter().enumerate();
+        let others = replica_ids.filter(|(position, replica_id)| {
+            **replica_id != self.config.replica_id && connected.contains(*position)
         });
-        let round_trips = others.filter_map(|(_, device)| {
-            let link = self.election.link(*device)?;
-            Some((link.quorum?, *device))
+        let round_trips = others.filter_map(|(_, replica_id)| {
+            let link = self.election.link(*replica_id)?;
+            Some((link.quorum?, *replica_id))
         });
         round_trips.min()
     }
 
     /// The leader asks this device to lead in its place.
-    pub(super) fn take_over(&mut self, from: Device, out: &mut Vec<Output>) {
-        let follows = matches!(self.role, RoleState::Following) && self.next_ballot.device == from;
+    pub(super) fn take_over(&mut self, from: ReplicaId, out: &mut Vec<Output>) {
+        let follows =
+            matches!(self.role, RoleState::Following) && self.next_ballot.replica_id == from;
         if follows && self.round_trip_as_leader().is_some() {
             self.stand(Reason::Handover, out);
         }

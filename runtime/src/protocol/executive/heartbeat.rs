@@ -10,7 +10,7 @@ use super::command::Ballot;
 use super::message::{Frontier, Message};
 use super::{Executive, RoleState};
 use crate::clock::Time;
-use crate::protocol::{Device, Number, Output};
+use crate::protocol::{Number, Output, ReplicaId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// What every device tells all others all the time.
@@ -119,13 +119,13 @@ impl Executive {
             self.tell_all(out);
             if matches!(self.role, RoleState::Leading(_)) {
                 // So they know who leads.
-                for device in self.learners() {
-                    self.tell(device, Advice::None, out);
+                for replica_id in self.learners() {
+                    self.tell(replica_id, Advice::None, out);
                 }
             }
         } else {
-            for device in self.others_to_ask() {
-                self.tell(device, Advice::None, out);
+            for replica_id in self.others_to_ask() {
+                self.tell(replica_id, Advice::None, out);
             }
         }
     }
@@ -134,24 +134,24 @@ impl Executive {
     pub(super) fn tell_all(&mut self, out: &mut Vec<Output>) {
         let successor = self.successor();
         let mut heartbeat = self.heartbeat();
-        for (device, link) in self.election.links() {
+        for (replica_id, link) in self.election.links() {
             heartbeat.timing.answers = link.answers(self.now);
-            heartbeat.advice = if successor == Some(device) {
+            heartbeat.advice = if successor == Some(replica_id) {
                 Advice::Lead
             } else {
                 Advice::None
             };
-            self.send(device, &Message::Heartbeat(heartbeat.clone()), out);
+            self.send(replica_id, &Message::Heartbeat(heartbeat.clone()), out);
         }
     }
 
     /// Sends a heartbeat to one.
-    pub(super) fn tell(&self, device: Device, advice: Advice, out: &mut Vec<Output>) {
+    pub(super) fn tell(&self, replica_id: ReplicaId, advice: Advice, out: &mut Vec<Output>) {
         let mut heartbeat = self.heartbeat();
-        let link = self.election.link(device);
+        let link = self.election.link(replica_id);
         heartbeat.timing.answers = link.and_then(|link| link.answers(self.now));
         heartbeat.advice = advice;
-        self.send(device, &Message::Heartbeat(heartbeat), out);
+        self.send(replica_id, &Message::Heartbeat(heartbeat), out);
     }
 }
 

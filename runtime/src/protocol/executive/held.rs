@@ -1,7 +1,7 @@
 //! What a device puts off until its records are durable.
 
 use super::command::Ballot;
-use crate::protocol::{Bytes, Device, Number};
+use crate::protocol::{Bytes, Number, ReplicaId};
 
 /// Something that may happen only after what it depends on is durable.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -9,7 +9,7 @@ pub enum Held {
     /// A message.
     Send {
         /// To whom.
-        to: Device,
+        to: ReplicaId,
         /// The message.
         message: Bytes,
     },

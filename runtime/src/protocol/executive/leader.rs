@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use super::command::{Ballot, Command, CommandId, Entry};
 use super::config::{Announce, Config};
-use super::configuration::Devices;
+use super::configuration::ReplicaSet;
 use super::held::Held;
 use super::message::Message;
 use super::reads::Reads;
@@ -19,7 +19,7 @@ use super::record::Record;
 use super::{Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::journal::Journal;
-use crate::protocol::{Bytes, Device, Number, Output, Refusal};
+use crate::protocol::{Bytes, Number, Output, Refusal, ReplicaId};
 
 /// A device that leads.
 #[derive(Debug, Clone)]
@@ -32,7 +32,7 @@ pub(super) struct Leader {
     /// How many of them have been sent.
     begun: usize,
     /// The devices that promised the ballot or voted in it.
-    pub(super) joined: BTreeSet<Device>,
+    pub(super) joined: BTreeSet<ReplicaId>,
     /// The last command of the leader state.
     tail: CommandId,
     /// The time of the last execution in the leader state.
@@ -49,7 +49,7 @@ pub(super) struct Leader {
 #[derive(Debug, Clone)]
 struct Proposal {
     command: Arc<Command>,
-    voted: Devices,
+    voted: ReplicaSet,
     /// When it was first sent.
     sent: Time,
 }
@@ -130,7 +130,7 @@ impl Executive {
     /// at the same time (3″).
     pub(super) fn lead(
         &mut self,
-        (ballot, promised): (Ballot, Devices),
+        (ballot, promised): (Ballot, ReplicaSet),
         history: Vec<Arc<Command>>,
         out: &mut Vec<Output>,
     ) {
@@ -152,7 +152,7 @@ impl Executive {
             journal: self.journal.clone(),
         });
         self.early.clear();
-        self.election.leader_is(Some(self.config.device));
+        self.election.leader_is(Some(self.config.replica_id));
         for command in history {
             for (entry, _, delta) in command.done() {
                 self.apply(command.number(), delta, out);
@@ -203,7 +203,7 @@ impl Executive {
         leader.tail_time = leader.tail_time.max(command.time);
         leader.proposals.push_back(Proposal {
             command,
-            voted: Devices::default(),
+            voted: ReplicaSet::default(),
             sent: Time::ZERO,
         });
     }
@@ -246,21 +246,21 @@ impl Executive {
         let Some(first) = leader.proposals.front() else {
             return;
         };
-        for device in self.late_devices(first.sent) {
+        for replica_id in self.late_replicas(first.sent) {
             let RoleState::Leading(leader) = &self.role else {
                 return;
             };
-            let Some(position) = self.configuration().position(device) else {
+            let Some(position) = self.configuration().position(replica_id) else {
                 continue;
             };
             let begun = leader.proposals.iter().take(leader.begun);
             let late = begun.filter(|proposal| {
-                !proposal.voted.contains(position) && self.is_late(device, proposal.sent)
+                !proposal.voted.contains(position) && self.is_late(replica_id, proposal.sent)
             });
             let late: Vec<Arc<Command>> = late.map(|late| Arc::clone(&late.command)).collect();
             let ballot = leader.ballot;
             if !late.is_empty() {
-                self.election.repeats(device, now);
+                self.election.repeats(replica_id, now);
             }
             for command in late {
                 let message = Message::BeginBallot {
@@ -268,7 +268,7 @@ impl Executive {
                     command,
                     frontier,
                 };
-                self.send(device, &message, out);
+                self.send(replica_id, &message, out);
             }
         }
     }
@@ -280,7 +280,7 @@ impl Executive {
         number: Number,
         out: &mut Vec<Output>,
     ) {
-        let Some(position) = self.configuration().position(self.config.device) else {
+        let Some(position) = self.configuration().position(self.config.replica_id) else {
             return;
         };
         self.count_vote(position, ballot, number, None, out);
@@ -289,7 +289,7 @@ impl Executive {
     /// Step 5, at p: one vote.
     pub(super) fn handle_voted(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         ballot: Ballot,
         id: CommandId,
         out: &mut Vec<Output>,
@@ -308,7 +308,7 @@ impl Executive {
         out: &mut Vec<Output>,
     ) {
         let next = self.log.next();
-        let device = self.configuration().devices().get(position).copied();
+        let replica_id = self.configuration().replica_ids().get(position).copied();
         let RoleState::Leading(leader) = &mut self.role else {
             return;
         };
@@ -325,7 +325,7 @@ impl Executive {
             return;
         }
         proposal.voted.insert(position);
-        leader.joined.extend(device);
+        leader.joined.extend(replica_id);
         self.issue_chosen(out);
     }
 

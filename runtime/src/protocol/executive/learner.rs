@@ -15,7 +15,7 @@ use super::message::{Frontier, Message};
 use super::record::Record;
 use super::{Executive, RoleState};
 use crate::clock::Time;
-use crate::protocol::{Device, Number, Output};
+use crate::protocol::{Number, Output, ReplicaId};
 
 /// How far this device has come in asking for what it lacks.
 #[derive(Debug, Clone, Default)]
@@ -43,7 +43,7 @@ impl Executive {
     /// voted for.
     pub(super) fn handle_success(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         frontier: Frontier,
         out: &mut Vec<Output>,
     ) {
@@ -142,9 +142,9 @@ impl Executive {
     }
 
     /// Asks a device for what comes after the issued list, unless it has just asked somebody.
-    pub(super) fn ask_for_issued(&mut self, device: Device, out: &mut Vec<Output>) {
+    pub(super) fn ask_for_issued(&mut self, replica_id: ReplicaId, out: &mut Vec<Output>) {
         let beat = self.config.heartbeat;
-        let link = self.election.link(device);
+        let link = self.election.link(replica_id);
         let answers = link.map_or(beat, |link| link.patience(beat));
         let patience = answers.max(beat * (1 << self.catch_up.questions.min(DOUBLED_MAX)) / 2);
         if self
@@ -160,18 +160,23 @@ impl Executive {
             return;
         }
         let first = self.log.next();
-        self.send(device, &Message::CatchUp { first }, out);
+        self.send(replica_id, &Message::CatchUp { first }, out);
     }
 
     /// Catch-up, at the one who is asked.
-    pub(super) fn handle_catch_up(&mut self, from: Device, first: Number, out: &mut Vec<Output>) {
+    pub(super) fn handle_catch_up(
+        &mut self,
+        from: ReplicaId,
+        first: Number,
+        out: &mut Vec<Output>,
+    ) {
         if first <= self.log.last().number {
             self.send_issued(from, first, out);
         }
     }
 
     /// Sends issued commands from a number on, or a snapshot if they were compacted.
-    pub(super) fn send_issued(&mut self, to: Device, first: Number, out: &mut Vec<Output>) {
+    pub(super) fn send_issued(&mut self, to: ReplicaId, first: Number, out: &mut Vec<Output>) {
         if first <= self.log.base() {
             self.send_snapshot(to, (Number::default(), 0, 0), out);
             return;
@@ -184,7 +189,7 @@ impl Executive {
     /// Catch-up, at the one who asked; also steps 3 and 5 with commands in full.
     pub(super) fn handle_commands(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         commands: Vec<Arc<Command>>,
         frontier: Frontier,
         out: &mut Vec<Output>,

@@ -11,10 +11,10 @@ mod tests;
 use std::time::Duration;
 
 use super::Executive;
-use super::configuration::Devices;
+use super::configuration::ReplicaSet;
 use super::heartbeat::Timing;
 use crate::clock::Time;
-use crate::protocol::Device;
+use crate::protocol::ReplicaId;
 
 /// Nobody waits longer for a single answer, whatever was measured.
 pub(super) const PATIENCE_MAX: Duration = Duration::from_secs(10);
@@ -130,16 +130,16 @@ impl Link {
 
 impl Executive {
     /// Whether a device should have answered by now what was sent to it then.
-    pub(super) fn is_late(&self, device: Device, sent: Time) -> bool {
-        let link = self.election.link(device);
+    pub(super) fn is_late(&self, replica_id: ReplicaId, sent: Time) -> bool {
+        let link = self.election.link(replica_id);
         link.is_some_and(|link| link.is_due_again(sent, self.config.heartbeat, self.now))
     }
 
     /// The others that should have answered by now what was sent to them then.
-    pub(super) fn late_devices(&self, sent: Time) -> Vec<Device> {
-        let devices = self.configuration().devices().iter();
-        let others = devices.filter(|device| **device != self.config.device);
-        let late = others.filter(|device| self.is_late(**device, sent));
+    pub(super) fn late_replicas(&self, sent: Time) -> Vec<ReplicaId> {
+        let replica_ids = self.configuration().replica_ids().iter();
+        let others = replica_ids.filter(|replica_id| **replica_id != self.config.replica_id);
+        let late = others.filter(|replica_id| self.is_late(**replica_id, sent));
         late.copied().collect()
     }
 
@@ -147,19 +147,19 @@ impl Executive {
     /// none as long as there is no quorum of which that is known.
     fn quorum_answers(&self, own: Duration, takes: impl Fn(&Link) -> Duration) -> Option<Duration> {
         let connected = self.election.connected(&self.config, self.now);
-        let devices = self.configuration().devices().iter().enumerate();
-        let mut times: Vec<(Duration, usize)> = devices
-            .filter_map(|(position, device)| {
-                if *device == self.config.device {
+        let replica_ids = self.configuration().replica_ids().iter().enumerate();
+        let mut times: Vec<(Duration, usize)> = replica_ids
+            .filter_map(|(position, replica_id)| {
+                if *replica_id == self.config.replica_id {
                     return Some((own, position));
                 }
-                let link = self.election.link(*device)?;
+                let link = self.election.link(*replica_id)?;
                 let link = connected.contains(position).then_some(link)?;
                 link.round_trip().map(|_| (takes(link), position))
             })
             .collect();
         times.sort_unstable();
-        let mut answered = Devices::default();
+        let mut answered = ReplicaSet::default();
         times.into_iter().find_map(|(time, position)| {
             answered.insert(position);
             self.is_quorum(answered).then_some(time)

@@ -231,7 +231,7 @@ mod tests {
         short.commands.pop_front();
         assert!(!short.is_sound());
         let mut other = log();
-        other.last.ballot = other.last.ballot.above(other.last.ballot.device);
+        other.last.ballot = other.last.ballot.above(other.last.ballot.replica_id);
         assert!(!other.is_sound());
     }
 }

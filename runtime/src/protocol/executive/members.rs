@@ -28,7 +28,7 @@ use super::configuration::Configuration;
 use super::message::{Frontier, Message};
 use super::{Executive, RoleState};
 use crate::clock::Time;
-use crate::protocol::{Device, Number, Output, Reason};
+use crate::protocol::{Number, Output, Reason, ReplicaId};
 
 /// What a device knows of a change to come.
 #[derive(Debug, Clone, Default)]
@@ -36,7 +36,7 @@ pub(super) struct Members {
     /// The devices that the group is to have.
     wanted: Option<Configuration>,
     /// Those that were heard and are not of the group.
-    learners: BTreeMap<Device, Learner>,
+    learners: BTreeMap<ReplicaId, Learner>,
 }
 
 /// A device that learns.
@@ -52,7 +52,9 @@ struct Learner {
 impl Executive {
     /// Whether this device is one of the group.
     pub(super) fn is_member(&self) -> bool {
-        self.configuration().position(self.config.device).is_some()
+        self.configuration()
+            .position(self.config.replica_id)
+            .is_some()
     }
 
     /// Whether it may promise and vote.
@@ -61,30 +63,34 @@ impl Executive {
     }
 
     /// The driver says who is to be of the group.
-    pub(super) fn handle_members(&mut self, devices: BTreeSet<Device>, out: &mut Vec<Output>) {
-        self.members.wanted = Configuration::new(devices.into_iter().collect());
+    pub(super) fn handle_members(
+        &mut self,
+        replica_ids: BTreeSet<ReplicaId>,
+        out: &mut Vec<Output>,
+    ) {
+        self.members.wanted = Configuration::new(replica_ids.into_iter().collect());
         self.change_again(out);
     }
 
     /// The devices that a learner turns to: those that it knows of the group, and those to come.
-    pub(super) fn others_to_ask(&self) -> BTreeSet<Device> {
+    pub(super) fn others_to_ask(&self) -> BTreeSet<ReplicaId> {
         let wanted = self.members.wanted.iter();
-        let devices = wanted.chain([self.configuration()]);
-        let devices = devices.flat_map(|known| known.devices());
-        let devices = devices.chain(&self.config.contacts);
-        let mut devices: BTreeSet<Device> = devices.copied().collect();
-        devices.remove(&self.config.device);
-        devices
+        let replica_ids = wanted.chain([self.configuration()]);
+        let replica_ids = replica_ids.flat_map(|known| known.replica_ids());
+        let replica_ids = replica_ids.chain(&self.config.contacts);
+        let mut replica_ids: BTreeSet<ReplicaId> = replica_ids.copied().collect();
+        replica_ids.remove(&self.config.replica_id);
+        replica_ids
     }
 
     /// Those that are not of the group and were heard lately.
-    pub(super) fn learners(&self) -> impl Iterator<Item = Device> + '_ {
+    pub(super) fn learners(&self) -> impl Iterator<Item = ReplicaId> + '_ {
         let silence = self.config.election_max;
         let learners = self.members.learners.iter();
         let is_heard = move |learner: &Learner| self.now.since(learner.heard) < silence;
         learners
             .filter(move |(_, learner)| is_heard(learner))
-            .map(|(device, _)| *device)
+            .map(|(replica_id, _)| *replica_id)
     }
 
     /// A message of a device that is not of this group, as far as is known here: who is new, was
@@ -92,7 +98,7 @@ impl Executive {
     /// group alone.
     pub(super) fn handle_stranger(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         message: Message,
         out: &mut Vec<Output>,
     ) {
@@ -134,7 +140,7 @@ impl Executive {
         }
     }
 
-    fn hear_learner(&mut self, from: Device, frontier: Frontier, out: &mut Vec<Output>) {
+    fn hear_learner(&mut self, from: ReplicaId, frontier: Frontier, out: &mut Vec<Output>) {
         let (now, last) = (self.now, self.log.last().number);
         let learner = self.members.learners.entry(from).or_insert(Learner {
             heard: now,
@@ -159,19 +165,24 @@ impl Executive {
         }
         let silence = self.config.election_max;
         let connected = self.election.connected(&self.config, self.now);
-        let is_ready = |device: &&Device| match self.configuration().position(**device) {
+        let is_ready = |replica_id: &&ReplicaId| match self.configuration().position(**replica_id) {
             Some(position) => connected.contains(position),
-            None => self.members.learners.get(device).is_some_and(|learner| {
-                learner.knows >= learner.needs && self.now.since(learner.heard) < silence
-            }),
+            None => self
+                .members
+                .learners
+                .get(replica_id)
+                .is_some_and(|learner| {
+                    learner.knows >= learner.needs && self.now.since(learner.heard) < silence
+                }),
         };
-        let is_new = |device: &&Device| self.configuration().position(**device).is_none();
-        let devices = wanted.devices();
-        let all_know = devices
+        let is_new =
+            |replica_id: &&ReplicaId| self.configuration().position(**replica_id).is_none();
+        let replica_ids = wanted.replica_ids();
+        let all_know = replica_ids
             .iter()
             .filter(is_new)
-            .all(|device| is_ready(&device));
-        let ready = devices.iter().filter(is_ready).count();
+            .all(|replica_id| is_ready(&replica_id));
+        let ready = replica_ids.iter().filter(is_ready).count();
         (all_know && ready >= wanted.quorum()).then_some(wanted)
     }
 
@@ -217,8 +228,8 @@ impl Executive {
                 };
                 let commands = vec![Arc::new(command.clone())];
                 let message = Message::Commands { commands, frontier };
-                for device in others {
-                    self.send(device, &message, out);
+                for replica_id in others {
+                    self.send(replica_id, &message, out);
                 }
             }
         }
@@ -250,7 +261,7 @@ impl Executive {
         self.election.follow(&configuration);
         let members = &configuration;
         let learners = &mut self.members.learners;
-        learners.retain(|device, _| members.position(*device).is_none());
+        learners.retain(|replica_id, _| members.position(*replica_id).is_none());
         self.config.configuration = configuration;
     }
 
@@ -263,7 +274,7 @@ impl Executive {
         };
         leader
             .joined
-            .retain(|device| configuration.position(*device).is_some());
+            .retain(|replica_id| configuration.position(*replica_id).is_some());
         leader.reads.begin_anew();
         let is_own = proposed_in == leader.ballot();
         let goes_on = is_own && leader.joined.len() >= configuration.quorum();

@@ -330,13 +330,13 @@ mod tests {
     use crate::protocol::executive::command::Entry;
     use crate::protocol::executive::command::What;
     use crate::protocol::executive::heartbeat::{Advice, Stands, Timing};
-    use crate::protocol::{Device, RequestId};
+    use crate::protocol::{ReplicaId, RequestId};
     use std::time::Duration;
 
     fn ballot(round: u64) -> Ballot {
         Ballot {
             round,
-            device: Device(2),
+            replica_id: ReplicaId(2),
         }
     }
 

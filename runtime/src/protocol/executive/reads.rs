@@ -19,12 +19,12 @@ mod tests;
 use std::collections::VecDeque;
 
 use super::command::Ballot;
-use super::configuration::Devices;
+use super::configuration::ReplicaSet;
 use super::message::Message;
 use super::{Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::{
-    Bytes, Device, Execution, Number, Output, Refusal, Request, RequestId, Ticket, Verdict,
+    Bytes, Execution, Number, Output, Refusal, ReplicaId, Request, RequestId, Ticket, Verdict,
 };
 
 /// The reads of one tenure.
@@ -48,7 +48,7 @@ pub(super) struct Reads {
     /// The last round that a quorum confirmed.
     confirmed: u64,
     /// Who has confirmed the round in progress.
-    by: Devices,
+    by: ReplicaSet,
     /// When it was last asked for.
     asked: Time,
 }
@@ -117,7 +117,7 @@ impl Reads {
 
     /// Forgets who confirmed the round in progress: the group has changed.
     pub(super) fn begin_anew(&mut self) {
-        self.by = Devices::default();
+        self.by = ReplicaSet::default();
         self.asked = Time::ZERO;
     }
 
@@ -307,9 +307,9 @@ impl Executive {
         reads.asked = now;
         let (by, round) = (reads.by, reads.begun);
         let message = Message::Confirm { ballot, round };
-        for (position, device) in self.configuration().devices().iter().enumerate() {
+        for (position, replica_id) in self.configuration().replica_ids().iter().enumerate() {
             if !by.contains(position) {
-                self.send(*device, &message, out);
+                self.send(*replica_id, &message, out);
             }
         }
     }
@@ -317,12 +317,12 @@ impl Executive {
     /// A leader asks whether this device has promised a higher ballot.
     pub(super) fn handle_confirm(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         ballot: Ballot,
         round: u64,
         out: &mut Vec<Output>,
     ) {
-        if ballot.device != from || !self.votes() {
+        if ballot.replica_id != from || !self.votes() {
             return;
         }
         if ballot < self.next_ballot {
@@ -337,7 +337,7 @@ impl Executive {
     /// A device had promised no higher ballot after the round began.
     pub(super) fn handle_confirmed(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         ballot: Ballot,
         round: u64,
         out: &mut Vec<Output>,

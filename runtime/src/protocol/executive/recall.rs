@@ -21,13 +21,13 @@ use super::command::{Ballot, Vote};
 use super::held::Held;
 use super::message::{Frontier, Message};
 use super::record::Record;
-use crate::protocol::{Device, Number, Output};
+use crate::protocol::{Number, Output, ReplicaId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// What the other devices hold, as far as they have said.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Recall {
-    answers: BTreeMap<Device, Recalled>,
+    answers: BTreeMap<ReplicaId, Recalled>,
 }
 
 /// What a device holds.
@@ -120,17 +120,17 @@ impl Executive {
         if !self.config.recalls {
             return;
         }
-        for device in self.configuration().devices() {
-            let is_other = *device != self.config.device;
-            if is_other && !self.recall.answers.contains_key(device) {
-                self.send(*device, &Message::Recall, out);
+        for replica_id in self.configuration().replica_ids() {
+            let is_other = *replica_id != self.config.replica_id;
+            if is_other && !self.recall.answers.contains_key(replica_id) {
+                self.send(*replica_id, &Message::Recall, out);
             }
         }
         self.remember(out);
     }
 
     /// Somebody asks what this device holds. One that lost its storage does not know.
-    pub(super) fn handle_recall(&mut self, from: Device) {
+    pub(super) fn handle_recall(&mut self, from: ReplicaId) {
         if !self.config.voter && !self.config.recalls {
             return;
         }
@@ -145,7 +145,7 @@ impl Executive {
     /// Another device says what it holds.
     pub(super) fn handle_recalled(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         recalled: Recalled,
         out: &mut Vec<Output>,
     ) {
@@ -157,11 +157,17 @@ impl Executive {
 
     /// Holds what the others hold, once all have said it and nothing issued is missing.
     fn remember(&mut self, out: &mut Vec<Output>) {
-        let (me, group) = (self.config.device, self.config.configuration.clone());
-        let is_other = |device: &Device| *device != me && group.position(*device).is_some();
-        self.recall.answers.retain(|device, _| is_other(device));
+        let (me, group) = (self.config.replica_id, self.config.configuration.clone());
+        let is_other =
+            |replica_id: &ReplicaId| *replica_id != me && group.position(*replica_id).is_some();
+        self.recall
+            .answers
+            .retain(|replica_id, _| is_other(replica_id));
         let answers = &self.recall.answers;
-        let others = group.devices().iter().filter(|device| is_other(device));
+        let others = group
+            .replica_ids()
+            .iter()
+            .filter(|replica_id| is_other(replica_id));
         if answers.len() < others.count() {
             return;
         }
@@ -169,9 +175,9 @@ impl Executive {
         let ahead = answers
             .iter()
             .find(|(_, answer)| answer.frontier.number > last);
-        if let Some((device, _)) = ahead {
-            let device = *device;
-            self.ask_for_issued(device, out);
+        if let Some((replica_id, _)) = ahead {
+            let replica_id = *replica_id;
+            self.ask_for_issued(replica_id, out);
             return;
         }
         for answer in std::mem::take(&mut self.recall.answers).into_values() {
@@ -206,7 +212,12 @@ impl Executive {
     }
 
     /// A device says what it holds: tells it if that is less than it answered here.
-    pub(super) fn compare_answers(&mut self, from: Device, holds: Answered, out: &mut Vec<Output>) {
+    pub(super) fn compare_answers(
+        &mut self,
+        from: ReplicaId,
+        holds: Answered,
+        out: &mut Vec<Output>,
+    ) {
         let answered = self.election.answered_by(from);
         if !holds.covers(answered) {
             self.send(from, &Message::Answered(answered), out);

@@ -32,23 +32,23 @@ impl Executive {
         recovered: &Recovered,
         out: &mut Vec<Output>,
     ) -> Result<Executive, Damaged> {
-        let mut device = Executive::new(config, seed, now);
+        let mut replica_id = Executive::new(config, seed, now);
         if let Some(bytes) = &recovered.snapshot {
             let saved = Saved::from_part(bytes).map_err(|error| Damaged::new("snapshot", error))?;
-            device.recover_snapshot(saved, out)?;
+            replica_id.recover_snapshot(saved, out)?;
         }
         for bytes in &recovered.records {
             let record =
                 Record::from_bytes(bytes).map_err(|error| Damaged::new("record", error))?;
-            device.recover_record(record, out)?;
+            replica_id.recover_record(record, out)?;
         }
-        device.forget_old_votes();
+        replica_id.forget_old_votes();
         if !recovered.records.is_empty() || recovered.snapshot.is_some() {
             // Others may be leading: listen first.
-            device.start_election_timer();
+            replica_id.start_election_timer();
         }
-        device.invariants();
-        Ok(device)
+        replica_id.invariants();
+        Ok(replica_id)
     }
 
     fn recover_snapshot(&mut self, saved: Saved, out: &mut Vec<Output>) -> Result<(), Damaged> {

@@ -19,7 +19,7 @@ use crate::clock::Time;
 use crate::protocol::journal::Journal;
 use crate::protocol::offered::Offered;
 use crate::protocol::sessions::Sessions;
-use crate::protocol::{Device, Number, Output, Token};
+use crate::protocol::{Number, Output, ReplicaId, Token};
 use crate::wire::{Part, Reader, Wire, WireError, Writer};
 
 /// The part of a snapshot that is equal at all replicas.
@@ -45,7 +45,7 @@ pub(super) struct Shared {
 const WITH_CONFIGURATION: CommandId = CommandId {
     ballot: Ballot {
         round: 0,
-        device: Device(1),
+        replica_id: ReplicaId(1),
     },
     number: Number(0),
 };
@@ -215,7 +215,7 @@ impl Executive {
         self.snapshots.pending = None;
         let leader = self
             .leader_hint()
-            .filter(|leader| *leader != self.config.device);
+            .filter(|leader| *leader != self.config.replica_id);
         if let Some(leader) = leader
             && !self.ask_for_snapshot(out)
         {

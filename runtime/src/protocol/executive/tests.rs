@@ -2,7 +2,7 @@
 
 use super::bench::{Bench, command, frontier, id, read, receivers};
 use super::{Ballot, Executive, Message, Stands, Vote};
-use crate::protocol::{Device, Input, Protocol, RequestId, Role, Verdict};
+use crate::protocol::{Input, Protocol, ReplicaId, RequestId, Role, Verdict};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
@@ -12,34 +12,34 @@ fn what_cannot_be_read_and_who_is_not_known_is_counted_and_left_alone() {
     let message = Message::MyNextBallot {
         ballot: Ballot {
             round: 9,
-            device: Device(1),
+            replica_id: ReplicaId(1),
         },
         alive: true,
     };
     for count in 1..=3 {
         let unreadable = Input::Message {
-            from: Device(1),
+            from: ReplicaId(1),
             message: &[99, 0],
         };
         assert_eq!(bench.step(unreadable), []);
-        assert_eq!(bench.device.status().garbage, 2 * count - 1);
+        assert_eq!(bench.replica_id.status().garbage, 2 * count - 1);
         // A stranger, and the device itself.
         let from = if count == 2 { 0 } else { 7 };
         assert_eq!(bench.says(from, &message), []);
-        assert_eq!(bench.device.status().garbage, 2 * count);
+        assert_eq!(bench.replica_id.status().garbage, 2 * count);
     }
-    assert_eq!(bench.device.status().role, Role::Following);
+    assert_eq!(bench.replica_id.status().role, Role::Following);
 }
 
 #[test]
 fn reads_that_wait_for_a_quorum_count_as_waiting() {
     let mut bench = Bench::leading();
-    assert_eq!(bench.device.status().waiting, 0);
+    assert_eq!(bench.replica_id.status().waiting, 0);
     let asked = bench.ask(read(1));
     bench.executed(&asked, "", Verdict::Completed);
-    assert_eq!(bench.device.status().waiting, 1);
+    assert_eq!(bench.replica_id.status().waiting, 1);
     bench.confirmed(1, 1);
-    assert_eq!(bench.device.status().waiting, 0);
+    assert_eq!(bench.replica_id.status().waiting, 0);
 }
 
 /// Another leader counts, the same one in a higher ballot does not.
@@ -51,7 +51,7 @@ fn changes_of_the_leader_are_counted() {
         bench.now = bench.now + Duration::from_millis(10);
         let ballot = Ballot {
             round,
-            device: Device(leader),
+            replica_id: ReplicaId(leader),
         };
         let Message::Heartbeat(mut heartbeat) = bench.heartbeat() else {
             panic!("a heartbeat is one")
@@ -60,8 +60,8 @@ fn changes_of_the_leader_are_counted() {
         heartbeat.leader_age = Some(Duration::ZERO);
         heartbeat.frontier = frontier();
         bench.says(leader, &Message::Heartbeat(heartbeat));
-        let status = bench.device.status();
-        assert_eq!(status.leader, Some(Device(leader)));
+        let status = bench.replica_id.status();
+        assert_eq!(status.leader, Some(ReplicaId(leader)));
         changes.push(status.leader_changes);
     }
     assert_eq!(changes, [0, 0, 1, 1, 2]);
@@ -69,25 +69,25 @@ fn changes_of_the_leader_are_counted() {
 
 /// Whether a step stops at an assertion once this has been done to the device.
 fn stops(mut bench: Bench, damage: fn(&mut Executive)) -> bool {
-    damage(&mut bench.device);
+    damage(&mut bench.replica_id);
     catch_unwind(AssertUnwindSafe(|| bench.step(Input::Tick))).is_err()
 }
 
 #[test]
-fn a_device_stops_when_an_invariant_does_not_hold() {
+fn a_replica_stops_when_an_invariant_does_not_hold() {
     let begin: [fn() -> Bench; 3] = [|| Bench::new(3), || Bench::trying(3), Bench::leading];
     let following: [fn(&mut Executive); 3] = [
-        |device| device.last_tried = device.next_ballot.above(Device(0)),
-        |device| {
+        |replica_id| replica_id.last_tried = replica_id.next_ballot.above(ReplicaId(0)),
+        |replica_id| {
             let (ballot, command) = (Ballot::ZERO, command(1));
             let vote = Vote { ballot, command };
-            device.prev_vote.insert(device.last_issued(), vote);
+            replica_id.prev_vote.insert(replica_id.last_issued(), vote);
         },
-        |device| device.executor.note_unissued(id(1)),
+        |replica_id| replica_id.executor.note_unissued(id(1)),
     ];
     let standing: [fn(&mut Executive); 2] = [
-        |device| device.next_ballot = device.next_ballot.above(Device(1)),
-        |device| device.last_tried = Ballot::ZERO,
+        |replica_id| replica_id.next_ballot = replica_id.next_ballot.above(ReplicaId(1)),
+        |replica_id| replica_id.last_tried = Ballot::ZERO,
     ];
     let cases = following
         .map(|damage| (begin[0], damage))

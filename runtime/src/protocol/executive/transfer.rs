@@ -8,7 +8,7 @@ use super::Executive;
 use super::message::Message;
 use super::snapshot::Shared;
 use crate::protocol::offered::SNAPSHOT_BYTES_MAX;
-use crate::protocol::{Bytes, Device, Number, Output};
+use crate::protocol::{Bytes, Number, Output, ReplicaId};
 use crate::wire::checksum_from;
 
 /// After so many questions without an answer, a transfer is begun anew.
@@ -21,9 +21,9 @@ const QUESTIONS_EACH: u32 = 5;
 #[derive(Debug, Clone)]
 pub(super) struct Incoming {
     /// Who sent the last piece.
-    from: Device,
+    from: ReplicaId,
     /// Who is asked for the next one.
-    asked: Device,
+    asked: ReplicaId,
     number: Number,
     total: u64,
     bytes: Vec<u8>,
@@ -36,7 +36,7 @@ impl Executive {
     /// Sends a piece of the latest snapshot, or of one that was being sent when that was taken.
     pub(super) fn send_snapshot(
         &mut self,
-        to: Device,
+        to: ReplicaId,
         (number, offset, sum): (Number, u64, u32),
         out: &mut Vec<Output>,
     ) {
@@ -68,7 +68,9 @@ impl Executive {
         let least = self.config.election_max;
         let is_gone = self.election.is_gone(incoming.asked, least, self.now);
         if incoming.questions.is_multiple_of(QUESTIONS_EACH) || is_gone {
-            let later = others.iter().find(|device| **device > incoming.asked);
+            let later = others
+                .iter()
+                .find(|replica_id| **replica_id > incoming.asked);
             let next = later.or(others.first()).copied();
             incoming.asked = next.unwrap_or(incoming.from);
         }
@@ -85,7 +87,7 @@ impl Executive {
     /// A piece of a snapshot arrived.
     pub(super) fn handle_snapshot(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         number: Number,
         offset: u64,
         total: u64,

@@ -43,7 +43,7 @@ impl Logical {
             .filter(|other| **other != self.me);
         let heard = others.map(|member| {
             self.epochs
-                .other(member.device)
+                .other(member.replica_id)
                 .filter(|other| other.member == *member)
         });
         let has_suspended = |other: Option<&Heartbeat>| {

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::clock::Time;
-use crate::protocol::{Device, Number, Request, RequestId, Step};
+use crate::protocol::{Number, ReplicaId, Request, RequestId, Step};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// A Lamport timestamp. Stamps rise along the history, also from one epoch to the next.
@@ -12,7 +12,7 @@ pub struct Stamp {
     /// The logical clock of the source.
     pub time: u64,
     /// The source; it decides between equal times.
-    pub device: Device,
+    pub replica_id: ReplicaId,
 }
 
 /// The rules by which the requests of a batch are executed, in every later release too.
@@ -60,13 +60,13 @@ impl Stamp {
     /// Before all others.
     pub const ZERO: Self = Self {
         time: 0,
-        device: Device(0),
+        replica_id: ReplicaId(0),
     };
 }
 
 impl fmt::Display for Stamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "({},{})", self.time, self.device)
+        write!(f, "({},{})", self.time, self.replica_id)
     }
 }
 
@@ -126,11 +126,11 @@ impl Wire for Time {
 impl Wire for Stamp {
     const BYTES_MIN: usize = 3;
     fn write(&self, to: &mut Writer) {
-        (Number(self.time), self.device).write(to);
+        (Number(self.time), self.replica_id).write(to);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let (Number(time), device) = from.value()?;
-        Ok(Self { time, device })
+        let (Number(time), replica_id) = from.value()?;
+        Ok(Self { time, replica_id })
     }
 }
 
@@ -194,7 +194,7 @@ impl Wire for Batch {
                 Rules::Legacy,
                 Stamp {
                     time,
-                    device: from.value()?,
+                    replica_id: from.value()?,
                 },
             ),
         };

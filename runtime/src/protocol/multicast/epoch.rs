@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::group::{Group, Member, Proposal};
 use super::hashes::Mark;
 use crate::clock::Time;
-use crate::protocol::{Device, Number};
+use crate::protocol::{Number, ReplicaId};
 
 /// A donor that is not heard gets so long, before another member takes its place.
 const SUSPICION: Duration = Duration::from_millis(250);
@@ -51,7 +51,7 @@ pub struct Heartbeat {
     /// Whether it has suspended that execution in order to abandon it.
     pub is_suspended: bool,
     /// The devices that it hears.
-    pub hears: Vec<Device>,
+    pub hears: Vec<ReplicaId>,
 }
 
 fields!(Heartbeat, 58, {
@@ -66,12 +66,12 @@ pub(super) struct Epochs {
     /// When that was news, or this device last woke from a pause.
     pub since: Time,
     /// The devices that are to be members.
-    pub wanted: BTreeSet<Device>,
+    pub wanted: BTreeSet<ReplicaId>,
     /// Those whose hosts are heard; none if nobody says so.
-    pub reachable: Option<BTreeSet<Device>>,
-    heard: BTreeMap<Device, (Heartbeat, Time)>,
+    pub reachable: Option<BTreeSet<ReplicaId>>,
+    heard: BTreeMap<ReplicaId, (Heartbeat, Time)>,
     /// Those that stay out until then.
-    barred: BTreeMap<Device, Time>,
+    barred: BTreeMap<ReplicaId, Time>,
     /// What was delivered and executed here at the last heartbeats, the oldest first.
     recent: VecDeque<(Number, Number)>,
 }
@@ -79,7 +79,7 @@ pub(super) struct Epochs {
 impl Epochs {
     pub(super) fn new(group: Group, now: Time) -> Self {
         Self {
-            wanted: group.active.devices().collect(),
+            wanted: group.active.replica_ids().collect(),
             group,
             since: now,
             reachable: None,
@@ -99,7 +99,8 @@ impl Epochs {
     }
 
     pub(super) fn hear(&mut self, heartbeat: Heartbeat, now: Time) {
-        self.heard.insert(heartbeat.member.device, (heartbeat, now));
+        self.heard
+            .insert(heartbeat.member.replica_id, (heartbeat, now));
     }
 
     /// This device sends a regular heartbeat.
@@ -113,31 +114,32 @@ impl Epochs {
     }
 
     /// A device has held the others up.
-    pub(super) fn bar(&mut self, device: Device, now: Time) {
-        self.barred.insert(device, now + BARRED);
+    pub(super) fn bar(&mut self, replica_id: ReplicaId, now: Time) {
+        self.barred.insert(replica_id, now + BARRED);
     }
 
-    fn is_reachable(&self, device: Device) -> bool {
+    fn is_reachable(&self, replica_id: ReplicaId) -> bool {
         self.reachable
             .as_ref()
-            .is_none_or(|all| all.contains(&device))
+            .is_none_or(|all| all.contains(&replica_id))
     }
 
     /// What the others that are heard said last.
     pub(super) fn others(&self) -> impl Iterator<Item = &Heartbeat> + Clone {
         let all = self.heard.values().map(|(heartbeat, _)| heartbeat);
-        all.filter(|other| self.is_reachable(other.member.device))
+        all.filter(|other| self.is_reachable(other.member.replica_id))
     }
 
-    pub(super) fn other(&self, device: Device) -> Option<&Heartbeat> {
-        self.others().find(|other| other.member.device == device)
+    pub(super) fn other(&self, replica_id: ReplicaId) -> Option<&Heartbeat> {
+        self.others()
+            .find(|other| other.member.replica_id == replica_id)
     }
 
     /// Whether another member seems to have failed or restarted.
     pub(super) fn is_gone(&self, member: Member, now: Time) -> bool {
-        match self.other(member.device) {
+        match self.other(member.replica_id) {
             Some(other) => other.member != member,
-            None => !self.is_reachable(member.device) || now.since(self.since) > PATIENCE,
+            None => !self.is_reachable(member.replica_id) || now.since(self.since) > PATIENCE,
         }
     }
 
@@ -146,7 +148,7 @@ impl Epochs {
         let active = &self.group.active;
         let has_lost = |one: &&Heartbeat| one.group.active == *active && one.holds < active.number;
         let lost = self.others().chain([own]).filter(has_lost);
-        let lost = lost.filter(|one| active.place(one.member.device).is_some());
+        let lost = lost.filter(|one| active.place(one.member.replica_id).is_some());
         lost.count() == active.members.len()
     }
 
@@ -174,11 +176,11 @@ impl Epochs {
     pub(super) fn proposal(
         &self,
         own: &Heartbeat,
-        differs: impl Fn(Device) -> bool,
+        differs: impl Fn(ReplicaId) -> bool,
         now: Time,
     ) -> Option<Proposal> {
         let (active, latest) = (&self.group.active, self.group.latest());
-        let place = active.place(own.member.device)?;
+        let place = active.place(own.member.replica_id)?;
         if own.holds != active.number || !own.can_execute {
             return None;
         }
@@ -187,7 +189,7 @@ impl Epochs {
         let is_due = match self.group.next.as_ref().and_then(|next| next.donor()) {
             Some(donor) if donor == own.member => loses,
             Some(donor) => {
-                let is_gone = donor.device == own.member.device || self.is_gone(donor, now);
+                let is_gone = donor.replica_id == own.member.replica_id || self.is_gone(donor, now);
                 let time = if is_gone { SUSPICION } else { 2 * PATIENCE };
                 let turn = SUSPICION / 4 * u32::try_from(place).ok()?;
                 now.since(self.since) > self.backed_off(time) + turn && self.may_donate(own, now)
@@ -213,7 +215,7 @@ impl Epochs {
         }
         let members = self
             .others()
-            .filter(|other| active.place(other.member.device).is_some());
+            .filter(|other| active.place(other.member.replica_id).is_some());
         let informed = members
             .clone()
             .filter(|other| other.group.active == *active);
@@ -225,7 +227,7 @@ impl Epochs {
                 one.is_trusted,
                 one.length,
                 one.can_execute,
-                Reverse(one.member.device),
+                Reverse(one.member.replica_id),
             )
         };
         if informed.count() + 1 == active.members.len()
@@ -239,15 +241,22 @@ impl Epochs {
     }
 
     /// The members of an epoch whose donor this device would be.
-    fn members(&self, own: &Heartbeat, differs: impl Fn(Device) -> bool, now: Time) -> Vec<Member> {
-        let is_welcome = |device| {
-            device != own.member.device && !differs(device) && !self.barred.contains_key(&device)
+    fn members(
+        &self,
+        own: &Heartbeat,
+        differs: impl Fn(ReplicaId) -> bool,
+        now: Time,
+    ) -> Vec<Member> {
+        let is_welcome = |replica_id| {
+            replica_id != own.member.replica_id
+                && !differs(replica_id)
+                && !self.barred.contains_key(&replica_id)
         };
         let goes_on = |other: &Heartbeat| other.build == own.build && (own.stops || !other.stops);
         let stays = |member: &&Member| {
-            is_welcome(member.device)
+            is_welcome(member.replica_id)
                 && !self.is_gone(**member, now)
-                && self.other(member.device).is_none_or(goes_on)
+                && self.other(member.replica_id).is_none_or(goes_on)
         };
         let is_donor = self.group.latest().donor() == Some(own.member);
         let before = if is_donor {
@@ -257,21 +266,29 @@ impl Epochs {
         };
         let mut members = vec![own.member];
         members.extend(before.members.iter().filter(stays));
-        let has =
-            |members: &[Member], device: Device| members.iter().any(|one| one.device == device);
-        if self.group.next.is_none() && self.wanted.iter().all(|device| has(&members, *device)) {
-            members.retain(|member| *member == own.member || self.wanted.contains(&member.device));
+        let has = |members: &[Member], replica_id: ReplicaId| {
+            members.iter().any(|one| one.replica_id == replica_id)
+        };
+        if self.group.next.is_none()
+            && self
+                .wanted
+                .iter()
+                .all(|replica_id| has(&members, *replica_id))
+        {
+            members
+                .retain(|member| *member == own.member || self.wanted.contains(&member.replica_id));
         }
         for spare in self.others().filter(|spare| goes_on(spare) && !own.stops) {
-            let device = spare.member.device;
+            let replica_id = spare.member.replica_id;
             let is_connected = |member: &Member| {
-                spare.hears.contains(&member.device)
+                spare.hears.contains(&member.replica_id)
                     && self
-                        .other(member.device)
-                        .is_none_or(|other| other.hears.contains(&device))
+                        .other(member.replica_id)
+                        .is_none_or(|other| other.hears.contains(&replica_id))
             };
-            let is_wanted =
-                self.wanted.contains(&device) && is_welcome(device) && !has(&members, device);
+            let is_wanted = self.wanted.contains(&replica_id)
+                && is_welcome(replica_id)
+                && !has(&members, replica_id);
             if is_wanted && self.is_near(spare) && members.iter().all(is_connected) {
                 members.push(spare.member);
             }

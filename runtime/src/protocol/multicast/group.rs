@@ -3,15 +3,15 @@
 //! All proposals are compare-and-set, so an active epoch gets one active successor, made from the
 //! cut of one of its members. Proposals may be lost, late or doubled.
 
-use crate::protocol::Device;
-use crate::protocol::executive::DEVICES_MAX;
+use crate::protocol::ReplicaId;
+use crate::protocol::executive::REPLICAS_MAX;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// A device between one start and the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Member {
     /// The device.
-    pub device: Device,
+    pub replica_id: ReplicaId,
     /// Another one after each start.
     pub incarnation: u64,
 }
@@ -60,14 +60,14 @@ pub enum Proposal {
 
 impl Epoch {
     /// The devices of its members.
-    pub fn devices(&self) -> impl Iterator<Item = Device> + Clone + '_ {
-        self.members.iter().map(|member| member.device)
+    pub fn replica_ids(&self) -> impl Iterator<Item = ReplicaId> + Clone + '_ {
+        self.members.iter().map(|member| member.replica_id)
     }
 
     /// The place of a device among the members, in whatever incarnation.
     #[must_use]
-    pub fn place(&self, device: Device) -> Option<usize> {
-        self.devices().position(|known| known == device)
+    pub fn place(&self, replica_id: ReplicaId) -> Option<usize> {
+        self.replica_ids().position(|known| known == replica_id)
     }
 
     /// The member whose cut it begins with.
@@ -104,10 +104,10 @@ impl Group {
     }
 
     /// The devices of both epochs; some come twice.
-    pub fn devices(&self) -> impl Iterator<Item = Device> + Clone + '_ {
+    pub fn replica_ids(&self) -> impl Iterator<Item = ReplicaId> + Clone + '_ {
         self.active
-            .devices()
-            .chain(self.next.iter().flat_map(Epoch::devices))
+            .replica_ids()
+            .chain(self.next.iter().flat_map(Epoch::replica_ids))
     }
 
     /// What a proposal makes of it; none if the proposal does not count.
@@ -119,7 +119,7 @@ impl Group {
                 holds,
                 members,
             } => {
-                let is_member = self.active.place(members.first()?.device).is_some();
+                let is_member = self.active.place(members.first()?.replica_id).is_some();
                 let may_donate = is_member && *holds == self.active.number;
                 let next = Epoch {
                     number: latest.checked_add(1)?,
@@ -147,7 +147,7 @@ impl Group {
     }
 }
 
-impl Wire for Device {
+impl Wire for ReplicaId {
     const BYTES_MIN: usize = 2;
     fn write(&self, to: &mut Writer) {
         to.u16(self.0);
@@ -157,7 +157,7 @@ impl Wire for Device {
     }
 }
 
-fields!(Member, 10, { device, incarnation });
+fields!(Member, 10, { replica_id, incarnation });
 
 impl Wire for Group {
     const BYTES_MIN: usize = 20;
@@ -179,11 +179,11 @@ fn read_members(from: &mut Reader<'_>) -> Result<Vec<Member>, WireError> {
     let is_once = |one: &Member| {
         members
             .iter()
-            .filter(|other| other.device == one.device)
+            .filter(|other| other.replica_id == one.replica_id)
             .count()
             == 1
     };
-    if members.len() <= DEVICES_MAX && members.iter().all(is_once) {
+    if members.len() <= REPLICAS_MAX && members.iter().all(is_once) {
         Ok(members)
     } else {
         Err(WireError::BadValue("members"))

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::protocol::{Device, Number};
+use crate::protocol::{Number, ReplicaId};
 
 /// The checksums after so many commands are kept, for replicas that lag behind.
 const KEPT_MAX: usize = 1 << 14;
@@ -40,7 +40,7 @@ pub(super) struct Hashes {
     latest: Number,
     /// The latest first.
     own: VecDeque<u32>,
-    others: BTreeMap<Device, Compared>,
+    others: BTreeMap<ReplicaId, Compared>,
 }
 
 impl Compared {
@@ -81,7 +81,7 @@ impl Hashes {
     }
 
     /// Another replica of the same build says what it has executed.
-    pub(super) fn heard(&mut self, from: Device, mark: Mark) {
+    pub(super) fn heard(&mut self, from: ReplicaId, mark: Mark) {
         let other = self.others.entry(from).or_default();
         other.executed = other.executed.max(mark.number);
         let Some(age) = self.latest.0.checked_sub(mark.number.0) else {
@@ -93,26 +93,26 @@ impl Hashes {
         }
     }
 
-    pub(super) fn of(&self, device: Device) -> Compared {
-        self.others.get(&device).copied().unwrap_or_default()
+    pub(super) fn of(&self, replica_id: ReplicaId) -> Compared {
+        self.others.get(&replica_id).copied().unwrap_or_default()
     }
 
     /// Whether some of these members differ from `me`, and no majority is known to agree with it.
     pub(super) fn is_in_doubt(
         &self,
-        me: Device,
-        members: impl Iterator<Item = Device> + Clone,
+        me: ReplicaId,
+        members: impl Iterator<Item = ReplicaId> + Clone,
     ) -> bool {
         let Some(since) = members
             .clone()
-            .filter_map(|device| self.of(device).differs)
+            .filter_map(|replica_id| self.of(replica_id).differs)
             .min()
         else {
             return false;
         };
-        let agrees = |device: &Device| {
-            let other = self.of(*device);
-            *device == me || (other.differs.is_none() && other.agreed >= since)
+        let agrees = |replica_id: &ReplicaId| {
+            let other = self.of(*replica_id);
+            *replica_id == me || (other.differs.is_none() && other.agreed >= since)
         };
         2 * members.clone().filter(agrees).count() <= members.count()
     }

@@ -15,7 +15,7 @@ use super::message::{Install, Message};
 use super::store::{Record, up_to};
 use super::{Logical, Pending};
 use crate::clock::Time;
-use crate::protocol::{Device, Number, Output};
+use crate::protocol::{Number, Output, ReplicaId};
 
 /// What the donor of the next epoch waits for.
 #[derive(Debug, Clone)]
@@ -24,7 +24,7 @@ pub(super) struct Donation {
     /// The last command that it had delivered.
     after: Number,
     /// The members that have not said that they have the cut.
-    pub missing: BTreeSet<Device>,
+    pub missing: BTreeSet<ReplicaId>,
 }
 
 impl Donation {
@@ -75,7 +75,7 @@ impl Logical {
                 self.learner = Learner::default();
             }
             Some(next) if next.donor() == Some(self.me) => {
-                self.cut(next.number, next.devices().collect())
+                self.cut(next.number, next.replica_ids().collect())
             }
             Some(_) => {}
         }
@@ -97,7 +97,7 @@ impl Logical {
         self.stable.hold(Pending::Trusted);
     }
 
-    fn cut(&mut self, epoch: u64, missing: BTreeSet<Device>) {
+    fn cut(&mut self, epoch: u64, missing: BTreeSet<ReplicaId>) {
         assert!(
             self.member.is_none(),
             "the donor has sealed the active epoch"
@@ -114,7 +114,8 @@ impl Logical {
         batches
             .into_iter()
             .for_each(|batch| self.write(Record::Cut(batch)));
-        self.stable.hold(Pending::Installed(self.me.device, epoch));
+        self.stable
+            .hold(Pending::Installed(self.me.replica_id, epoch));
         self.donation = Some(Donation {
             epoch,
             after: self.store.delivered(),
@@ -148,7 +149,7 @@ impl Logical {
 
     pub(super) fn handle_more_cut(
         &self,
-        from: Device,
+        from: ReplicaId,
         epoch: u64,
         first: u64,
         out: &mut Vec<Output>,
@@ -163,7 +164,12 @@ impl Logical {
 
     /// It counts only for the next epoch as it is known here. Then the active one is known too, and
     /// a cut that was laid aside for that has been adopted.
-    pub(super) fn handle_install(&mut self, from: Device, install: Install, out: &mut Vec<Output>) {
+    pub(super) fn handle_install(
+        &mut self,
+        from: ReplicaId,
+        install: Install,
+        out: &mut Vec<Output>,
+    ) {
         let Install {
             epoch,
             after,
@@ -202,7 +208,7 @@ impl Logical {
         }
     }
 
-    pub(super) fn handle_installed(&mut self, from: Device, epoch: u64, out: &mut Vec<Output>) {
+    pub(super) fn handle_installed(&mut self, from: ReplicaId, epoch: u64, out: &mut Vec<Output>) {
         if let Some(donation) = self
             .donation
             .as_mut()

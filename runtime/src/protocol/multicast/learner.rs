@@ -13,7 +13,7 @@ use super::snapshot::Snapshot;
 use super::store::{Record, up_to};
 use crate::clock::Time;
 use crate::protocol::offered::{Piece, SNAPSHOT_BYTES_MAX};
-use crate::protocol::{Device, Number, Output};
+use crate::protocol::{Number, Output, ReplicaId};
 use crate::wire::checksum_from;
 
 /// A question is repeated after so long, doubled up to so many times.
@@ -28,14 +28,14 @@ pub(super) struct Learner {
     /// When it asked last without an answer, and how often before.
     open: Option<(Time, u32)>,
     /// Who answered last.
-    source: Option<Device>,
+    source: Option<ReplicaId>,
     /// The beginning of a snapshot.
     incoming: Option<Incoming>,
 }
 
 #[derive(Debug, Clone)]
 struct Incoming {
-    from: Device,
+    from: ReplicaId,
     number: Number,
     total: u64,
     bytes: Vec<u8>,
@@ -53,7 +53,7 @@ impl Learner {
         true
     }
 
-    pub(super) fn answered(&mut self, from: Device) {
+    pub(super) fn answered(&mut self, from: ReplicaId) {
         (self.open, self.source) = (None, Some(from));
     }
 }
@@ -63,7 +63,7 @@ impl Logical {
     fn needs_snapshot(&self) -> bool {
         let members = &self.epochs.group.active.members;
         let differs = |other: &Heartbeat| {
-            members.contains(&other.member) && self.differs(other.member.device)
+            members.contains(&other.member) && self.differs(other.member.replica_id)
         };
         self.is_outdated
             || !self.can_execute()
@@ -78,7 +78,12 @@ impl Logical {
         }
         let (delivered, anew) = (self.store.delivered(), self.needs_snapshot());
         // What it cannot execute soon is left to a snapshot; a draw may be anywhere behind.
-        let is_awaited = self.epochs.group.latest().place(self.me.device).is_some();
+        let is_awaited = self
+            .epochs
+            .group
+            .latest()
+            .place(self.me.replica_id)
+            .is_some();
         if self.lags(self.vote.number()) && self.vote.drawn.is_none() && !anew && !is_awaited {
             return;
         }
@@ -92,12 +97,12 @@ impl Logical {
             has_more
                 && other.build == self.config.build
                 && other.can_execute
-                && other.hears.contains(&self.me.device)
+                && other.hears.contains(&self.me.replica_id)
         };
         let rank = |other: &&Heartbeat| {
             (
                 members.contains(&other.member),
-                self.learner.source == Some(other.member.device),
+                self.learner.source == Some(other.member.replica_id),
                 other.delivered,
             )
         };
@@ -106,7 +111,7 @@ impl Logical {
             .others()
             .filter(helps)
             .max_by_key(rank)
-            .map(|other| other.member.device)
+            .map(|other| other.member.replica_id)
         else {
             return;
         };
@@ -133,7 +138,12 @@ impl Logical {
     }
 
     /// Another device asks for the commands after this one.
-    pub(super) fn handle_catch_up(&mut self, from: Device, after: Number, out: &mut Vec<Output>) {
+    pub(super) fn handle_catch_up(
+        &mut self,
+        from: ReplicaId,
+        after: Number,
+        out: &mut Vec<Output>,
+    ) {
         let is_blank = after == Number(0)
             && self
                 .offered
@@ -150,7 +160,7 @@ impl Logical {
     /// Sends a piece of a snapshot with at least that number, or has one taken.
     pub(super) fn send_snapshot(
         &mut self,
-        to: Device,
+        to: ReplicaId,
         has: (Number, u64, u32),
         out: &mut Vec<Output>,
     ) {
@@ -168,7 +178,7 @@ impl Logical {
 
     pub(super) fn handle_commands(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         after: Number,
         batches: Vec<Arc<Batch>>,
         out: &mut Vec<Output>,
@@ -183,7 +193,12 @@ impl Logical {
         self.catch_up(out);
     }
 
-    pub(super) fn handle_snapshot(&mut self, from: Device, piece: &Piece, out: &mut Vec<Output>) {
+    pub(super) fn handle_snapshot(
+        &mut self,
+        from: ReplicaId,
+        piece: &Piece,
+        out: &mut Vec<Output>,
+    ) {
         let Piece {
             number,
             offset,

@@ -17,7 +17,7 @@ use super::order::Order;
 use super::store::Record;
 use super::{Logical, PACKET_BYTES_MAX, Pending};
 use crate::clock::Time;
-use crate::protocol::{Device, Output};
+use crate::protocol::{Output, ReplicaId};
 use crate::wire::{Wire, Writer};
 
 /// An acknowledgement is repeated after so long while something waits; otherwise with heartbeats.
@@ -31,30 +31,30 @@ const LOSSY_FOR: Duration = Duration::from_secs(1);
 pub(super) struct Membership {
     pub epoch: Epoch,
     pub place: usize,
-    others: Vec<Device>,
+    others: Vec<ReplicaId>,
     pub link: Link,
     pub order: Order,
     /// When the last acknowledgement is repeated once: others may still wait for it.
     again: Time,
     lossy_until: Time,
     /// The last fragment of each source that was repaired for each device.
-    repaired: BTreeMap<(Device, usize), u64>,
+    repaired: BTreeMap<(ReplicaId, usize), u64>,
 }
 
 impl Membership {
     /// None if `me` is no member in this incarnation.
     pub(super) fn new(epoch: &Epoch, me: Member, last: Stamp, config: &Config) -> Option<Self> {
         let place = epoch.members.iter().position(|member| *member == me)?;
-        let devices: Vec<Device> = epoch.devices().collect();
+        let replica_ids: Vec<ReplicaId> = epoch.replica_ids().collect();
         Some(Self {
             epoch: epoch.clone(),
             place,
             others: epoch
-                .devices()
-                .filter(|device| *device != me.device)
+                .replica_ids()
+                .filter(|replica_id| *replica_id != me.replica_id)
                 .collect(),
-            link: Link::new(place, devices.len(), config.receive_packets),
-            order: Order::new(place, &devices, last),
+            link: Link::new(place, replica_ids.len(), config.receive_packets),
+            order: Order::new(place, &replica_ids, last),
             again: Time::NEVER,
             lossy_until: Time::ZERO,
             repaired: BTreeMap::new(),
@@ -121,7 +121,7 @@ impl Membership {
     fn ask(&mut self, place: usize, nak: Nak, now: Time, out: &mut Vec<Output>) -> Message {
         self.lossy_until = now + LOSSY_FOR;
         let nak = Message::InEpoch(self.epoch.number, Traffic::Nak(nak));
-        let to = Vec::from_iter(self.epoch.devices().nth(place));
+        let to = Vec::from_iter(self.epoch.replica_ids().nth(place));
         out.push(Output::Multicast {
             to,
             packets: vec![nak.to_bytes()],
@@ -129,7 +129,7 @@ impl Membership {
         nak
     }
 
-    fn repair(&mut self, to: Device, nak: &Nak, now: Time, out: &mut Vec<Output>) {
+    fn repair(&mut self, to: ReplicaId, nak: &Nak, now: Time, out: &mut Vec<Output>) {
         let fragments = self.link.repair(nak);
         let Some((first, last)) = fragments.first().zip(fragments.last()) else {
             return;
@@ -162,7 +162,7 @@ impl Membership {
 impl Logical {
     pub(super) fn handle_traffic(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         epoch: u64,
         traffic: Traffic,
         out: &mut Vec<Output>,
@@ -252,11 +252,11 @@ impl Logical {
         };
         for (place, nak) in member.link.naks(self.now) {
             let nak = member.ask(place, nak, self.now, out);
-            self.send(member.epoch.devices().nth(place), &nak, out);
+            self.send(member.epoch.replica_ids().nth(place), &nak, out);
         }
         if self.now >= member.again.min(self.beat) {
             let ack = member.ack(self.vote.executed.mark);
-            self.send(member.epoch.devices(), &ack, out);
+            self.send(member.epoch.replica_ids(), &ack, out);
             if self.now < member.lossy_until {
                 out.push(Output::Multicast {
                     to: member.others.clone(),

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use super::batch::Stamp;
-use crate::protocol::Device;
+use crate::protocol::ReplicaId;
 
 /// What a member says of itself. No number ever falls.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,7 +34,7 @@ pub(super) struct Order {
 
 #[derive(Debug, Clone)]
 struct Source {
-    device: Device,
+    replica_id: ReplicaId,
     ack: Ack,
     delivered: u64,
     undelivered: VecDeque<Stamp>,
@@ -60,14 +60,14 @@ fn raise(counts: &mut [u64], place: usize, count: u64) -> bool {
 
 impl Order {
     /// An epoch of these devices, whose history ends with `last`.
-    pub(super) fn new(me: usize, devices: &[Device], last: Stamp) -> Self {
-        assert!(me < devices.len(), "a member has a place");
-        let source = |device: &Device| Source {
-            device: *device,
+    pub(super) fn new(me: usize, replica_ids: &[ReplicaId], last: Stamp) -> Self {
+        assert!(me < replica_ids.len(), "a member has a place");
+        let source = |replica_id: &ReplicaId| Source {
+            replica_id: *replica_id,
             ack: Ack {
                 sent: 0,
-                holds: vec![0; devices.len()],
-                asked: vec![0; devices.len()],
+                holds: vec![0; replica_ids.len()],
+                asked: vec![0; replica_ids.len()],
             },
             delivered: 0,
             undelivered: VecDeque::new(),
@@ -76,7 +76,7 @@ impl Order {
         Self {
             me,
             clock: last.time,
-            sources: devices.iter().map(source).collect(),
+            sources: replica_ids.iter().map(source).collect(),
             last,
             is_news: true,
         }
@@ -93,14 +93,15 @@ impl Order {
         self.is_news = true;
         Stamp {
             time: self.clock,
-            device: self.own().device,
+            replica_id: self.own().replica_id,
         }
     }
 
     /// The next message of a source is here; gives how many are. None if it cannot have that stamp.
     pub(super) fn receive(&mut self, place: usize, stamp: Stamp) -> Option<u64> {
         let source = self.sources.get_mut(place)?;
-        if stamp.device != source.device || stamp.time <= source.time || stamp <= self.last {
+        if stamp.replica_id != source.replica_id || stamp.time <= source.time || stamp <= self.last
+        {
             return None;
         }
         source.time = stamp.time;
@@ -204,7 +205,7 @@ impl Order {
     }
 
     /// The members for which the next delivery or confirmation waits; this one may be among them.
-    pub(super) fn awaited(&self) -> impl Iterator<Item = Device> + '_ {
+    pub(super) fn awaited(&self) -> impl Iterator<Item = ReplicaId> + '_ {
         let (first, round) = (self.first(), self.round());
         let is_awaited = move |member: &&Source| {
             first.is_some_and(|first| !Self::allows(member, first))
@@ -213,6 +214,6 @@ impl Order {
         self.sources
             .iter()
             .filter(is_awaited)
-            .map(|member| member.device)
+            .map(|member| member.replica_id)
     }
 }

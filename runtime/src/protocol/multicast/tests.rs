@@ -9,14 +9,14 @@ mod vote;
 
 use super::Stamp;
 use crate::clock::Time;
-use crate::protocol::Device;
+use crate::protocol::ReplicaId;
 use std::time::Duration;
 
 fn at(millis: u64) -> Time {
     Time::ZERO + Duration::from_millis(millis)
 }
 
-fn stamp(time: u64, device: u16) -> Stamp {
-    let device = Device(device);
-    Stamp { time, device }
+fn stamp(time: u64, replica_id: u16) -> Stamp {
+    let replica_id = ReplicaId(replica_id);
+    Stamp { time, replica_id }
 }

@@ -284,9 +284,9 @@ impl Vote {
             self.place += 1;
             return self.answer(request.id, known, out);
         }
-        let is_own = self
-            .first_own
-            .is_some_and(|first| first.device == batch.stamp.device && first <= batch.stamp);
+        let is_own = self.first_own.is_some_and(|first| {
+            first.replica_id == batch.stamp.replica_id && first <= batch.stamp
+        });
         let mode = match batch.rules {
             _ if self.is_abandoned() => Mode::Abandoned,
             Rules::Legacy => Mode::Legacy,
@@ -298,7 +298,7 @@ impl Vote {
         }
         let stamped = Stamped {
             seed: Random::new(batch.seed ^ self.place as u64).bits(),
-            device: batch.stamp.device,
+            replica_id: batch.stamp.replica_id,
             now: batch.now,
             mode,
         };

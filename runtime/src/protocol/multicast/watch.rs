@@ -11,7 +11,7 @@ use super::epoch::{Heartbeat, PATIENCE};
 use super::group::Member;
 use super::install::Donation;
 use super::message::Message;
-use crate::protocol::{Bytes, Device, Number, Output};
+use crate::protocol::{Bytes, Number, Output, ReplicaId};
 
 /// No more calls are named when results differ.
 const SUSPECTED_CALLS_MAX: usize = 4096;
@@ -20,7 +20,7 @@ const SUSPECTED_CALLS_MAX: usize = 4096;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Awaited {
     /// The members, and what they have executed.
-    members: Vec<(Device, Number)>,
+    members: Vec<(ReplicaId, Number)>,
     progress: [u64; 3],
 }
 
@@ -43,26 +43,26 @@ impl Logical {
             hears: self
                 .epochs
                 .others()
-                .map(|other| other.member.device)
+                .map(|other| other.member.replica_id)
                 .collect(),
         }
     }
 
     pub(super) fn send_heartbeat(&self, out: &mut Vec<Output>) {
         let own = self.heartbeat();
-        let known = own.group.devices().chain(own.hears.iter().copied());
-        let all: BTreeSet<Device> = known.chain(self.epochs.wanted.iter().copied()).collect();
+        let known = own.group.replica_ids().chain(own.hears.iter().copied());
+        let all: BTreeSet<ReplicaId> = known.chain(self.epochs.wanted.iter().copied()).collect();
         self.send(all, &Message::Heartbeat(Box::new(own)), out);
     }
 
     pub(super) fn handle_heartbeat(&mut self, other: Heartbeat, out: &mut Vec<Output>) {
-        let (device, group) = (other.member.device, other.group.clone());
+        let (replica_id, group) = (other.member.replica_id, other.group.clone());
         let is_new = self
             .epochs
-            .other(device)
+            .other(replica_id)
             .is_none_or(|known| known.member != other.member);
         if other.build == self.config.build {
-            self.vote.hashes.heard(device, other.mark);
+            self.vote.hashes.heard(replica_id, other.mark);
         }
         self.epochs.hear(other, self.now);
         self.handle_group(&group, out);
@@ -111,21 +111,21 @@ impl Logical {
     }
 
     /// The members that have too much to execute, and what they have executed.
-    pub(super) fn lagging(&self) -> impl Iterator<Item = (Device, Number)> {
-        let executed = |device| match device == self.me.device {
-            true => (device, self.vote.number()),
-            false => (device, self.vote.hashes.of(device).executed),
+    pub(super) fn lagging(&self) -> impl Iterator<Item = (ReplicaId, Number)> {
+        let executed = |replica_id| match replica_id == self.me.replica_id {
+            true => (replica_id, self.vote.number()),
+            false => (replica_id, self.vote.hashes.of(replica_id).executed),
         };
         self.epochs
             .group
             .active
-            .devices()
+            .replica_ids()
             .map(executed)
             .filter(|(_, executed)| self.lags(*executed))
     }
 
     fn bar_the_slow(&mut self) {
-        let unknown = |device| (device, Number(0));
+        let unknown = |replica_id| (replica_id, Number(0));
         let latest = self.epochs.group.latest().number;
         let awaited = match (&self.member, &self.donation) {
             (Some(member), _) => Awaited {
@@ -155,39 +155,39 @@ impl Logical {
             || awaited
                 .members
                 .iter()
-                .any(|(device, _)| *device == self.me.device)
+                .any(|(replica_id, _)| *replica_id == self.me.replica_id)
         {
             self.awaited = (awaited, self.now);
         } else if self.now.since(self.awaited.1) > PATIENCE {
             awaited
                 .members
                 .iter()
-                .for_each(|(device, _)| self.epochs.bar(*device, self.now));
+                .for_each(|(replica_id, _)| self.epochs.bar(*replica_id, self.now));
         }
     }
 
-    pub(super) fn differs(&self, device: Device) -> bool {
-        self.vote.hashes.of(device).differs.is_some()
+    pub(super) fn differs(&self, replica_id: ReplicaId) -> bool {
+        self.vote.hashes.of(replica_id).differs.is_some()
     }
 
     /// Whether members have other results, and no majority is known to have those of this one.
     pub(super) fn is_in_doubt(&self) -> bool {
         self.vote
             .hashes
-            .is_in_doubt(self.me.device, self.epochs.group.active.devices())
+            .is_in_doubt(self.me.replica_id, self.epochs.group.active.replica_ids())
     }
 
     /// Says once that a member has other results, and which calls may be the reason.
     fn report_differences(&mut self, out: &mut Vec<Output>) {
-        let differing: BTreeSet<Device> = self
+        let differing: BTreeSet<ReplicaId> = self
             .epochs
             .group
             .active
-            .devices()
-            .filter(|device| self.differs(*device))
+            .replica_ids()
+            .filter(|replica_id| self.differs(*replica_id))
             .collect();
-        for device in differing.difference(&self.differing) {
-            let other = self.vote.hashes.of(*device);
+        for replica_id in differing.difference(&self.differing) {
+            let other = self.vote.hashes.of(*replica_id);
             let number = other.differs.unwrap_or_default();
             let later = self.store.after(number).count();
             let requests = self
@@ -201,7 +201,7 @@ impl Logical {
                 .take(SUSPECTED_CALLS_MAX)
                 .collect();
             out.push(Output::Differs {
-                device: *device,
+                replica_id: *replica_id,
                 number,
                 calls,
             });
@@ -219,7 +219,7 @@ impl Logical {
         let renew = || {
             let own = self.heartbeat();
             self.epochs
-                .proposal(&own, |device| self.differs(device), self.now)
+                .proposal(&own, |replica_id| self.differs(replica_id), self.now)
                 .filter(|_| !self.is_in_doubt())
                 .or_else(|| self.epochs.loss(&own, self.now))
         };
@@ -235,10 +235,10 @@ impl Logical {
     }
 
     /// A member to which clients can turn.
-    pub(super) fn other_member(&self) -> Option<Device> {
+    pub(super) fn other_member(&self) -> Option<ReplicaId> {
         let answers = |member: &&Member| {
             self.epochs
-                .other(member.device)
+                .other(member.replica_id)
                 .is_some_and(|other| other.member == **member && !other.stops)
         };
         self.epochs
@@ -247,6 +247,6 @@ impl Logical {
             .members
             .iter()
             .find(answers)
-            .map(|member| member.device)
+            .map(|member| member.replica_id)
     }
 }

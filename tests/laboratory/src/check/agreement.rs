@@ -12,13 +12,17 @@ impl Property for Agreement {
     }
 
     fn observe(&mut self, observation: &Observation<'_>, history: &History) -> Result<(), String> {
-        let Observation::Issued { device, command } = observation else {
+        let Observation::Issued {
+            replica_id,
+            command,
+        } = observation
+        else {
             return Ok(());
         };
         match history.issued.get(&command.number()) {
             // Contents are compared, not identities: an identity may have been used twice.
             Some(first) if first != *command => Err(format!(
-                "device {device} issued {} although {} was issued",
+                "device {replica_id} issued {} although {} was issued",
                 command.id, first.id
             )),
             _ => Ok(()),

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Property;
 use crate::history::{History, Observation};
 use cmsl_runtime::protocol::executive::{Ballot, CommandId, Message};
-use cmsl_runtime::protocol::{Device, Number};
+use cmsl_runtime::protocol::{Number, ReplicaId};
 
 /// The property, with the devices that voted for each command that is not issued, in each ballot.
 #[derive(Default)]
 pub struct Chosen {
-    votes: BTreeMap<(CommandId, Ballot), BTreeSet<Device>>,
+    votes: BTreeMap<(CommandId, Ballot), BTreeSet<ReplicaId>>,
     /// Everything up to here was issued.
     issued: Number,
 }
@@ -33,21 +33,25 @@ impl Property for Chosen {
                 let voted = self.votes.entry((*id, *ballot)).or_default();
                 voted.insert(*from);
             }
-            Observation::Issued { device, command } if command.number() > self.issued => {
+            Observation::Issued {
+                replica_id,
+                command,
+            } if command.number() > self.issued => {
                 let of = command.id;
                 let group = history.group(of.number);
                 let ballots = self.votes.range((of, Ballot::ZERO)..);
                 let ballots = ballots.take_while(|((id, _), _)| *id == of);
                 let most = ballots.map(|((_, ballot), voted)| {
-                    let voted =
-                        |device: &&Device| voted.contains(device) || ballot.device == **device;
+                    let voted = |replica_id: &&ReplicaId| {
+                        voted.contains(replica_id) || ballot.replica_id == **replica_id
+                    };
                     group.iter().filter(voted).count()
                 });
                 // In a group of one nobody says anything.
                 let most = most.max().unwrap_or(1);
                 if most <= group.len() / 2 {
                     return Err(format!(
-                        "device {device} issued {of}, for which {most} of {} voted in one ballot",
+                        "device {replica_id} issued {of}, for which {most} of {} voted in one ballot",
                         group.len()
                     ));
                 }

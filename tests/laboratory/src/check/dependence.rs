@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use super::Property;
 use crate::history::{History, Observation};
 use cmsl_runtime::protocol::executive::CommandId;
-use cmsl_runtime::protocol::{Device, Number};
+use cmsl_runtime::protocol::{Number, ReplicaId};
 
 /// The property, with the last command that each device issued.
 #[derive(Default)]
 pub struct Dependence {
-    last: BTreeMap<Device, CommandId>,
+    last: BTreeMap<ReplicaId, CommandId>,
 }
 
 impl Property for Dependence {
@@ -21,33 +21,40 @@ impl Property for Dependence {
 
     fn observe(&mut self, observation: &Observation<'_>, history: &History) -> Result<(), String> {
         match observation {
-            Observation::Issued { device, command } => {
-                let last = self.last.get(device).copied().unwrap_or(CommandId::NULL);
+            Observation::Issued {
+                replica_id,
+                command,
+            } => {
+                let last = self
+                    .last
+                    .get(replica_id)
+                    .copied()
+                    .unwrap_or(CommandId::NULL);
                 if command.precedent != last {
                     return Err(format!(
-                        "device {device} issued {} with precedent {} after {last}",
+                        "device {replica_id} issued {} with precedent {} after {last}",
                         command.id, command.precedent
                     ));
                 }
-                self.last.insert(*device, command.id);
+                self.last.insert(*replica_id, command.id);
             }
-            Observation::Restarted { device, .. } => {
-                self.last.remove(device);
+            Observation::Restarted { replica_id, .. } => {
+                self.last.remove(replica_id);
             }
-            Observation::Installed { device, number } => {
+            Observation::Installed { replica_id, number } => {
                 let id = match history.issued.get(number) {
                     Some(command) => command.id,
                     None if *number == Number(0) => CommandId::NULL,
                     None => {
                         return Err(format!(
-                            "device {device} installed {number}, which nobody issued"
+                            "device {replica_id} installed {number}, which nobody issued"
                         ));
                     }
                 };
-                let last = self.last.insert(*device, id);
+                let last = self.last.insert(*replica_id, id);
                 if let Some(last) = last.filter(|last| last.number >= *number) {
                     return Err(format!(
-                        "device {device} went back from {last} to a snapshot of {number}"
+                        "device {replica_id} went back from {last} to a snapshot of {number}"
                     ));
                 }
             }

@@ -19,7 +19,7 @@ impl Property for Hashes {
 
     fn observe(&mut self, observation: &Observation<'_>, _history: &History) -> Result<(), String> {
         let Observation::Settled {
-            device,
+            replica_id,
             number,
             hash,
         } = observation
@@ -29,7 +29,9 @@ impl Property for Hashes {
         if self.hashes.entry(*number).or_insert(*hash) == hash {
             Ok(())
         } else {
-            Err(format!("device {device} has another state after {number}"))
+            Err(format!(
+                "device {replica_id} has another state after {number}"
+            ))
         }
     }
 }

@@ -25,9 +25,9 @@ impl Property for Liveness {
         }
         let last = history.issued.keys().next_back();
         match issued.iter().find(|(_, number)| Some(number) != last) {
-            Some((device, number)) => {
-                Err(format!("device {device} stayed at {number} of {last:?}"))
-            }
+            Some((replica_id, number)) => Err(format!(
+                "device {replica_id} stayed at {number} of {last:?}"
+            )),
             None => Ok(()),
         }
     }

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use super::Property;
 use crate::history::{History, Observation};
 use cmsl_runtime::protocol::executive::{Ballot, CommandId, Message};
-use cmsl_runtime::protocol::{Device, Number};
+use cmsl_runtime::protocol::{Number, ReplicaId};
 
 /// The property, with what each device promised and voted in messages.
 #[derive(Default)]
 pub struct Promises {
-    promised: BTreeMap<Device, Ballot>,
-    voted: BTreeMap<(Device, Number), (Ballot, CommandId)>,
+    promised: BTreeMap<ReplicaId, Ballot>,
+    voted: BTreeMap<(ReplicaId, Number), (Ballot, CommandId)>,
 }
 
 impl Property for Promises {
@@ -26,10 +26,10 @@ impl Property for Promises {
             // Of its votes the device holds those that anybody else holds; the others chose
             // nothing.
             Observation::Restarted {
-                device,
+                replica_id,
                 is_copied: true,
             } => {
-                self.voted.retain(|(voter, _), _| voter != device);
+                self.voted.retain(|(voter, _), _| voter != replica_id);
                 // It asks the devices of the group that it knows. What it promised to a later one
                 // it asks for when it learns of that, before it votes there.
                 if history
@@ -37,7 +37,7 @@ impl Property for Promises {
                     .values()
                     .any(|command| command.members().is_some())
                 {
-                    self.promised.remove(device);
+                    self.promised.remove(replica_id);
                 }
                 return Ok(());
             }

@@ -9,8 +9,8 @@ use std::sync::{Arc, RwLock};
 use cmsl_runtime::protocol::executive::Message;
 use cmsl_runtime::wire::Wire;
 
-use super::device::{Envelope, Event, Look, Node};
-use super::{Action, DEVICES};
+use super::replica::{Envelope, Event, Look, Node};
+use super::{Action, REPLICAS};
 
 /// The numbers.
 pub struct Universe {
@@ -23,7 +23,7 @@ pub struct Universe {
 #[derive(Debug)]
 pub struct Step {
     /// The device after it.
-    pub device: u32,
+    pub replica_id: u32,
     /// What it sent.
     pub sent: Vec<u32>,
 }
@@ -83,15 +83,15 @@ impl Universe {
             envelopes: RwLock::default(),
             steps: RwLock::default(),
         };
-        for device in 0..DEVICES {
-            universe.number_node(Node::new(device, restarts));
+        for replica_id in 0..REPLICAS {
+            universe.number_node(Node::new(replica_id, restarts));
         }
         universe
     }
 
     /// A device as it starts.
-    pub fn first(&self, device: usize) -> u32 {
-        device as u32
+    pub fn first(&self, replica_id: usize) -> u32 {
+        replica_id as u32
     }
 
     fn number_node(&self, node: Node) -> u32 {
@@ -131,7 +131,7 @@ impl Universe {
         };
         let sent = node.happen(event, envelope.as_deref());
         let step = Step {
-            device: self.number_node(node),
+            replica_id: self.number_node(node),
             sent: sent
                 .into_iter()
                 .map(|envelope| self.number_envelope(envelope))
@@ -167,13 +167,13 @@ impl Universe {
                     .map_or_else(|error| error.to_string(), |message| format!("{message:?}"));
                 format!("{} → {}: {text}", envelope.from, envelope.to)
             }
-            Action::Happen(device, event) => format!("{device}: {event:?}"),
+            Action::Happen(replica_id, event) => format!("{replica_id}: {event:?}"),
         }
     }
 
     /// How the first device that breaks a property does.
-    pub fn broken(&self, devices: &[u32]) -> Option<String> {
-        devices
+    pub fn broken(&self, replica_ids: &[u32]) -> Option<String> {
+        replica_ids
             .iter()
             .find_map(|id| self.look(*id).broken.clone())
             .map(|(_, how)| how)

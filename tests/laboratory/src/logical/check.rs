@@ -6,7 +6,7 @@ mod epochs;
 mod holds;
 
 use cmsl_runtime::protocol::multicast::{Group, Logical, Message, PACKET_BYTES_MAX, Storage};
-use cmsl_runtime::protocol::{Device, Output, Protocol};
+use cmsl_runtime::protocol::{Output, Protocol, ReplicaId};
 
 use crate::check::{self, Property};
 use crate::payout::Post;
@@ -61,10 +61,10 @@ impl Checkers {
     }
 
     /// A replica has ended.
-    pub(super) fn closed(&mut self, device: Device) {
-        self.deliveries.closed(device);
-        self.holds.closed(device);
-        self.epochs.closed(device);
+    pub(super) fn closed(&mut self, replica_id: ReplicaId) {
+        self.deliveries.closed(replica_id);
+        self.holds.closed(replica_id);
+        self.epochs.closed(replica_id);
     }
 
     /// A method calls the other server, which takes calls of one identity for the same.
@@ -79,10 +79,10 @@ impl Checkers {
     }
 
     /// A device has handled an event, with these outputs.
-    pub(super) fn stepped(&mut self, device: Device, logical: &Logical, out: &[Output]) {
+    pub(super) fn stepped(&mut self, replica_id: ReplicaId, logical: &Logical, out: &[Output]) {
         for output in out {
             match output {
-                Output::Send { message, .. } => self.sent(device, message),
+                Output::Send { message, .. } => self.sent(replica_id, message),
                 Output::Multicast { packets, .. } => {
                     for packet in packets {
                         if packet.len() > PACKET_BYTES_MAX {
@@ -91,27 +91,31 @@ impl Checkers {
                                 Err(format!("a packet of {} bytes", packet.len())),
                             );
                         }
-                        self.sent(device, packet);
+                        self.sent(replica_id, packet);
                     }
                 }
-                Output::Persist { token, records } => self.holds.written(device, *token, records),
+                Output::Persist { token, records } => {
+                    self.holds.written(replica_id, *token, records)
+                }
                 _ => {}
             }
         }
-        for (number, batch) in self.deliveries.news(device, logical) {
+        for (number, batch) in self.deliveries.news(replica_id, logical) {
             let is_first = number > self.deliveries.last();
-            let verdict = self.deliveries.delivered(device, number, &batch);
+            let verdict = self.deliveries.delivered(replica_id, number, &batch);
             self.judge("one history", verdict);
             if is_first {
                 match self.epochs.active(logical.status().round) {
-                    Ok(epoch) => self.judge("holds", self.holds.delivered(device, epoch, &batch)),
+                    Ok(epoch) => {
+                        self.judge("holds", self.holds.delivered(replica_id, epoch, &batch))
+                    }
                     Err(what) => self.judge("epochs", Err(what)),
                 }
             }
         }
     }
 
-    fn sent(&mut self, from: Device, bytes: &[u8]) {
+    fn sent(&mut self, from: ReplicaId, bytes: &[u8]) {
         let messages = match Message::all(bytes) {
             Ok(messages) => messages,
             Err(error) => return self.judge("encoding", Err(error.to_string())),

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cmsl_runtime::protocol::multicast::{Epoch, Group, Member, Proposal, Storage};
-use cmsl_runtime::protocol::{Device, Input};
+use cmsl_runtime::protocol::{Input, ReplicaId};
 
-use super::{Cluster, Event, Local, device};
+use super::{Cluster, Event, Local, replica_id};
 use crate::Unsynced;
 
 /// Hosts probe each other so often, and suspect one that was silent for so long.
@@ -20,20 +20,20 @@ const SILENCE: Duration = Duration::from_millis(250);
 #[derive(Debug, Clone)]
 pub(super) struct Entry {
     pub group: Group,
-    pub wanted: BTreeSet<Device>,
+    pub wanted: BTreeSet<ReplicaId>,
 }
 
 impl Entry {
     /// The first so many hosts are members, as they are after their first start.
     pub(super) fn first(members: usize) -> Entry {
-        let devices = (0..members).map(device);
-        let member = |device| Member {
-            device,
+        let replica_ids = (0..members).map(replica_id);
+        let member = |replica_id| Member {
+            replica_id,
             incarnation: 1,
         };
         Entry {
-            group: Group::new(devices.clone().map(member).collect()),
-            wanted: devices.collect(),
+            group: Group::new(replica_ids.clone().map(member).collect()),
+            wanted: replica_ids.collect(),
         }
     }
 }
@@ -54,7 +54,7 @@ impl Cluster {
         self.note(format_args!("wanted are {hosts:?}"));
         self.publish(Entry {
             group: self.group().clone(),
-            wanted: hosts.iter().copied().map(device).collect(),
+            wanted: hosts.iter().copied().map(replica_id).collect(),
         });
     }
 
@@ -63,7 +63,7 @@ impl Cluster {
             return;
         };
         let epoch = group.latest();
-        let hosts: Vec<u16> = epoch.devices().map(|device| device.0).collect();
+        let hosts: Vec<u16> = epoch.replica_ids().map(|replica_id| replica_id.0).collect();
         let stage = if group.next.is_some() {
             "epochs begun"
         } else {
@@ -73,10 +73,10 @@ impl Cluster {
         self.figures.count(stage, 1);
         self.checkers.decided(&group);
         let keeps =
-            |member: &Device| self.hosts[usize::from(member.0)].forgot < group.active.number;
+            |member: &ReplicaId| self.hosts[usize::from(member.0)].forgot < group.active.number;
         if let Some(member) = group
             .active
-            .devices()
+            .replica_ids()
             .find(keeps)
             .filter(|_| group.is_lost())
         {
@@ -106,13 +106,18 @@ impl Cluster {
     pub(super) fn reconcile(&mut self, index: usize) {
         let host = &self.hosts[index];
         let Entry { group, wanted } = self.directory[host.known].clone();
-        let me = device(index);
-        let is_open = host.replica.device.is_some();
-        if wanted.contains(&me) || group.devices().any(|member| member == me) {
+        let me = replica_id(index);
+        let is_open = host.replica.replica_id.is_some();
+        if wanted.contains(&me) || group.replica_ids().any(|member| member == me) {
             if !is_open {
                 self.open(index, &group);
             }
-            self.drive(index, Input::Members { devices: wanted });
+            self.drive(
+                index,
+                Input::Members {
+                    replica_ids: wanted,
+                },
+            );
             self.drive(index, Input::Group(&group));
         } else if is_open && self.may_end(index) {
             self.count("replicas closed", index);
@@ -124,7 +129,9 @@ impl Cluster {
     /// member that has forgotten nothing of it.
     pub(super) fn may_forget(&self, index: usize) -> bool {
         let survives = |epoch: &Epoch| {
-            let mut members = epoch.devices().map(|device| usize::from(device.0));
+            let mut members = epoch
+                .replica_ids()
+                .map(|replica_id| usize::from(replica_id.0));
             members.any(|other| other != index && self.hosts[other].forgot < epoch.number)
         };
         survives(&self.group().active) && survives(self.group().latest())
@@ -161,11 +168,13 @@ impl Cluster {
         let is_alive = |other: &usize| {
             now.since(host.heard[*other]) <= SILENCE && host.suspects_until[*other] <= now
         };
-        let devices: BTreeSet<Device> =
-            (0..self.setup.hosts).filter(is_alive).map(device).collect();
-        if host.reachable.as_ref() != Some(&devices) {
-            host.reachable = Some(devices.clone());
-            self.drive(index, Input::Reachable { devices });
+        let replica_ids: BTreeSet<ReplicaId> = (0..self.setup.hosts)
+            .filter(is_alive)
+            .map(replica_id)
+            .collect();
+        if host.reachable.as_ref() != Some(&replica_ids) {
+            host.reachable = Some(replica_ids.clone());
+            self.drive(index, Input::Reachable { replica_ids });
         }
     }
 }

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::multicast::Storage;
-use cmsl_runtime::protocol::{Bytes, Device, Input, Output, Protocol};
+use cmsl_runtime::protocol::{Bytes, Input, Output, Protocol, ReplicaId};
 
-use super::{Cluster, Event, Local, device};
+use super::{Cluster, Event, Local, replica_id};
 
 /// A message that comes again does so within this time.
 const REPLAY_MAX: Duration = Duration::from_secs(3);
@@ -20,7 +20,7 @@ impl Cluster {
 
     pub(super) fn step(&mut self, index: usize, input: Input<'_>) {
         let host = &mut self.hosts[index];
-        if let Some(logical) = &mut host.replica.device {
+        if let Some(logical) = &mut host.replica.replica_id {
             let mut out = Vec::new();
             logical.step(input, self.now + host.offset, &mut out);
             self.perform(index, out);
@@ -29,9 +29,9 @@ impl Cluster {
 
     /// Performs outputs in order; a crash may come between any two.
     pub(super) fn perform(&mut self, index: usize, out: Vec<Output>) {
-        let logical = self.hosts[index].replica.device.as_ref();
+        let logical = self.hosts[index].replica.replica_id.as_ref();
         self.checkers
-            .stepped(device(index), logical.expect("it gave them"), &out);
+            .stepped(replica_id(index), logical.expect("it gave them"), &out);
         for output in out {
             let crash_in = self.hosts[index].crash_in.take();
             if crash_in == Some(0) && self.may_end(index) {
@@ -82,19 +82,19 @@ impl Cluster {
             Output::Drawn { ticket, step } => host.methods.ordered.push_back((ticket, step.draws)),
             Output::Cancel { ticket } => host.methods.cancelled = Some(ticket),
             Output::Differs {
-                device,
+                replica_id,
                 number,
                 calls,
             } => {
-                self.differences.push((index, device, number, calls));
+                self.differences.push((index, replica_id, number, calls));
             }
             other => unreachable!("{other:?} is for the service, or of the other protocol"),
         }
     }
 
-    fn transmit(&mut self, from: usize, to: Device, message: Bytes) {
+    fn transmit(&mut self, from: usize, to: ReplicaId, message: Bytes) {
         let to = usize::from(to.0);
-        let event = Event::At(to, Local::Message(device(from), message));
+        let event = Event::At(to, Local::Message(replica_id(from), message));
         self.send(from, to, &event);
         if self.random.one_in(self.setup.swarm.replay_one_in) {
             self.network.traffic.replayed += 1;
@@ -113,7 +113,7 @@ impl Cluster {
 
     pub(super) fn sync(&mut self, index: usize) {
         if let Some(token) = self.hosts[index].replica.disk.sync(self.now) {
-            self.checkers.holds.durable(device(index), token);
+            self.checkers.holds.durable(replica_id(index), token);
             self.drive(index, Input::Durable { token });
         }
     }

@@ -6,10 +6,10 @@ use std::time::Duration;
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::{self, Configuration, Random};
 use cmsl_runtime::protocol::multicast::{Config, Group, Logical, Member, Storage};
-use cmsl_runtime::protocol::{Device, Input, MayLead, Protocol, Status};
+use cmsl_runtime::protocol::{Input, MayLead, Protocol, ReplicaId, Status};
 
 use super::method::Methods;
-use super::{Cluster, Event, Local, Setup, device};
+use super::{Cluster, Event, Local, Setup, replica_id};
 use crate::replica::Replica;
 use crate::{Bank, Disk, Unsynced};
 
@@ -41,7 +41,7 @@ pub struct Host {
     pub(super) heard: Vec<Time>,
     pub(super) suspects_until: Vec<Time>,
     /// What its replica was last told of that.
-    pub(super) reachable: Option<BTreeSet<Device>>,
+    pub(super) reachable: Option<BTreeSet<ReplicaId>>,
     pub(super) wake: Time,
     pub(super) paused_until: Time,
     pub(super) stalled_until: Time,
@@ -81,7 +81,7 @@ impl Host {
     /// A look at its replica, if that is open.
     #[must_use]
     pub fn status(&self) -> Option<Status> {
-        self.replica.device.as_ref().map(Protocol::status)
+        self.replica.replica_id.as_ref().map(Protocol::status)
     }
 }
 
@@ -120,7 +120,7 @@ impl Cluster {
         };
         let is_needed = host
             .status()
-            .is_some_and(|status| status.leader == Some(status.device));
+            .is_some_and(|status| status.leader == Some(status.replica_id));
         if !is_needed || self.now.since(since) > STOPPING_MAX {
             self.kill(index, Unsynced::Lost);
             self.start_later(index);
@@ -130,10 +130,10 @@ impl Cluster {
     pub(super) fn open(&mut self, index: usize, group: &Group) {
         let (host, setup) = (&mut self.hosts[index], &self.setup);
         let me = Member {
-            device: device(index),
+            replica_id: replica_id(index),
             incarnation: host.incarnation,
         };
-        let alone = Configuration::new(vec![me.device]).expect("one device is a group");
+        let alone = Configuration::new(vec![me.replica_id]).expect("one device is a group");
         let config = Config {
             me,
             group: group.clone(),
@@ -144,13 +144,13 @@ impl Cluster {
                 batch_max: setup.swarm.batch_max,
                 snapshot_bytes: setup.swarm.snapshot_bytes,
                 piece_bytes: setup.piece_bytes,
-                ..executive::Config::new(me.device, alone)
+                ..executive::Config::new(me.replica_id, alone)
             },
         };
         let (seed, now) = (self.random.bits(), self.now + host.offset);
         let mut out = Vec::new();
         match Logical::recover(config, seed, now, &host.replica.disk.recovered(), &mut out) {
-            Ok(logical) => host.replica.device = Some(logical),
+            Ok(logical) => host.replica.replica_id = Some(logical),
             Err(damaged) => return self.checkers.judge("recovery", Err(damaged.to_string())),
         }
         host.reachable = None;
@@ -163,7 +163,7 @@ impl Cluster {
         if self.setup.storage == Storage::Volatile {
             self.hosts[index].forgot = self.group().latest().number;
         }
-        self.checkers.closed(device(index));
+        self.checkers.closed(replica_id(index));
         let host = &mut self.hosts[index];
         host.replica.stop();
         (host.methods, host.wake) = (Methods::default(), Time::NEVER);

@@ -14,7 +14,7 @@ use cmsl_runtime::protocol::executive::{Ballot, Command, CommandId, Entry, What}
 use cmsl_runtime::protocol::{Bytes, Input, Number, RequestId, Step, Ticket};
 use cmsl_runtime::wire::{Reader, Wire, Writer};
 
-use super::{Cluster, Event, Local, device};
+use super::{Cluster, Event, Local, replica_id};
 use crate::payout::{OUTSIDE, Post};
 use crate::replica::{Done, Operation, executed};
 use crate::{Call, Observation};
@@ -231,14 +231,14 @@ impl Cluster {
             time: time.unwrap_or(Time::ZERO),
             entries,
         });
-        let device = device(index);
+        let replica_id = replica_id(index);
         checkers.observe(&Observation::Settled {
-            device,
+            replica_id,
             number,
             hash,
         });
         checkers.observe(&Observation::Issued {
-            device,
+            replica_id,
             command: &command,
         });
         checkers.history.issued.entry(number).or_insert(command);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::Random;
 use cmsl_runtime::protocol::multicast::Storage;
-use cmsl_runtime::protocol::{Device, Role};
+use cmsl_runtime::protocol::{ReplicaId, Role};
 
 use super::Cluster;
 use super::trouble::MEMBERS_MAX;
@@ -192,8 +192,8 @@ impl Cluster {
         }
         self.checkers.judge("liveness", self.is_whole());
         self.checkers.observe(&Observation::Ended { issued: &[] });
-        if let Some((index, device, number, _)) = self.differences.first() {
-            let what = format!("device {index} says that {device} differs after {number}");
+        if let Some((index, replica_id, number, _)) = self.differences.first() {
+            let what = format!("device {index} says that {replica_id} differs after {number}");
             self.checkers.judge("equal hashes", Err(what));
         }
     }
@@ -201,7 +201,7 @@ impl Cluster {
     /// Whether the wanted hosts are the members, and have executed and answered everything.
     fn is_whole(&self) -> Result<(), String> {
         let (group, wanted) = (self.group(), &self.entry().wanted);
-        let members: BTreeSet<Device> = group.active.devices().collect();
+        let members: BTreeSet<ReplicaId> = group.active.replica_ids().collect();
         if members != *wanted || group.next.is_some() {
             return Err(format!(
                 "{wanted:?} are wanted, and the directory has {group:?}"

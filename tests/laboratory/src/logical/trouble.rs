@@ -32,7 +32,7 @@ impl Cluster {
     fn victim(&mut self) -> usize {
         let members = self.group().latest().members.clone();
         match members.get(self.random.below(members.len() as u64 + 1) as usize) {
-            Some(member) => usize::from(member.device.0),
+            Some(member) => usize::from(member.replica_id.0),
             None => self.any_host(),
         }
     }
@@ -50,7 +50,7 @@ impl Cluster {
     pub(super) fn strike(&mut self) {
         let (victim, lasting) = (self.victim(), self.lasting());
         let host = &self.hosts[victim];
-        let runs = host.replica.device.is_some() && host.paused_until <= self.now;
+        let runs = host.replica.replica_id.is_some() && host.paused_until <= self.now;
         match self.random.below(12) {
             0 | 1 => {
                 let other = self.victim();

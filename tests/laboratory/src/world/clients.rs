@@ -41,7 +41,7 @@ impl World {
     ) {
         let why = match (hint, bad) {
             (Some(hint), _) => Refusal::NotLeader {
-                hint: hint.map(Device),
+                hint: hint.map(ReplicaId),
             },
             (None, None) => Refusal::Busy,
             (None, Some(0)) => Refusal::Trimmed,

@@ -66,15 +66,15 @@ impl World {
         }
     }
 
-    pub(super) fn send(&mut self, index: usize, to: Device, message: Bytes) {
-        let from = Device(index as u16);
+    pub(super) fn send(&mut self, index: usize, to: ReplicaId, message: Bytes) {
+        let from = ReplicaId(index as u16);
         if let Some(host) = self.hosts.get(index)
-            && let Some(device) = &host.replica.device
+            && let Some(replica_id) = &host.replica.replica_id
             && message.first() != Some(&Message::HEARTBEAT)
         {
             match Message::from_bytes(&message) {
                 Ok(message) => {
-                    let issued = device.last_issued();
+                    let issued = replica_id.last_issued();
                     let disk = &host.replica.disk;
                     let sent = Observation::Sent {
                         from,
@@ -191,7 +191,7 @@ impl World {
             return;
         };
         let (hint, bad) = match why {
-            Refusal::NotLeader { hint } => (Some(hint.map(|device| device.0)), None),
+            Refusal::NotLeader { hint } => (Some(hint.map(|replica_id| replica_id.0)), None),
             Refusal::Busy => (None, None),
             Refusal::Trimmed => (None, Some(0)),
             Refusal::UnknownSession => (None, Some(1)),
@@ -257,9 +257,9 @@ impl World {
                 Some(Some(Done::Input(input))) => inputs.push_back(input),
                 Some(Some(Done::Call(post))) => self.call_outside(index, post),
                 Some(Some(Done::Settled(number, hash))) => {
-                    let device = Device(index as u16);
+                    let replica_id = ReplicaId(index as u16);
                     self.observe(&Observation::Settled {
-                        device,
+                        replica_id,
                         number,
                         hash,
                     });
@@ -294,9 +294,9 @@ impl World {
         let mut out = std::mem::take(&mut self.out);
         let now = self.now;
         if let Some(host) = self.hosts.get_mut(index)
-            && let Some(device) = &mut host.replica.device
+            && let Some(replica_id) = &mut host.replica.replica_id
         {
-            device.step(input, now + host.offset, &mut out);
+            replica_id.step(input, now + host.offset, &mut out);
             self.perform(index, &mut out);
         }
         out.clear();
@@ -305,19 +305,22 @@ impl World {
 
     /// A device issued a command.
     pub(super) fn note_issued(&mut self, index: usize, number: Number) {
-        let device = self
+        let replica_id = self
             .hosts
             .get(index)
-            .and_then(|host| host.replica.device.as_ref());
-        let Some(command) = device.and_then(|device| device.issued(number)).cloned() else {
+            .and_then(|host| host.replica.replica_id.as_ref());
+        let Some(command) = replica_id
+            .and_then(|replica_id| replica_id.issued(number))
+            .cloned()
+        else {
             let property = "dependence";
             let what = format!("device {index} issued {number} after a gap");
             self.violation = Some(Violation { property, what });
             return;
         };
-        let device = Device(index as u16);
+        let replica_id = ReplicaId(index as u16);
         self.observe(&Observation::Issued {
-            device,
+            replica_id,
             command: &command,
         });
         if let Entry::Vacant(place) = self.history.issued.entry(command.number()) {

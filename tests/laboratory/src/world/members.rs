@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{Plan, World};
 use cmsl_runtime::protocol::executive::Random;
-use cmsl_runtime::protocol::{Device, Input};
+use cmsl_runtime::protocol::{Input, ReplicaId};
 
 /// Another group is wanted once in so many faults.
 const CHANGED_ONE_IN: u64 = 3;
@@ -14,13 +14,15 @@ const CHANGED_ONE_IN: u64 = 3;
 pub(super) struct Members {
     /// Of its own, so that a run without changes is the same as ever.
     chance: Random,
-    wanted: BTreeSet<Device>,
+    wanted: BTreeSet<ReplicaId>,
 }
 
 /// The devices with which the group of a plan begins.
-pub(super) fn first(plan: &Plan) -> Vec<Device> {
-    let devices = plan.changing.unwrap_or(plan.devices);
-    (0..devices).map(|device| Device(device as u16)).collect()
+pub(super) fn first(plan: &Plan) -> Vec<ReplicaId> {
+    let replica_ids = plan.changing.unwrap_or(plan.replica_ids);
+    (0..replica_ids)
+        .map(|replica_id| ReplicaId(replica_id as u16))
+        .collect()
 }
 
 impl Members {
@@ -32,12 +34,16 @@ impl Members {
     }
 
     /// Draws another group of an odd size: one device, two, or all of them are others.
-    fn draw(&mut self, devices: usize) {
-        let size = if self.chance.one_in(4) { devices } else { 3 };
+    fn draw(&mut self, replica_ids: usize) {
+        let size = if self.chance.one_in(4) {
+            replica_ids
+        } else {
+            3
+        };
         let mut wanted = BTreeSet::new();
-        while wanted.len() < size.min(devices) {
-            let device = Device(self.chance.below(devices as u64) as u16);
-            wanted.insert(device);
+        while wanted.len() < size.min(replica_ids) {
+            let replica_id = ReplicaId(self.chance.below(replica_ids as u64) as u16);
+            wanted.insert(replica_id);
         }
         self.wanted = wanted;
     }
@@ -49,7 +55,7 @@ impl World {
         if self.plan.changing.is_none() || !self.members.chance.one_in(CHANGED_ONE_IN) {
             return;
         }
-        self.members.draw(self.plan.devices);
+        self.members.draw(self.plan.replica_ids);
         for host in 0..self.hosts.len() {
             self.tell_members(host);
         }
@@ -58,8 +64,8 @@ impl World {
     /// Tells a device which group is wanted.
     pub(super) fn tell_members(&mut self, index: usize) {
         if self.plan.changing.is_some() {
-            let devices = self.members.wanted.clone();
-            self.drive(index, Input::Members { devices });
+            let replica_ids = self.members.wanted.clone();
+            self.drive(index, Input::Members { replica_ids });
         }
     }
 }

@@ -19,13 +19,15 @@ pub(super) struct Scripted {
 pub fn play(scenario: &Scenario, plan: &Plan, crash: Option<CrashAt>) -> Report {
     let plan = Plan {
         changing: None,
-        devices: scenario.devices,
+        replica_ids: scenario.replica_ids,
         ..plan.clone()
     };
     let mut world = World::with(SEED, &plan, |_| scenario.swarm());
     world.clients = (0..)
         .zip(&scenario.clients)
-        .map(|(index, script)| Client::scripted(index, scenario.devices, script, &mut world.random))
+        .map(|(index, script)| {
+            Client::scripted(index, scenario.replica_ids, script, &mut world.random)
+        })
         .collect();
     world.scripted = Some(Scripted {
         happenings: scenario.happenings.iter().copied().collect(),
@@ -47,7 +49,7 @@ impl World {
         let effect = host.effects;
         let crash = scripted.and_then(|scripted| {
             scripted.crash.take_if(|crash| {
-                (crash.device, crash.effect, crash.moment) == (index, effect, moment)
+                (crash.replica_id, crash.effect, crash.moment) == (index, effect, moment)
             })
         });
         let Some(crash) = crash else {
@@ -91,24 +93,24 @@ impl World {
     fn happen(&mut self, happening: Happening) {
         match happening {
             Happening::Cut(from, to) => self.network.cut(from, to),
-            Happening::Isolate(device) => (0..self.hosts.len())
-                .filter(|other| *other != device)
-                .for_each(|other| self.network.cut_both(device, other)),
+            Happening::Isolate(replica_id) => (0..self.hosts.len())
+                .filter(|other| *other != replica_id)
+                .for_each(|other| self.network.cut_both(replica_id, other)),
             Happening::Mend => self.network.mend(),
-            Happening::Pause(device, lasting) => {
-                if let Some(host) = self.hosts.get_mut(device) {
+            Happening::Pause(replica_id, lasting) => {
+                if let Some(host) = self.hosts.get_mut(replica_id) {
                     host.paused_until = self.now + lasting;
                     host.pause_noticed = false;
                 }
             }
-            Happening::Stall(device, lasting) => {
-                if let Some(host) = self.hosts.get_mut(device) {
+            Happening::Stall(replica_id, lasting) => {
+                if let Some(host) = self.hosts.get_mut(replica_id) {
                     host.stalled_until = self.now + lasting;
                     host.stall_noticed = false;
                 }
             }
-            Happening::Crash(device, down) => {
-                self.fall(device, Unsynced::Chance, down);
+            Happening::Crash(replica_id, down) => {
+                self.fall(replica_id, Unsynced::Chance, down);
             }
         }
     }

@@ -9,8 +9,8 @@ const NOTICED: Duration = Duration::from_millis(700);
 
 impl World {
     pub(super) fn config(&self, index: usize) -> Option<Config> {
-        let devices = members::first(&self.plan);
-        let mut config = Config::new(Device(index as u16), Configuration::new(devices)?);
+        let replica_ids = members::first(&self.plan);
+        let mut config = Config::new(ReplicaId(index as u16), Configuration::new(replica_ids)?);
         let is_copied = self.hosts.get(index).is_some_and(|host| host.is_copied);
         (config.voter, config.recalls) = (!is_copied, is_copied);
         config.window = self.swarm.window;
@@ -30,13 +30,13 @@ impl World {
         let Some(host) = self.hosts.get_mut(index) else {
             return;
         };
-        if host.replica.device.is_some() {
+        if host.replica.replica_id.is_some() {
             return;
         }
         let mut out = Vec::new();
         let recovered = host.replica.disk.recovered();
         match Executive::recover(config, seed, now + host.offset, &recovered, &mut out) {
-            Ok(device) => host.replica.device = Some(device),
+            Ok(replica_id) => host.replica.replica_id = Some(replica_id),
             Err(error) => {
                 let what = error.to_string();
                 self.violation = Some(Violation {
@@ -46,9 +46,12 @@ impl World {
                 return;
             }
         }
-        let device = Device(index as u16);
+        let replica_id = ReplicaId(index as u16);
         let is_copied = self.hosts.get(index).is_some_and(|host| host.is_copied);
-        self.observe(&Observation::Restarted { device, is_copied });
+        self.observe(&Observation::Restarted {
+            replica_id,
+            is_copied,
+        });
         self.perform(index, &mut out);
         self.work(index);
         self.drive(index, Input::Tick);
@@ -59,7 +62,7 @@ impl World {
         if self
             .hosts
             .get(index)
-            .is_none_or(|host| host.replica.device.is_none())
+            .is_none_or(|host| host.replica.replica_id.is_none())
         {
             return;
         }
@@ -74,7 +77,7 @@ impl World {
         let Some(host) = self.hosts.get_mut(index) else {
             return;
         };
-        if host.replica.device.is_none() {
+        if host.replica.replica_id.is_none() {
             return;
         }
         self.faults.crashes += 1;
@@ -118,9 +121,9 @@ impl World {
     fn leader(&self) -> Option<usize> {
         let leads = |host: &Host| {
             host.replica
-                .device
+                .replica_id
                 .as_ref()
-                .map(|device| device.status())
+                .map(|replica_id| replica_id.status())
                 .filter(|status| status.role == Role::Leading)
         };
         let leader = self
@@ -192,9 +195,15 @@ impl World {
     }
 
     fn cut(&mut self, kind: Cut, victim: usize, until: Time) {
-        let devices = self.plan.devices;
+        let replica_ids = self.plan.replica_ids;
         self.network.mend();
-        faults::cut(kind, victim, devices, &mut self.network, &mut self.random);
+        faults::cut(
+            kind,
+            victim,
+            replica_ids,
+            &mut self.network,
+            &mut self.random,
+        );
         self.mend_at = until;
         self.at(until, Event::Mend);
     }

@@ -6,10 +6,10 @@ use crate::protocol::executive::bench::{self, Bench, command, frontier, messages
 use crate::protocol::{Input, Protocol, Role};
 use crate::wire::Wire;
 
-fn ballot(round: u64, device: u16) -> Ballot {
+fn ballot(round: u64, replica_id: u16) -> Ballot {
     Ballot {
         round,
-        device: Device(device),
+        replica_id: ReplicaId(replica_id),
     }
 }
 
@@ -47,7 +47,7 @@ fn knowing_two() -> Bench {
     let commands = vec![command(1), command(2)];
     let frontier = up_to(2);
     bench.says(1, &Message::Commands { commands, frontier });
-    assert_eq!(bench.device.last_issued(), Number(2));
+    assert_eq!(bench.replica_id.last_issued(), Number(2));
     bench
 }
 
@@ -58,29 +58,29 @@ fn what_is_asked_in_the_name_of_another_is_left_alone() {
     assert_eq!(said(&mut bench, 2, &asks(ballot)), []);
     assert_eq!(said(&mut bench, 2, &Message::Confirm { ballot, round }), []);
     assert_eq!(said(&mut bench, 2, &proposes(ballot, 1)), []);
-    assert_eq!(bench.device.status().garbage, 1);
+    assert_eq!(bench.replica_id.status().garbage, 1);
     // Nobody proposes again what a later ballot made.
     assert_eq!(said(&mut bench, 1, &proposes(self::ballot(0, 1), 1)), []);
-    assert_eq!(bench.device.status().garbage, 2);
-    assert_eq!(bench.device.next_ballot, Ballot::ZERO);
+    assert_eq!(bench.replica_id.status().garbage, 2);
+    assert_eq!(bench.replica_id.next_ballot, Ballot::ZERO);
 }
 
 #[test]
 fn who_has_no_vote_promises_votes_and_confirms_nothing() {
     let mut bench = Bench::new(3);
-    bench.device.config.voter = false;
+    bench.replica_id.config.voter = false;
     let (ballot, round) = (ballot(1, 1), 1);
     assert_eq!(said(&mut bench, 1, &asks(ballot)), []);
     assert_eq!(said(&mut bench, 1, &proposes(ballot, 1)), []);
     assert_eq!(said(&mut bench, 1, &Message::Confirm { ballot, round }), []);
     for _ in 0..20 {
-        bench.now = bench.now + bench.device.config.heartbeat;
+        bench.now = bench.now + bench.replica_id.config.heartbeat;
         bench.says(1, &bench.heartbeat());
         bench.step(Input::Tick);
-        assert_eq!(bench.device.status().role, Role::Following);
+        assert_eq!(bench.replica_id.status().role, Role::Following);
     }
-    assert_eq!(bench.device.next_ballot, Ballot::ZERO);
-    assert!(bench.device.prev_vote.is_empty());
+    assert_eq!(bench.replica_id.next_ballot, Ballot::ZERO);
+    assert!(bench.replica_id.prev_vote.is_empty());
 }
 
 #[test]
@@ -99,13 +99,13 @@ fn a_lower_ballot_is_told_the_promise() {
     let again = said(&mut bench, 1, &asks(ballot(5, 1)));
     assert!(matches!(again[..], [Message::BallotInfo { .. }]));
     let message = asks(ballot(5, 1)).to_bytes();
-    let from = Device(1);
+    let from = ReplicaId(1);
     let input = Input::Message {
         from,
         message: &message,
     };
     let mut out = Vec::new();
-    bench.device.step(input, bench.now, &mut out);
+    bench.replica_id.step(input, bench.now, &mut out);
     let writes = |output: &Output| matches!(output, Output::Persist { .. });
     assert!(!out.iter().any(writes), "{out:?}");
     assert_eq!(votes(&said(&mut bench, 1, &proposes(ballot(5, 1), 1))), [1]);
@@ -141,18 +141,18 @@ fn what_comes_far_too_early_is_not_kept() {
     for number in [2 + EARLY_MAX, 3 + EARLY_MAX] {
         assert_eq!(said(&mut bench, 1, &proposes(ballot, number)), []);
     }
-    let kept: Vec<Number> = bench.device.early.keys().copied().collect();
+    let kept: Vec<Number> = bench.replica_id.early.keys().copied().collect();
     assert_eq!(kept, [Number(2 + EARLY_MAX)]);
 }
 
 #[test]
 fn early_proposals_are_bounded_in_bytes() {
     let mut bench = knowing_two();
-    bench.device.config.window_bytes = command(4).size();
+    bench.replica_id.config.window_bytes = command(4).size();
     for number in [6, 4, 7, 5] {
         assert_eq!(said(&mut bench, 1, &proposes(ballot(1, 1), number)), []);
     }
-    let kept: Vec<Number> = bench.device.early.keys().copied().collect();
+    let kept: Vec<Number> = bench.replica_id.early.keys().copied().collect();
     assert_eq!(kept, [Number(4), Number(5)]);
 }
 
@@ -166,7 +166,7 @@ fn what_waits_in_vain_is_forgotten() {
     said(&mut bench, 2, &asks(higher));
     let out = said(&mut bench, 2, &proposes(higher, 1));
     assert_eq!(votes(&out), [1]);
-    assert!(bench.device.early.is_empty());
+    assert!(bench.replica_id.early.is_empty());
 }
 
 #[test]
@@ -211,11 +211,11 @@ fn a_promise_tells_what_was_issued_and_voted_for() {
 #[test]
 fn who_votes_for_what_waited_does_not_go_on_trying() {
     let mut bench = Bench::trying(3);
-    let higher = bench.ballot().above(Device(2));
+    let higher = bench.ballot().above(ReplicaId(2));
     assert_eq!(said(&mut bench, 2, &proposes(higher, 2)), []);
-    assert_eq!(bench.device.status().role, Role::Trying);
+    assert_eq!(bench.replica_id.status().role, Role::Trying);
     let (commands, frontier) = (vec![command(1)], up_to(1));
     let out = said(&mut bench, 1, &Message::Commands { commands, frontier });
     assert_eq!(votes(&out), [2]);
-    assert_eq!(bench.device.status().role, Role::Following);
+    assert_eq!(bench.replica_id.status().role, Role::Following);
 }

@@ -33,7 +33,7 @@ fn a_candidate_asks_those_again_who_have_not_answered() {
 /// it.
 #[test]
 fn a_candidate_without_a_quorum_gives_up() {
-    let is_following = |bench: &Bench| bench.device.status().role == Role::Following;
+    let is_following = |bench: &Bench| bench.replica_id.status().role == Role::Following;
     let mut bench = Bench::trying(5);
     let took = until(&mut bench, is_following);
     assert!((150..=300).contains(&took), "{took} ms");
@@ -66,18 +66,18 @@ fn a_candidate_leads_once_it_knows_all_that_a_quorum_knows() {
     let frontier = up_to(3);
     let out = bench.says(3, &Message::Commands { commands, frontier });
     assert_eq!(receivers(&out, is_question), [3]);
-    assert_eq!(bench.device.status().role, Role::Trying);
+    assert_eq!(bench.replica_id.status().role, Role::Trying);
     let commands = vec![command(3)];
     bench.says(3, &Message::Commands { commands, frontier });
-    assert_eq!(bench.device.status().role, Role::Leading);
-    assert_eq!(bench.device.last_issued(), command(3).number());
+    assert_eq!(bench.replica_id.status().role, Role::Leading);
+    assert_eq!(bench.replica_id.last_issued(), command(3).number());
 }
 
 #[test]
 fn promises_of_other_ballots_do_not_count() {
     let mut bench = Bench::trying(3);
     let ballot = bench.ballot();
-    for other in [Ballot::ZERO.above(Device(1)), ballot.above(Device(0))] {
+    for other in [Ballot::ZERO.above(ReplicaId(1)), ballot.above(ReplicaId(0))] {
         let promise = Message::BallotInfo {
             ballot: other,
             issued: Vec::new(),
@@ -85,10 +85,10 @@ fn promises_of_other_ballots_do_not_count() {
             frontier: frontier(),
         };
         bench.says(1, &promise);
-        assert_eq!(bench.device.status().role, Role::Trying);
+        assert_eq!(bench.replica_id.status().role, Role::Trying);
     }
     bench.promises(1, frontier());
-    assert_eq!(bench.device.status().role, Role::Leading);
+    assert_eq!(bench.replica_id.status().role, Role::Leading);
 }
 
 /// Who promises is told what it lacks, and nothing else.
@@ -114,26 +114,26 @@ fn a_higher_ballot_ends_the_own_one() {
         let own = bench.ballot();
         let mut told = |ballot, alive| {
             bench.says(1, &Message::MyNextBallot { ballot, alive });
-            (bench.device.status().role, bench.ballot())
+            (bench.replica_id.status().role, bench.ballot())
         };
         let role = told(own, true).0;
         assert_ne!(role, Role::Following);
-        let higher = own.above(Device(2));
+        let higher = own.above(ReplicaId(2));
         assert_eq!(told(higher, true), (Role::Following, own));
         // One that does not stand has nothing to give up.
         assert_eq!(told(higher, false), (Role::Following, own));
         let mut bench = begin();
         let (ballot, alive) = (higher, false);
         bench.says(1, &Message::MyNextBallot { ballot, alive });
-        assert_eq!(bench.device.status().role, Role::Trying);
-        assert_eq!(bench.ballot(), higher.above(Device(0)));
+        assert_eq!(bench.replica_id.status().role, Role::Trying);
+        assert_eq!(bench.ballot(), higher.above(ReplicaId(0)));
     }
     // Without a quorum there is no use in that.
     let mut bench = Bench::trying(5);
-    bench.now = bench.now + bench.device.config.election_min;
-    let (ballot, alive) = (bench.ballot().above(Device(2)), false);
+    bench.now = bench.now + bench.replica_id.config.election_min;
+    let (ballot, alive) = (bench.ballot().above(ReplicaId(2)), false);
     bench.says(1, &Message::MyNextBallot { ballot, alive });
-    assert_eq!(bench.device.status().role, Role::Following);
+    assert_eq!(bench.replica_id.status().role, Role::Following);
 }
 
 /// All are told at once who leads.

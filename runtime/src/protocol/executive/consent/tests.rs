@@ -27,7 +27,7 @@ fn who_knows_of_a_leader_does_not_consent() {
     let mut bench = Bench::new(3);
     pass(&mut bench, 1_000);
     let mut leads = bench.beat();
-    leads.promised = leads.promised.above(Device(1));
+    leads.promised = leads.promised.above(ReplicaId(1));
     leads.stands = Stands::Leads;
     bench.says(1, &Message::Heartbeat(leads));
     assert!(!consents(&mut bench, 2));
@@ -71,7 +71,7 @@ fn without_consent_no_ballot_is_begun() {
         bench.says(2, &Message::Heartbeat(word));
         let asks = |message: &Message| matches!(message, Message::Heartbeat(heartbeat) if heartbeat.stands == Stands::Asks);
         asked += receivers(&bench.step(Input::Tick), asks).len();
-        let status = bench.device.status();
+        let status = bench.replica_id.status();
         assert_eq!((status.role, status.round), (Role::Following, 0));
     }
     assert!(asked > 0);

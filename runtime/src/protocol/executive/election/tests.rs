@@ -25,7 +25,7 @@ fn heartbeat(stands: Stands, leader_age: Option<u64>) -> Heartbeat {
 
 /// The ballot in which device 1 leads.
 fn leader() -> Ballot {
-    Ballot::ZERO.above(Device(1))
+    Ballot::ZERO.above(ReplicaId(1))
 }
 
 /// The same with consent to what was asked now or before.
@@ -39,9 +39,9 @@ fn pass(bench: &mut Bench, millis: u64) {
     bench.now = bench.now + Duration::from_millis(millis);
 }
 
-fn reachable(bench: &mut Bench, devices: &[u16]) {
-    let devices = devices.iter().copied().map(Device).collect();
-    bench.step(Input::Reachable { devices });
+fn reachable(bench: &mut Bench, replica_ids: &[u16]) {
+    let replica_ids = replica_ids.iter().copied().map(ReplicaId).collect();
+    bench.step(Input::Reachable { replica_ids });
 }
 
 /// A device at some time, which has just heard that device 1 leads, and device 2.
@@ -57,7 +57,7 @@ fn led() -> Bench {
 /// consents.
 fn stands_after(bench: &mut Bench) -> u64 {
     let before = bench.now;
-    while bench.device.status().role == Role::Following {
+    while bench.replica_id.status().role == Role::Following {
         pass(bench, 1);
         let passed = bench.now.since(before);
         assert!(passed < Duration::from_secs(1));
@@ -76,10 +76,10 @@ fn who_is_not_heard_for_a_while_or_hears_nothing_is_not_connected() {
     deaf.hears = 0b110;
     bench.says(2, &Message::Heartbeat(deaf));
     bench.says(1, &Message::Heartbeat(heartbeat(Stands::No, None)));
-    let config = bench.device.config.clone();
+    let config = bench.replica_id.config.clone();
     let (hears, connected) = (config.election_min, config.election_min);
     let at = |time: Time| {
-        let election = &bench.device.election;
+        let election = &bench.replica_id.election;
         (
             election.hears(hears, time).0,
             election.connected(&config, time).0,
@@ -94,13 +94,13 @@ fn who_is_not_heard_for_a_while_or_hears_nothing_is_not_connected() {
 #[test]
 fn a_leader_is_named_for_a_while_after_it_was_heard() {
     let mut bench = led();
-    assert_eq!(bench.device.leader_hint(), Some(Device(1)));
+    assert_eq!(bench.replica_id.leader_hint(), Some(ReplicaId(1)));
     let heard = bench.now;
-    let patience = bench.device.config.election_max;
-    bench.device.now = heard + patience - Duration::from_nanos(1);
-    assert_eq!(bench.device.leader_hint(), Some(Device(1)));
-    bench.device.now = heard + patience;
-    assert_eq!(bench.device.leader_hint(), None);
+    let patience = bench.replica_id.config.election_max;
+    bench.replica_id.now = heard + patience - Duration::from_nanos(1);
+    assert_eq!(bench.replica_id.leader_hint(), Some(ReplicaId(1)));
+    bench.replica_id.now = heard + patience;
+    assert_eq!(bench.replica_id.leader_hint(), None);
 }
 
 #[test]
@@ -111,8 +111,8 @@ fn a_leader_that_only_others_hear_is_not_named_and_not_disturbed() {
     while bench.now.since(before) < Duration::from_secs(2) {
         bench.says(2, &Message::Heartbeat(heartbeat(Stands::No, Some(0))));
         bench.step(Input::Tick);
-        assert_eq!(bench.device.status().role, Role::Following);
-        assert_eq!(bench.device.leader_hint(), None);
+        assert_eq!(bench.replica_id.status().role, Role::Following);
+        assert_eq!(bench.replica_id.leader_hint(), None);
         pass(&mut bench, 50);
     }
 }
@@ -131,7 +131,7 @@ fn who_tries_is_not_disturbed() {
             let word = consenting(&bench, word.clone());
             bench.says(1, &word);
             bench.step(Input::Tick);
-            followed &= bench.device.status().role == Role::Following;
+            followed &= bench.replica_id.status().role == Role::Following;
             pass(&mut bench, 50);
         }
         assert_eq!(followed, undisturbed);
@@ -145,12 +145,12 @@ fn the_owner_of_a_ballot_is_alive_for_a_while_after_it_was_heard() {
     let ballot = leader();
     bench.says(1, &Message::NextBallot { ballot, first });
     let heard = bench.now;
-    let silence = bench.device.config.election_min;
-    assert!(bench.device.owner_is_alive());
-    bench.device.now = heard + silence - Duration::from_nanos(1);
-    assert!(bench.device.owner_is_alive());
-    bench.device.now = heard + silence;
-    assert!(!bench.device.owner_is_alive());
+    let silence = bench.replica_id.config.election_min;
+    assert!(bench.replica_id.owner_is_alive());
+    bench.replica_id.now = heard + silence - Duration::from_nanos(1);
+    assert!(bench.replica_id.owner_is_alive());
+    bench.replica_id.now = heard + silence;
+    assert!(!bench.replica_id.owner_is_alive());
 }
 
 /// Without word of a leader a device stands after 150 to 300 ms; if the leader is known to be gone,
@@ -162,9 +162,9 @@ fn who_is_told_that_the_leader_is_gone_stands_soon() {
     assert!((150..=300).contains(&took), "{took} ms");
     let mut bench = led();
     reachable(&mut bench, &[0, 2]);
-    assert_eq!(bench.device.leader_hint(), None);
-    let connected = bench.device.status().connected;
-    assert_eq!(connected, [Device(0), Device(2)]);
+    assert_eq!(bench.replica_id.leader_hint(), None);
+    let connected = bench.replica_id.status().connected;
+    assert_eq!(connected, [ReplicaId(0), ReplicaId(2)]);
     let took = stands_after(&mut bench);
     assert!((50..=100).contains(&took), "{took} ms");
 }
@@ -175,15 +175,15 @@ fn another_that_is_gone_changes_nothing_but_who_is_connected() {
     for alive in [&[0, 1][..], &[1]] {
         let mut bench = led();
         reachable(&mut bench, alive);
-        assert_eq!(bench.device.leader_hint(), Some(Device(1)));
-        let connected = bench.device.status().connected;
-        assert_eq!(connected, [Device(0), Device(1)]);
+        assert_eq!(bench.replica_id.leader_hint(), Some(ReplicaId(1)));
+        let connected = bench.replica_id.status().connected;
+        assert_eq!(connected, [ReplicaId(0), ReplicaId(1)]);
         let took = stands_after(&mut bench);
         assert!((150..=300).contains(&took), "{took} ms");
     }
     let mut bench = led();
     reachable(&mut bench, &[0, 1, 2]);
-    assert_eq!(bench.device.status().connected.len(), 3);
+    assert_eq!(bench.replica_id.status().connected.len(), 3);
 }
 
 /// Word from before the leader was gone does not count; word from after does.
@@ -216,7 +216,7 @@ fn who_leads_does_not_stand_again() {
         pass(&mut bench, 50);
         bench.says(1, &bench.heartbeat());
         bench.step(Input::Tick);
-        assert_eq!(bench.device.status().role, Role::Leading);
+        assert_eq!(bench.replica_id.status().role, Role::Leading);
     }
     assert_eq!(bench.ballot(), ballot);
 }
@@ -228,15 +228,15 @@ fn a_lonely_leader_stops() {
     let mut bench = Bench::leading();
     let before = bench.now;
     let silence = Duration::from_millis(150);
-    let patience = bench.device.config.election_max;
-    while bench.device.status().role == Role::Leading {
+    let patience = bench.replica_id.config.election_max;
+    while bench.replica_id.status().role == Role::Leading {
         pass(&mut bench, 10);
         bench.step(Input::Tick);
         let passed = bench.now.since(before);
         assert!(passed < Duration::from_secs(1));
     }
     let passed = bench.now.since(before);
-    let beat = bench.device.config.heartbeat;
+    let beat = bench.replica_id.config.heartbeat;
     let expected = silence + patience..=silence + patience + beat;
     assert!(expected.contains(&passed), "{passed:?}");
     let mut bench = Bench::leading();
@@ -244,7 +244,7 @@ fn a_lonely_leader_stops() {
         for _ in 0..6 {
             pass(&mut bench, 50);
             bench.step(Input::Tick);
-            assert_eq!(bench.device.status().role, Role::Leading);
+            assert_eq!(bench.replica_id.status().role, Role::Leading);
         }
         bench.says(1, &bench.heartbeat());
     }
@@ -263,16 +263,17 @@ fn who_stands_goes_above_all_that_others_promised() {
 /// The first of new devices stands after one to two heartbeats, the others wait longer, as do all
 /// that come back; one alone does not wait.
 #[test]
-fn new_devices_leave_the_first_ballot_to_the_first_of_them() {
-    let waits = |devices: u16, device: u16, promised: Ballot| {
+fn new_replicas_leave_the_first_ballot_to_the_first_of_them() {
+    let waits = |replica_ids: u16, replica_id: u16, promised: Ballot| {
         let range = (0..50).map(|seed| {
-            let configuration = Configuration::new((0..devices).map(Device).collect()).unwrap();
-            let config = Config::new(Device(device), configuration);
+            let configuration =
+                Configuration::new((0..replica_ids).map(ReplicaId).collect()).unwrap();
+            let config = Config::new(ReplicaId(replica_id), configuration);
             let now = Time::from_nanos(1_000_000_000);
-            let mut device = Executive::new(config, seed, now);
-            device.next_ballot = promised;
-            device.start_election_timer();
-            device.election.election_at.since(now).as_millis() as u64
+            let mut replica_id = Executive::new(config, seed, now);
+            replica_id.next_ballot = promised;
+            replica_id.start_election_timer();
+            replica_id.election.election_at.since(now).as_millis() as u64
         });
         let range: BTreeSet<u64> = range.collect();
         (*range.first().unwrap(), *range.last().unwrap())

@@ -6,7 +6,7 @@ use crate::protocol::executive::bench::{
     self, Bench, bytes, command, id, proposals, read, refused, reply, ticket, up_to,
 };
 use crate::protocol::executive::{Command, CommandId, Message};
-use crate::protocol::{Device, Input, Number, Protocol};
+use crate::protocol::{Input, Number, Protocol, ReplicaId};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,7 +47,7 @@ fn executes(out: &[Output]) -> Vec<u64> {
 /// When the device wants to be called after this.
 fn wake(bench: &mut Bench, input: Input<'_>) -> Time {
     let mut out = Vec::new();
-    bench.device.step(input, bench.now, &mut out);
+    bench.replica_id.step(input, bench.now, &mut out);
     let mut wakes = out.iter().filter_map(|output| match output {
         Output::Wake { at } => Some(*at),
         _ => None,
@@ -58,7 +58,7 @@ fn wake(bench: &mut Bench, input: Input<'_>) -> Time {
 #[test]
 fn what_is_too_large_is_refused() {
     let mut bench = Bench::leading();
-    bench.device.config.command_bytes_max = 10;
+    bench.replica_id.config.command_bytes_max = 10;
     let why = Refusal::TooLarge;
     for id in [id(1), read(1)] {
         let out = asks(&mut bench, id, "eleven bytes"[..11].as_ref());
@@ -81,24 +81,24 @@ fn what_is_too_large_is_refused() {
 #[test]
 fn no_more_wait_than_may() {
     let mut bench = Bench::leading();
-    bench.device.config.waiting_max = 2;
+    bench.replica_id.config.waiting_max = 2;
     let busy = Refusal::Busy;
     for sequence in 1..=3 {
         let out = bench.ask(id(sequence));
         assert_eq!(executes(&out), if sequence == 1 { vec![1] } else { vec![] });
     }
-    assert_eq!(bench.device.status().waiting, 2);
+    assert_eq!(bench.replica_id.status().waiting, 2);
     assert_eq!(bench.ask(id(4)), [refused(id(4), busy)]);
     // One that waits already may be asked again.
     assert_eq!(bench.ask(id(3)), []);
-    assert_eq!(bench.device.status().waiting, 2);
+    assert_eq!(bench.replica_id.status().waiting, 2);
 }
 
 #[test]
 fn no_more_bytes_wait_than_may() {
     for ask in [id as fn(u64) -> RequestId, read] {
         let mut bench = Bench::leading();
-        bench.device.config.waiting_bytes_max = 10;
+        bench.replica_id.config.waiting_bytes_max = 10;
         let mut is_refused = |sequence, call| {
             let busy = refused(ask(sequence), Refusal::Busy);
             asks(&mut bench, ask(sequence), call).contains(&busy)
@@ -114,7 +114,7 @@ fn no_more_bytes_wait_than_may() {
 #[test]
 fn what_waits_for_what_may_never_come_makes_room() {
     let mut bench = Bench::leading();
-    bench.device.config.waiting_max = 2;
+    bench.replica_id.config.waiting_max = 2;
     for sequence in [3, 4] {
         assert_eq!(bench.ask(id(sequence)), []);
     }
@@ -127,7 +127,7 @@ fn what_waits_for_what_may_never_come_makes_room() {
 #[test]
 fn reads_that_wait_are_counted_alike() {
     let mut bench = Bench::leading();
-    bench.device.config.waiting_max = 2;
+    bench.replica_id.config.waiting_max = 2;
     for number in 1..=2 {
         bench.ask(read(number));
     }
@@ -160,7 +160,7 @@ fn only_who_waits_for_a_step_goes_on_with_it() {
     let mut bench = Bench::leading();
     bench.ask(id(1));
     for sequence in 1..=2 {
-        assert_eq!(bench.device.executor.step_is_issued(id(sequence)), None);
+        assert_eq!(bench.replica_id.executor.step_is_issued(id(sequence)), None);
     }
 }
 
@@ -172,7 +172,7 @@ fn who_does_not_lead_executes_nothing() {
     for sequence in [1, 2] {
         assert_eq!(bench.ask(id(sequence)), [refused(id(sequence), nobody)]);
     }
-    assert_eq!(bench.device.status().waiting, 0);
+    assert_eq!(bench.replica_id.status().waiting, 0);
     let mut command = Command::clone(&command(1));
     command.entries.push(Entry {
         id: id(1),
@@ -193,13 +193,13 @@ fn who_does_not_lead_executes_nothing() {
 #[test]
 fn a_deposed_leader_breaks_off_what_it_executes() {
     let mut bench = Bench::leading();
-    bench.device.config.window = 1;
+    bench.replica_id.config.window = 1;
     let asked = bench.ask(id(1));
     bench.executed(&asked, "change", Verdict::Completed);
-    bench.device.config.window = 2;
+    bench.replica_id.config.window = 2;
     let ticket = ticket(&bench.ask(id(2)));
     bench.ask(id(3));
-    let ballot = bench.ballot().above(Device(2));
+    let ballot = bench.ballot().above(ReplicaId(2));
     let first = Number(1);
     let out = bench.says(2, &Message::NextBallot { ballot, first });
     assert!(out.contains(&Output::Cancel { ticket }));
@@ -222,7 +222,7 @@ fn a_slow_execution_does_not_hold_up_those_before_it() {
     }
     let asked = bench.executed(&asked, "change", Verdict::Completed);
     assert_eq!(executes(&asked), [2]);
-    let delay = bench.device.config.batch_delay;
+    let delay = bench.replica_id.config.batch_delay;
     let execution = Execution {
         delta: bytes("change"),
         reply: bytes("answer"),
@@ -245,7 +245,7 @@ fn a_failed_precondition_is_final_after_a_moment() {
     let asked = bench.ask(id(1));
     let failed = Verdict::PreconditionFailed;
     assert_eq!(bench.executed(&asked, "", failed), [Output::Undo]);
-    let delay = bench.device.config.group_delay;
+    let delay = bench.replica_id.config.group_delay;
     assert_eq!(wake(&mut bench, Input::Tick), bench.now + delay);
     bench.now = bench.now + delay - Duration::from_nanos(1);
     assert_eq!(bench.step(Input::Tick), []);
@@ -262,7 +262,7 @@ fn a_read_that_is_executed_holds_up_what_would_be_due() {
     let mut bench = Bench::leading();
     let asked = bench.ask(id(1));
     bench.executed(&asked, "", Verdict::PreconditionFailed);
-    let due = bench.now + bench.device.config.group_delay;
+    let due = bench.now + bench.replica_id.config.group_delay;
     let request = Request {
         id: read(1),
         acknowledged: 0,
@@ -287,7 +287,7 @@ fn a_batch_has_an_end() {
     ];
     for (limit, expected) in limits {
         let mut bench = Bench::leading();
-        limit(&mut bench.device.config);
+        limit(&mut bench.replica_id.config);
         let mut asked = bench.ask(id(1));
         for sequence in 2..=5 {
             bench.ask(id(sequence));
@@ -308,9 +308,9 @@ fn the_window_is_kept() {
         let mut bench = Bench::leading();
         if by_bytes {
             // A command counts 64 bytes besides its execution.
-            bench.device.config.window_bytes = 2 * (64 + 64 + 12);
+            bench.replica_id.config.window_bytes = 2 * (64 + 64 + 12);
         } else {
-            bench.device.config.window = 2;
+            bench.replica_id.config.window = 2;
         }
         for sequence in 1..=2 {
             let asked = bench.ask(id(sequence));
@@ -334,6 +334,6 @@ fn the_window_is_kept() {
 fn nothing_is_taken_back_that_was_not_done() {
     let mut bench = Bench::leading();
     let asked = bench.ask(id(1));
-    bench.device.executor.ahead = 0;
+    bench.replica_id.executor.ahead = 0;
     bench.executed(&asked, "", Verdict::PreconditionFailed);
 }

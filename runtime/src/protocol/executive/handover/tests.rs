@@ -31,7 +31,7 @@ fn successors(bench: &mut Bench, own: Duration, other: Duration) -> Vec<(u16, Du
         named.extend(
             receivers(&out, asks_to_lead)
                 .into_iter()
-                .map(|device| (device, passed)),
+                .map(|replica_id| (replica_id, passed)),
         );
     }
     named
@@ -41,16 +41,16 @@ fn successors(bench: &mut Bench, own: Duration, other: Duration) -> Vec<(u16, Du
 fn a_leader_with_much_slower_links_gives_way_to_the_best() {
     let mut bench = Bench::leading();
     let named = successors(&mut bench, ms(80), ms(1));
-    let (device, after) = named[0];
-    assert!(named.iter().all(|(named, _)| *named == device));
-    assert_eq!(device, 2);
+    let (replica_id, after) = named[0];
+    assert!(named.iter().all(|(named, _)| *named == replica_id));
+    assert_eq!(replica_id, 2);
     assert!((LASTING..LASTING * 2).contains(&after), "{after:?}");
     // If that one does not lead, it is not asked for ever.
     assert!(named.last().unwrap().1 < LASTING * 4);
     // What a device had as a leader it tells later, whatever its links are when it rests.
-    assert!(bench.device.round_trip_as_leader() > Some(ms(70)));
+    assert!(bench.replica_id.round_trip_as_leader() > Some(ms(70)));
     successors(&mut bench, ms(1), ms(1));
-    assert!(bench.device.round_trip_as_leader() > Some(ms(70)));
+    assert!(bench.replica_id.round_trip_as_leader() > Some(ms(70)));
 }
 
 #[test]
@@ -69,14 +69,14 @@ fn who_is_asked_by_the_leader_leads() {
         word.advice = Advice::None;
         bench.step(Input::Tick);
         bench.says(2, &Message::Heartbeat(word.clone()));
-        word.promised = word.promised.above(Device(1));
+        word.promised = word.promised.above(ReplicaId(1));
         word.stands = Stands::Leads;
         bench.says(1, &Message::Heartbeat(word.clone()));
         let (ballot, first) = (word.promised, crate::protocol::Number(1));
         bench.says(1, &Message::NextBallot { ballot, first });
         word.advice = Advice::Lead;
         bench.says(from, &Message::Heartbeat(word));
-        assert_eq!(bench.device.status().role, role);
+        assert_eq!(bench.replica_id.status().role, role);
     }
 }
 
@@ -86,7 +86,7 @@ fn a_leader_whose_host_stops_asks_the_best_at_once_and_does_not_wait_for_ever() 
     successors(&mut bench, ms(1), ms(1));
     let out = bench.step(Input::MayLead(MayLead::HandOver));
     assert_eq!(receivers(&out, asks_to_lead), [2]);
-    assert_eq!(bench.device.status().role, Role::Leading);
+    assert_eq!(bench.replica_id.status().role, Role::Leading);
     successors(&mut bench, ms(1), ms(1));
-    assert_eq!(bench.device.status().role, Role::Following);
+    assert_eq!(bench.replica_id.status().role, Role::Following);
 }

@@ -155,15 +155,15 @@ fn a_step_of_what_is_executed_no_more_is_told_so() {
 #[test]
 fn a_step_waits_for_room() {
     let mut bench = Bench::leading();
-    bench.device.config.window = 1;
+    bench.replica_id.config.window = 1;
     let first = bench.ask(id(1));
     bench.ask(id(2));
     let asked = bench.executed(&first, "change", Verdict::Completed);
     assert_eq!(executes(&asked), []);
-    bench.device.config.window = 2;
+    bench.replica_id.config.window = 2;
     let asked = bench.ask(id(3));
     let ticket = ticket(&asked);
-    bench.device.config.window = 1;
+    bench.replica_id.config.window = 1;
     let step = step(7, &[(2, 1)], "");
     let out = bench.step(Input::Journal { ticket, step });
     assert_eq!(messages(out, |_| true), []);
@@ -198,7 +198,7 @@ fn an_open_request_is_executed_before_all_others() {
     assert_eq!(bench.ask(id(1)), []);
     let id_ = command.id;
     let out = bench.says(1, &Message::Voted { ballot, id: id_ });
-    assert_eq!(bench.device.last_issued(), number);
+    assert_eq!(bench.replica_id.last_issued(), number);
     assert_eq!(executes(&out), [id(1)]);
     let told = out.iter().find_map(|output| match output {
         Output::Execute { journaled, .. } => journaled.clone(),
@@ -210,14 +210,14 @@ fn an_open_request_is_executed_before_all_others() {
     // left.
     let ticket = ticket(&out);
     let execution = Execution {
-        delta: Bytes::from(vec![0; bench.device.config.answer_bytes_max()]),
+        delta: Bytes::from(vec![0; bench.replica_id.config.answer_bytes_max()]),
         reply: bytes("answer"),
         verdict: Verdict::PreconditionFailed,
     };
     let out = bench.step(Input::Executed { ticket, execution });
     assert_eq!(proposals(&out).len(), 1);
     // Then the others have their turn, and it is not among them.
-    assert_eq!(bench.device.status().waiting, 1);
+    assert_eq!(bench.replica_id.status().waiting, 1);
     let out = voted(&mut bench, 2);
     assert_eq!(executes(&out), [id(2)]);
 }

@@ -15,13 +15,13 @@ fn proposing() -> Bench {
     let first = leader(&bench).proposals[0].command.id;
     let ballot = bench.ballot();
     bench.says(1, &Message::Voted { ballot, id: first });
-    assert_eq!(bench.device.last_issued(), Number(1));
+    assert_eq!(bench.replica_id.last_issued(), Number(1));
     assert_eq!(leader(&bench).proposals.len(), 3);
     bench
 }
 
 fn leader(bench: &Bench) -> &Leader {
-    match &bench.device.role {
+    match &bench.replica_id.role {
         RoleState::Leading(leader) => leader,
         RoleState::Following | RoleState::Trying(_) => panic!("it leads"),
     }
@@ -30,11 +30,11 @@ fn leader(bench: &Bench) -> &Leader {
 #[test]
 fn proposals_with_a_gap_do_not_continue_the_issued_list() {
     let bench = proposing();
-    let last = bench.device.log.last();
+    let last = bench.replica_id.log.last();
     let leader = leader(&bench);
     assert!(leader.continues(last));
     let other = |id: CommandId| CommandId {
-        ballot: id.ballot.above(Device(2)),
+        ballot: id.ballot.above(ReplicaId(2)),
         ..id
     };
     assert!(!leader.continues(other(last)));
@@ -61,15 +61,15 @@ fn votes_for_something_else_do_not_count() {
         ..next
     };
     let other = CommandId {
-        ballot: ballot.above(Device(1)),
+        ballot: ballot.above(ReplicaId(1)),
         ..next
     };
-    let issued = bench.device.log.last();
+    let issued = bench.replica_id.log.last();
     for (ballot, id) in [
         (ballot, issued),
         (ballot, beyond),
         (ballot, other),
-        (ballot.above(Device(0)), next),
+        (ballot.above(ReplicaId(0)), next),
     ] {
         assert_eq!(bench.says(1, &Message::Voted { ballot, id }), []);
     }
@@ -79,7 +79,7 @@ fn votes_for_something_else_do_not_count() {
             .iter()
             .any(|out| matches!(out, Output::Reply { .. }))
     );
-    assert_eq!(bench.device.last_issued(), Number(2));
+    assert_eq!(bench.replica_id.last_issued(), Number(2));
 }
 
 /// What others issue is taken by its leader only if it is what it proposes itself.
@@ -92,11 +92,11 @@ fn only_what_it_proposes_is_issued_by_word_of_others() {
         id: second,
     };
     bench.says(1, &Message::Success { frontier });
-    assert_eq!(bench.device.last_issued(), second.number);
+    assert_eq!(bench.replica_id.last_issued(), second.number);
     assert_eq!(leader(&bench).proposals.len(), 1);
     let third = leader(&bench).proposals[0].command.id;
     let id = CommandId {
-        ballot: third.ballot.above(Device(1)),
+        ballot: third.ballot.above(ReplicaId(1)),
         ..third
     };
     let frontier = crate::protocol::executive::Frontier {
@@ -104,7 +104,7 @@ fn only_what_it_proposes_is_issued_by_word_of_others() {
         id,
     };
     let asked = bench.says(1, &Message::Success { frontier });
-    assert!(matches!(bench.device.role, RoleState::Following));
+    assert!(matches!(bench.replica_id.role, RoleState::Following));
     let first = third.number;
     let asked = messages(asked, |message| matches!(message, Message::CatchUp { .. }));
     assert_eq!(asked, [Message::CatchUp { first }]);
@@ -116,7 +116,7 @@ fn what_is_issued_is_written_once() {
     let mut bench = proposing();
     let ballot = bench.ballot();
     let id = leader(&bench).proposals[0].command.id;
-    let first = bench.device.log.last();
+    let first = bench.replica_id.log.last();
     let written = bench.writes(1, &Message::Voted { ballot, id });
     assert_eq!(written, [first, id].map(Record::Issued));
 }
@@ -126,7 +126,7 @@ fn what_is_issued_is_written_once() {
 fn success_is_told_as_was_agreed() {
     for announce in [Announce::Piggybacked, Announce::InFull] {
         let mut bench = proposing();
-        bench.device.config.announce = announce;
+        bench.replica_id.config.announce = announce;
         let ballot = bench.ballot();
         let command = Arc::clone(&leader(&bench).proposals[0].command);
         let id = command.id;

@@ -29,7 +29,7 @@ fn tells(numbers: &[u64], last: u64) -> Message {
 /// A device that voted for the first three commands.
 fn voted() -> Bench {
     let mut bench = Bench::new(3);
-    let ballot = Ballot::ZERO.above(Device(1));
+    let ballot = Ballot::ZERO.above(ReplicaId(1));
     for number in 1..=3 {
         let proposal = Message::BeginBallot {
             ballot,
@@ -38,7 +38,7 @@ fn voted() -> Bench {
         };
         bench.says(1, &proposal);
     }
-    assert_eq!(bench.device.prev_vote.len(), 3);
+    assert_eq!(bench.replica_id.prev_vote.len(), 3);
     bench
 }
 
@@ -48,18 +48,18 @@ fn what_it_voted_for_need_not_be_sent_again() {
     let frontier = up_to(2);
     let out = bench.says(2, &Message::Success { frontier });
     assert_eq!(asks(out), [] as [u64; 0]);
-    assert_eq!(bench.device.last_issued(), Number(2));
-    let left: Vec<Number> = bench.device.prev_vote.keys().copied().collect();
+    assert_eq!(bench.replica_id.last_issued(), Number(2));
+    let left: Vec<Number> = bench.replica_id.prev_vote.keys().copied().collect();
     assert_eq!(left, [Number(3)]);
     let out = bench.says(2, &Message::Success { frontier: up_to(3) });
     assert_eq!(asks(out), [] as [u64; 0]);
-    assert_eq!(bench.device.last_issued(), Number(3));
+    assert_eq!(bench.replica_id.last_issued(), Number(3));
 }
 
 #[test]
 fn votes_for_others_are_not_what_is_issued() {
     let mut other = up_to(2);
-    other.id.ballot = other.id.ballot.above(Device(2));
+    other.id.ballot = other.id.ballot.above(ReplicaId(2));
     let mut bench = voted();
     let out = bench.says(2, &Message::Success { frontier: other });
     assert_eq!(asks(out), [1]);
@@ -72,11 +72,11 @@ fn votes_for_others_are_not_what_is_issued() {
         frontier: frontier(),
     };
     bench.says(2, &learnt);
-    assert_eq!(bench.device.last_issued(), Number(1));
+    assert_eq!(bench.replica_id.last_issued(), Number(1));
     let frontier = up_to(2);
     let out = bench.says(2, &Message::Success { frontier });
     assert_eq!(asks(out), [2]);
-    assert_eq!(bench.device.last_issued(), Number(1));
+    assert_eq!(bench.replica_id.last_issued(), Number(1));
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn what_is_missing_is_asked_for_as_long_as_something_comes() {
     assert_eq!(asks(bench.says(1, &tells(&[], 3))), [] as [u64; 0]);
     assert_eq!(asks(bench.says(1, &tells(&[1], 3))), [2]);
     assert_eq!(asks(bench.says(1, &tells(&[2, 3], 3))), [] as [u64; 0]);
-    assert_eq!(bench.device.last_issued(), Number(3));
+    assert_eq!(bench.replica_id.last_issued(), Number(3));
     assert_eq!(asks(bench.says(2, &tells(&[1], 2))), [] as [u64; 0]);
 }
 
@@ -111,7 +111,7 @@ fn what_is_missing_is_asked_for_again_after_a_while() {
         let out = bench.says(1, &Message::Success { frontier });
         messages(out, |message| matches!(message, Message::CatchUp { .. })).len()
     };
-    let beat = bench.device.config.heartbeat;
+    let beat = bench.replica_id.config.heartbeat;
     let nearly = beat - Duration::from_nanos(1);
     assert_eq!(asked(&mut bench, beat), 1);
     assert_eq!(asked(&mut bench, nearly), 0);

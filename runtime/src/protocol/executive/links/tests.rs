@@ -29,7 +29,7 @@ fn the_time_that_another_had_a_heartbeat_is_not_on_the_way() {
     bench.step(Input::Tick);
     bench.now = bench.now + ms(1_000);
     answer_late(&mut bench, ms(100));
-    let measured = bench.device.quorum_round_trip().unwrap();
+    let measured = bench.replica_id.quorum_round_trip().unwrap();
     assert!((ms(99)..=ms(101)).contains(&measured), "{measured:?}");
 }
 
@@ -39,8 +39,8 @@ fn who_is_far_away_may_be_silent_for_longer() {
         let mut bench = Bench::leading();
         answer_late(&mut bench, round_trip);
         let connected = |time: Time| {
-            let config = &bench.device.config;
-            bench.device.election.connected(config, time).len()
+            let config = &bench.replica_id.config;
+            bench.replica_id.election.connected(config, time).len()
         };
         assert_eq!(connected(bench.now + silence - ms(5)), 3);
         assert_eq!(connected(bench.now + silence + ms(5)), 1);

@@ -6,14 +6,14 @@ use crate::protocol::executive::{Advice, Heartbeat, Stands, Timing, Vote};
 use crate::protocol::{Input, Protocol, Role};
 use std::time::Duration;
 
-fn group(devices: &[u16]) -> Configuration {
-    Configuration::new(devices.iter().copied().map(Device).collect()).unwrap()
+fn group(replica_ids: &[u16]) -> Configuration {
+    Configuration::new(replica_ids.iter().copied().map(ReplicaId).collect()).unwrap()
 }
 
 /// Says who is to be of the group.
-fn wants(bench: &mut Bench, devices: &[u16]) -> Vec<Output> {
-    let devices = devices.iter().copied().map(Device).collect();
-    bench.step(Input::Members { devices })
+fn wants(bench: &mut Bench, replica_ids: &[u16]) -> Vec<Output> {
+    let replica_ids = replica_ids.iter().copied().map(ReplicaId).collect();
+    bench.step(Input::Members { replica_ids })
 }
 
 /// A heartbeat of a device that knows so much.
@@ -34,7 +34,7 @@ fn heartbeat(frontier: Frontier) -> Message {
 }
 
 fn role(bench: &Bench) -> Role {
-    bench.device.status().role
+    bench.replica_id.status().role
 }
 
 /// The changes that are proposed, to two others.
@@ -51,7 +51,7 @@ fn voted(bench: &mut Bench, from: u16, out: &[Output]) -> Vec<Output> {
 }
 
 #[test]
-fn a_device_joins_once_it_knows_what_is_issued_and_the_leader_goes_on() {
+fn a_replica_joins_once_it_knows_what_is_issued_and_the_leader_goes_on() {
     let mut bench = Bench::leading();
     bench.says(1, &heartbeat(frontier()));
     assert_eq!(changes(&wants(&mut bench, &[0, 1, 3])), []);
@@ -63,7 +63,7 @@ fn a_device_joins_once_it_knows_what_is_issued_and_the_leader_goes_on() {
     };
     assert_eq!(changes(&proposed), [group(&[0, 1, 3])]);
     let told = voted(&mut bench, 1, &proposed);
-    assert_eq!(bench.device.configuration(), &group(&[0, 1, 3]));
+    assert_eq!(bench.replica_id.configuration(), &group(&[0, 1, 3]));
     assert_eq!(role(&bench), Role::Leading);
     // The one that is left out hears it as well.
     let issued = receivers(&told, |message| matches!(message, Message::Commands { .. }));
@@ -71,7 +71,7 @@ fn a_device_joins_once_it_knows_what_is_issued_and_the_leader_goes_on() {
 }
 
 #[test]
-fn a_leader_that_too_few_of_the_new_devices_follow_begins_another_ballot() {
+fn a_leader_that_too_few_of_the_new_replicas_follow_begins_another_ballot() {
     let mut bench = Bench::leading();
     bench.says(1, &heartbeat(frontier()));
     bench.says(3, &heartbeat(frontier()));
@@ -91,7 +91,7 @@ fn a_leader_that_is_left_out_stops() {
     let proposed = wants(&mut bench, &[1, 2, 3]);
     voted(&mut bench, 1, &proposed);
     assert_eq!(role(&bench), Role::Following);
-    assert!(!bench.device.status().votes);
+    assert!(!bench.replica_id.status().votes);
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn strangers_are_told_what_is_issued_and_get_no_promise() {
         receivers(&told, |message| matches!(message, Message::Success { .. })),
         [7]
     );
-    let ballot = Ballot::ZERO.above(Device(7));
+    let ballot = Ballot::ZERO.above(ReplicaId(7));
     let first = Number(1);
     let told = bench.says(7, &Message::NextBallot { ballot, first });
     assert_eq!(

@@ -29,7 +29,7 @@ fn a_read_is_taken_back_and_answered_when_a_quorum_confirms() {
     assert_eq!(rounds(asked), [1, 1]);
     assert_eq!(bench.confirmed(1, 1), [reply(read(1), "answer")]);
     assert_eq!(bench.confirmed(2, 1), []);
-    assert_eq!(bench.device.last_issued(), Number(0));
+    assert_eq!(bench.replica_id.last_issued(), Number(0));
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn a_deposed_leader_refuses_the_reads_that_wait() {
     bench.executed(&asked, "", Verdict::Completed);
     let executing = bench.ask(read(2));
     bench.ask(read(3));
-    let higher = bench.ballot().above(Device(2));
+    let higher = bench.ballot().above(ReplicaId(2));
     let next = Message::NextBallot {
         ballot: higher,
         first: Number(1),
@@ -148,10 +148,10 @@ fn a_deposed_leader_refuses_the_reads_that_wait() {
 fn who_promised_a_higher_ballot_does_not_confirm() {
     let mut bench = Bench::leading();
     let (own, round) = (bench.ballot(), 7);
-    let higher = own.above(Device(2));
+    let higher = own.above(ReplicaId(2));
     let lower = Ballot {
         round: 0,
-        device: Device(1),
+        replica_id: ReplicaId(1),
     };
     let kinds = |out| messages(out, |message| !matches!(message, Message::Heartbeat(_)));
     let refusal = Message::MyNextBallot {
@@ -174,7 +174,7 @@ fn who_promised_a_higher_ballot_does_not_confirm() {
 }
 
 #[test]
-fn a_group_of_one_device_asks_nobody() {
+fn a_group_of_one_replica_asks_nobody() {
     let mut bench = Bench::new(1);
     bench.step(Input::Tick);
     let asked = bench.ask(read(1));
@@ -185,7 +185,7 @@ fn a_group_of_one_device_asks_nobody() {
 #[test]
 fn reads_and_changes_take_turns() {
     let mut bench = Bench::new(1);
-    bench.device.config.batch_max = 2;
+    bench.replica_id.config.batch_max = 2;
     bench.step(Input::Tick);
     let mut asked = bench.ask(read(1));
     for number in 2..=5 {
@@ -205,7 +205,7 @@ fn reads_and_changes_take_turns() {
 fn questions_and_answers_survive_their_encoding() {
     let ballot = Ballot {
         round: 3,
-        device: Device(2),
+        replica_id: ReplicaId(2),
     };
     let round = 1 << 40;
     for message in [
@@ -224,14 +224,14 @@ fn all_reads_that_wait_are_counted() {
     for number in 2..=4 {
         bench.ask(read(number));
     }
-    assert_eq!(bench.device.status().waiting, 4);
+    assert_eq!(bench.replica_id.status().waiting, 4);
 }
 
 /// So many bytes of answers wait at most; then reads are not executed before some have left.
 #[test]
 fn answers_that_wait_take_no_more_than_they_may() {
     let mut bench = Bench::leading();
-    bench.device.config.window_bytes = 2 * "answer".len();
+    bench.replica_id.config.window_bytes = 2 * "answer".len();
     for number in 1..=2 {
         let asked = bench.ask(read(number));
         bench.executed(&asked, "", Verdict::Completed);
@@ -247,7 +247,7 @@ fn what_another_ballot_confirms_does_not_count() {
     let mut bench = Bench::leading();
     let asked = bench.ask(read(1));
     bench.executed(&asked, "", Verdict::Completed);
-    let (ballot, round) = (bench.ballot().above(Device(0)), 1);
+    let (ballot, round) = (bench.ballot().above(ReplicaId(0)), 1);
     assert_eq!(bench.says(1, &Message::Confirmed { ballot, round }), []);
     assert_eq!(bench.confirmed(1, 1), [reply(read(1), "answer")]);
 }

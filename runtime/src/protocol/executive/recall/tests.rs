@@ -3,25 +3,28 @@
 use super::*;
 use crate::protocol::executive::bench::{Bench, command, frontier, messages, up_to};
 
-fn ballot(round: u64, device: u16) -> Ballot {
+fn ballot(round: u64, replica_id: u16) -> Ballot {
     Ballot {
         round,
-        device: Device(device),
+        replica_id: ReplicaId(replica_id),
     }
 }
 
 /// The first of three, whose storage may be old, or is lost.
 fn without_vote(recalls: bool) -> Bench {
     let mut bench = Bench::new(3);
-    (bench.device.config.voter, bench.device.config.recalls) = (false, recalls);
+    (
+        bench.replica_id.config.voter,
+        bench.replica_id.config.recalls,
+    ) = (false, recalls);
     bench
 }
 
-fn recalled(round: u64, device: u16, vote: u64) -> Message {
+fn recalled(round: u64, replica_id: u16, vote: u64) -> Message {
     Message::Recalled(Recalled {
-        promised: ballot(round, device),
+        promised: ballot(round, replica_id),
         votes: vec![Vote {
-            ballot: ballot(vote, device),
+            ballot: ballot(vote, replica_id),
             command: command(1),
         }],
         frontier: frontier(),
@@ -44,8 +47,8 @@ fn it_votes_when_all_others_have_said_what_they_hold() {
     let out = bench.says(2, &recalled(3, 2, 2));
     assert_eq!(out, [Output::Votes { again: true }]);
     // The highest promise, and the vote of the latest ballot.
-    assert_eq!(bench.device.holds().ballot, ballot(5, 1));
-    assert_eq!(bench.device.prev_vote[&Number(1)].ballot, ballot(2, 2));
+    assert_eq!(bench.replica_id.holds().ballot, ballot(5, 1));
+    assert_eq!(bench.replica_id.prev_vote[&Number(1)].ballot, ballot(2, 2));
     assert!(!bench.says(1, &next_ballot()).is_empty());
 }
 
@@ -67,10 +70,10 @@ fn it_first_learns_what_is_issued() {
     };
     bench.says(1, &commands);
     let mut votes = Vec::new();
-    bench.device.recall_again(&mut votes);
-    bench.device.end_step(false, &mut votes);
-    assert!(bench.device.prev_vote.is_empty());
-    assert!(!bench.device.config.recalls);
+    bench.replica_id.recall_again(&mut votes);
+    bench.replica_id.end_step(false, &mut votes);
+    assert!(bench.replica_id.prev_vote.is_empty());
+    assert!(!bench.replica_id.config.recalls);
 }
 
 #[test]

@@ -6,14 +6,14 @@ use crate::protocol::executive::Configuration;
 use crate::protocol::executive::bench::{Bench, command};
 use crate::protocol::journal::Journal;
 use crate::protocol::sessions::Sessions;
-use crate::protocol::{Device, Input, Number, Protocol, Role};
+use crate::protocol::{Input, Number, Protocol, ReplicaId, Role};
 use crate::wire::Part;
 use std::time::Duration;
 
-fn ballot(round: u64, device: u16) -> Ballot {
+fn ballot(round: u64, replica_id: u16) -> Ballot {
     Ballot {
         round,
-        device: Device(device),
+        replica_id: ReplicaId(replica_id),
     }
 }
 
@@ -48,8 +48,8 @@ fn saved(last_tried: Ballot, next_ballot: Ballot) -> Part {
 }
 
 fn recovers(snapshot: Option<Part>, records: &[Record]) -> Result<Executive, Damaged> {
-    let configuration = Configuration::new((0..3).map(Device).collect()).unwrap();
-    let config = Config::new(Device(0), configuration);
+    let configuration = Configuration::new((0..3).map(ReplicaId).collect()).unwrap();
+    let config = Config::new(ReplicaId(0), configuration);
     let records = records.iter().map(|record| Bytes::from(record.to_bytes()));
     let recovered = Recovered {
         snapshot,
@@ -62,26 +62,26 @@ fn recovers(snapshot: Option<Part>, records: &[Record]) -> Result<Executive, Dam
 #[test]
 fn what_was_recalled_is_known_after_a_snapshot() {
     for recalled in [Ballot::ZERO, ballot(3, 0)] {
-        let device = recovers(Some(saved(recalled, ballot(3, 0))), &[]).unwrap();
-        assert_eq!(device.recalled, recalled);
+        let replica_id = recovers(Some(saved(recalled, ballot(3, 0))), &[]).unwrap();
+        assert_eq!(replica_id.recalled, recalled);
     }
 }
 
 #[test]
 fn what_was_tried_and_promised_is_known_again() {
     let tried = Record::Tried(ballot(3, 0));
-    let device = recovers(None, std::slice::from_ref(&tried)).unwrap();
-    assert_eq!(device.last_tried, ballot(3, 0));
-    assert_eq!(device.next_ballot, ballot(3, 0));
+    let replica_id = recovers(None, std::slice::from_ref(&tried)).unwrap();
+    assert_eq!(replica_id.last_tried, ballot(3, 0));
+    assert_eq!(replica_id.next_ballot, ballot(3, 0));
     let promised = Record::Promised(ballot(3, 1));
-    let device = recovers(None, &[tried.clone(), promised, tried]).unwrap();
-    assert_eq!(device.last_tried, ballot(3, 0));
-    assert_eq!(device.next_ballot, ballot(3, 1));
-    let device = recovers(None, &[Record::Voted(vote(4, 1))]).unwrap();
-    assert_eq!(device.next_ballot, ballot(4, 1));
-    let device = recovers(Some(saved(ballot(5, 0), ballot(6, 1))), &[]).unwrap();
-    assert_eq!(device.last_tried, ballot(5, 0));
-    assert_eq!(device.next_ballot, ballot(6, 1));
+    let replica_id = recovers(None, &[tried.clone(), promised, tried]).unwrap();
+    assert_eq!(replica_id.last_tried, ballot(3, 0));
+    assert_eq!(replica_id.next_ballot, ballot(3, 1));
+    let replica_id = recovers(None, &[Record::Voted(vote(4, 1))]).unwrap();
+    assert_eq!(replica_id.next_ballot, ballot(4, 1));
+    let replica_id = recovers(Some(saved(ballot(5, 0), ballot(6, 1))), &[]).unwrap();
+    assert_eq!(replica_id.last_tried, ballot(5, 0));
+    assert_eq!(replica_id.next_ballot, ballot(6, 1));
 }
 
 #[test]
@@ -102,17 +102,17 @@ fn old_records_do_no_harm() {
         Record::Issued(command(1).id),
         Record::Learnt(command(2)),
     ];
-    let device = recovers(Some(saved(ballot(2, 0), ballot(6, 1))), &old).unwrap();
-    assert_eq!(device.last_issued(), Number(2));
-    let votes: Vec<&Vote> = device.prev_vote.values().collect();
+    let replica_id = recovers(Some(saved(ballot(2, 0), ballot(6, 1))), &old).unwrap();
+    assert_eq!(replica_id.last_issued(), Number(2));
+    let votes: Vec<&Vote> = replica_id.prev_vote.values().collect();
     assert_eq!(votes, [&vote(2, 3)]);
     let later = [
         old,
         [2, 3, 4, 5, 6].map(|round| Record::Voted(vote(round, 3))),
     ]
     .concat();
-    let device = recovers(Some(saved(ballot(2, 0), ballot(6, 1))), &later).unwrap();
-    let votes: Vec<&Vote> = device.prev_vote.values().collect();
+    let replica_id = recovers(Some(saved(ballot(2, 0), ballot(6, 1))), &later).unwrap();
+    let votes: Vec<&Vote> = replica_id.prev_vote.values().collect();
     assert_eq!(votes, [&vote(6, 3)]);
 }
 
@@ -121,15 +121,15 @@ fn old_records_do_no_harm() {
 fn what_is_marked_as_issued_is_that_of_the_votes() {
     let votes = [1, 2, 3].map(|number| Record::Voted(vote(1, number)));
     let records = |mark| [&votes[..], &[Record::Issued(mark)]].concat();
-    let device = recovers(None, &records(command(2).id)).unwrap();
-    assert_eq!(device.last_issued(), Number(2));
-    let left: Vec<Number> = device.prev_vote.keys().copied().collect();
+    let replica_id = recovers(None, &records(command(2).id)).unwrap();
+    assert_eq!(replica_id.last_issued(), Number(2));
+    let left: Vec<Number> = replica_id.prev_vote.keys().copied().collect();
     assert_eq!(left, [Number(3)]);
     let mut other = command(2).id;
-    other.ballot = other.ballot.above(Device(2));
+    other.ballot = other.ballot.above(ReplicaId(2));
     for unknown in [other, command(4).id] {
-        let device = recovers(None, &records(unknown)).unwrap();
-        assert_eq!(device.last_issued(), Number(0));
+        let replica_id = recovers(None, &records(unknown)).unwrap();
+        assert_eq!(replica_id.last_issued(), Number(0));
     }
     // What does not follow is left out.
     let mut stranger = Command::clone(&command(2));
@@ -137,8 +137,8 @@ fn what_is_marked_as_issued_is_that_of_the_votes() {
     stranger.precedent.number = Number(1);
     for stranger in [command(3), Arc::new(stranger)] {
         let records = [command(1), stranger].map(Record::Learnt);
-        let device = recovers(None, &records).unwrap();
-        assert_eq!(device.last_issued(), Number(1));
+        let replica_id = recovers(None, &records).unwrap();
+        assert_eq!(replica_id.last_issued(), Number(1));
     }
 }
 
@@ -152,14 +152,14 @@ fn what_is_counted_is_as_short_as_it_says() {
 #[test]
 fn who_comes_back_does_not_stand_at_once() {
     let promised = Record::Promised(ballot(1, 1));
-    for device in [
+    for replica_id in [
         recovers(None, &[promised]),
         recovers(Some(saved(ballot(2, 0), ballot(6, 1))), &[]),
     ] {
-        let device = device.unwrap();
+        let replica_id = replica_id.unwrap();
         let now = Time::ZERO;
-        let mut bench = Bench { device, now };
-        while bench.device.status().role == Role::Following {
+        let mut bench = Bench { replica_id, now };
+        while bench.replica_id.status().role == Role::Following {
             bench.now = bench.now + Duration::from_millis(10);
             assert!(bench.now.since(now) < Duration::from_secs(1));
             bench.says(1, &bench.heartbeat());

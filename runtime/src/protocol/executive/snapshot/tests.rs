@@ -6,14 +6,14 @@ use crate::protocol::executive::bench::{Bench, bytes, command, id, messages, rep
 use crate::protocol::executive::transfer::QUESTIONS_MAX;
 use crate::protocol::executive::{Entry, What};
 use crate::protocol::offered::SNAPSHOT_BYTES_MAX;
-use crate::protocol::{Bytes, Device, Input};
+use crate::protocol::{Bytes, Input, ReplicaId};
 use crate::wire::checksum;
 use std::time::Duration;
 
 fn shared(number: u64) -> Shared {
     Shared {
         last: CommandId {
-            ballot: Ballot::ZERO.above(Device(1)),
+            ballot: Ballot::ZERO.above(ReplicaId(1)),
             number: Number(number),
         },
         time: Time::from_nanos(7),
@@ -75,7 +75,7 @@ fn pieces_are_put_together_in_their_order() {
         state: b"the state".to_vec().into(),
     };
     assert!(out.contains(&installed), "{out:?}");
-    assert_eq!(bench.device.last_issued(), Number(5));
+    assert_eq!(bench.replica_id.last_issued(), Number(5));
     // All of it again changes nothing.
     assert_eq!(bench.says(1, &piece(5, 0, usize::MAX)), []);
 }
@@ -119,7 +119,7 @@ fn another_snapshot_begins_anew() {
             [(number, 12)]
         );
         assert!(installs(&bench.says(from, &piece(number, 12, usize::MAX))));
-        assert_eq!(bench.device.last_issued(), Number(number));
+        assert_eq!(bench.replica_id.last_issued(), Number(number));
     }
 }
 
@@ -134,7 +134,7 @@ fn a_transfer_of_what_is_known_or_too_large_ends() {
     for end in [piece(0, 0, 10), too_large] {
         let mut bench = receiving();
         assert_eq!(bench.says(1, &end), []);
-        assert!(bench.device.snapshots.incoming.is_none());
+        assert!(bench.replica_id.snapshots.incoming.is_none());
     }
     let largest = Message::Snapshot {
         number: Number(6),
@@ -164,8 +164,8 @@ fn what_follows_a_snapshot_is_asked_for_when_that_is_there() {
 fn a_snapshot_that_cannot_be_read_is_dropped() {
     let mut bench = receiving();
     assert_eq!(bench.says(1, &piece(5, 10, 10)), []);
-    assert!(bench.device.snapshots.incoming.is_none());
-    assert_eq!(bench.device.garbage, 1);
+    assert!(bench.replica_id.snapshots.incoming.is_none());
+    assert_eq!(bench.replica_id.garbage, 1);
     let out = bench.says(1, &piece(5, 0, usize::MAX));
     assert!(installs(&out));
 }
@@ -194,7 +194,7 @@ fn a_transfer_without_answers_is_begun_anew() {
 
 /// Who is asked for the rest may have an earlier snapshot, and who began may never come back.
 #[test]
-fn another_device_may_have_an_earlier_snapshot() {
+fn another_replica_may_have_an_earlier_snapshot() {
     let mut bench = Bench::new(3);
     assert_eq!(asked(bench.says(1, &piece(6, 0, 10))), [(6, 10)]);
     // Not asked for it.
@@ -206,7 +206,7 @@ fn another_device_may_have_an_earlier_snapshot() {
         assert!(bench.now.since(Time::ZERO) < Duration::from_secs(5));
         let question = bench.says(1, &Message::Success { frontier });
         let is_asked =
-            |output: &Output| matches!(output, Output::Send { to, .. } if *to == Device(2));
+            |output: &Output| matches!(output, Output::Send { to, .. } if *to == ReplicaId(2));
         if question.iter().any(is_asked) {
             begun = asked(bench.says(2, &piece(5, 0, 10)));
             assert_eq!(begun, [(5, 10)]);
@@ -216,7 +216,7 @@ fn another_device_may_have_an_earlier_snapshot() {
 
 /// Whoever has the same snapshot goes on where the first sender stopped.
 #[test]
-fn another_device_is_asked_for_the_rest() {
+fn another_replica_is_asked_for_the_rest() {
     let mut bench = receiving();
     let (frontier, before) = (up_to(9), bench.now);
     let sum = checksum(&[&encoded(&shared(5))[..10]]);
@@ -241,7 +241,7 @@ fn another_device_is_asked_for_the_rest() {
                 sum
             }
         );
-        if to == Device(2) {
+        if to == ReplicaId(2) {
             break;
         }
     }
@@ -253,10 +253,10 @@ fn another_device_is_asked_for_the_rest() {
 #[test]
 fn other_bytes_before_a_piece_begin_it_anew() {
     let mut bench = Bench::new(3);
-    bench.device.config.piece_bytes = 10;
+    bench.replica_id.config.piece_bytes = 10;
     let now = bench.now;
     let parts = shared(5).parts();
-    bench.device.snapshots.keep(Number(5), &parts, now);
+    bench.replica_id.snapshots.keep(Number(5), &parts, now);
     let more = Message::MoreSnapshot {
         number: Number(5),
         offset: 10,
@@ -269,11 +269,11 @@ fn other_bytes_before_a_piece_begin_it_anew() {
 #[test]
 fn a_snapshot_is_kept_while_it_is_copied() {
     let mut bench = Bench::new(3);
-    bench.device.config.piece_bytes = 10;
+    bench.replica_id.config.piece_bytes = 10;
     let now = bench.now;
     let snapshots = |bench: &mut Bench, number| {
         let (now, parts) = (bench.now, shared(number).parts());
-        bench.device.snapshots.keep(Number(number), &parts, now);
+        bench.replica_id.snapshots.keep(Number(number), &parts, now);
     };
     snapshots(&mut bench, 5);
     let more = Message::MoreSnapshot {
@@ -296,13 +296,13 @@ fn a_snapshot_is_kept_while_it_is_copied() {
 #[test]
 fn a_snapshot_is_told_from_where_it_is_asked_for() {
     let mut bench = Bench::new(3);
-    bench.device.config.piece_bytes = 10;
+    bench.replica_id.config.piece_bytes = 10;
     let all = encoded(&shared(5));
     let total = all.len();
     let own = Part::from(b"what is no part of it".to_vec());
     let saved: Vec<Part> = shared(5).parts().into_iter().chain([own]).collect();
     let now = bench.now;
-    bench.device.snapshots.keep(Number(5), &saved, now);
+    bench.replica_id.snapshots.keep(Number(5), &saved, now);
     let mut told = |number, offset| {
         let number = Number(number);
         let before = usize::try_from(offset).unwrap_or(total).min(total);
@@ -343,8 +343,8 @@ fn snapshots(out: &[Output]) -> (Vec<u64>, Vec<u64>) {
 #[test]
 fn a_snapshot_is_taken_when_enough_was_issued() {
     let mut bench = Bench::new(3);
-    bench.device.config.log_keep = 0;
-    bench.device.config.snapshot_bytes = 2 * command(1).size();
+    bench.replica_id.config.log_keep = 0;
+    bench.replica_id.config.snapshot_bytes = 2 * command(1).size();
     let issued = |bench: &mut Bench, number| {
         let (commands, frontier) = (vec![command(number)], up_to(number));
         snapshots(&bench.says(1, &Message::Commands { commands, frontier }))
@@ -360,7 +360,7 @@ fn a_snapshot_is_taken_when_enough_was_issued() {
     assert_eq!(issued(&mut bench, 4), (vec![], vec![]));
     assert_eq!(taken(&mut bench, 3, 0), (vec![], vec![]));
     assert_eq!(taken(&mut bench, 2, 200), (vec![], vec![2]));
-    assert_eq!(bench.device.log.base(), Number(2));
+    assert_eq!(bench.replica_id.log.base(), Number(2));
     // It has more than 200 bytes, as four commands have.
     assert_eq!(issued(&mut bench, 5), (vec![], vec![]));
     assert_eq!(issued(&mut bench, 6), (vec![6], vec![]));
@@ -381,7 +381,7 @@ fn answers_come_with_a_snapshot() {
             delta: bytes("change"),
         },
     };
-    let limits = Bench::new(1).device.config.sessions;
+    let limits = Bench::new(1).replica_id.config.sessions;
     shared.sessions.issued(Number(5), &entry, limits);
     let all = Bytes::from(encoded(&shared));
     let whole = Message::Snapshot {
@@ -396,12 +396,12 @@ fn answers_come_with_a_snapshot() {
 }
 
 #[test]
-fn a_device_that_cannot_take_a_snapshot_compacts_with_that_of_the_leader() {
+fn a_replica_that_cannot_take_a_snapshot_compacts_with_that_of_the_leader() {
     let mut bench = Bench::new(3);
-    bench.device.config.log_keep = 0;
+    bench.replica_id.config.log_keep = 0;
     let (commands, frontier) = ((1..=3).map(command).collect(), up_to(3));
     bench.says(1, &Message::Commands { commands, frontier });
-    let ballot = Ballot::ZERO.above(Device(1));
+    let ballot = Ballot::ZERO.above(ReplicaId(1));
     bench.says(1, &Message::Confirm { ballot, round: 1 });
     assert_eq!(
         snapshots(&bench.says(1, &piece(2, 0, usize::MAX))),
@@ -413,6 +413,6 @@ fn a_device_that_cannot_take_a_snapshot_compacts_with_that_of_the_leader() {
         (snapshots(&out), installs(&out)),
         ((vec![], vec![2]), false)
     );
-    let kept = [2, 3].map(|number| bench.device.issued(Number(number)).is_some());
+    let kept = [2, 3].map(|number| bench.replica_id.issued(Number(number)).is_some());
     assert_eq!(kept, [false, true]);
 }

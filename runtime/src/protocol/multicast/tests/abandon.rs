@@ -5,7 +5,7 @@ use super::damage::config;
 use crate::protocol::executive::Recovered;
 use crate::protocol::multicast::{Group, Logical};
 use crate::protocol::{
-    Device, Execution, Input, Mode, Output, Protocol, Request, RequestId, Ticket, Verdict,
+    Execution, Input, Mode, Output, Protocol, ReplicaId, Request, RequestId, Ticket, Verdict,
 };
 use std::collections::VecDeque;
 
@@ -16,7 +16,7 @@ const ID: RequestId = RequestId {
 
 /// Two members whose methods end only when the test says so.
 struct Pair {
-    devices: [Logical; 2],
+    replica_ids: [Logical; 2],
     group: Group,
     outputs: VecDeque<(usize, Output)>,
     millis: u64,
@@ -29,9 +29,9 @@ struct Pair {
 impl Pair {
     /// Both run the method of one request.
     fn running() -> Self {
-        let start = |device| {
+        let start = |replica_id| {
             Logical::recover(
-                config(device),
+                config(replica_id),
                 1,
                 at(0),
                 &Recovered::default(),
@@ -39,7 +39,7 @@ impl Pair {
             )
         };
         let mut pair = Self {
-            devices: [0, 1].map(|device| start(device).unwrap()),
+            replica_ids: [0, 1].map(|replica_id| start(replica_id).unwrap()),
             group: config(0).group,
             outputs: VecDeque::new(),
             millis: 0,
@@ -63,55 +63,58 @@ impl Pair {
         pair
     }
 
-    fn modes(&self, device: usize) -> Vec<Mode> {
-        self.begun[device].iter().map(|(_, mode)| *mode).collect()
+    fn modes(&self, replica_id: usize) -> Vec<Mode> {
+        self.begun[replica_id]
+            .iter()
+            .map(|(_, mode)| *mode)
+            .collect()
     }
 
-    fn step(&mut self, device: usize, input: Input<'_>) {
+    fn step(&mut self, replica_id: usize, input: Input<'_>) {
         let mut out = Vec::new();
-        self.devices[device].step(input, at(self.millis), &mut out);
+        self.replica_ids[replica_id].step(input, at(self.millis), &mut out);
         self.outputs
-            .extend(out.into_iter().map(|output| (device, output)));
+            .extend(out.into_iter().map(|output| (replica_id, output)));
     }
 
-    fn finish(&mut self, device: usize) {
-        let (ticket, _) = *self.begun[device].last().unwrap();
+    fn finish(&mut self, replica_id: usize) {
+        let (ticket, _) = *self.begun[replica_id].last().unwrap();
         let execution = Execution {
             delta: [1].into(),
             reply: [2].into(),
             verdict: Verdict::Completed,
         };
-        self.step(device, Input::Executed { ticket, execution });
+        self.step(replica_id, Input::Executed { ticket, execution });
     }
 
     fn run_for(&mut self, millis: u64) {
         for _ in 0..millis / 50 {
-            (0..2).for_each(|device| self.step(device, Input::Tick));
-            while let Some((device, output)) = self.outputs.pop_front() {
-                self.perform(device, output);
+            (0..2).for_each(|replica_id| self.step(replica_id, Input::Tick));
+            while let Some((replica_id, output)) = self.outputs.pop_front() {
+                self.perform(replica_id, output);
             }
             self.millis += 50;
         }
     }
 
-    fn send(&mut self, device: usize, message: &[u8]) {
+    fn send(&mut self, replica_id: usize, message: &[u8]) {
         if !self.is_cut {
-            let from = Device(u16::try_from(device).unwrap());
-            self.step(1 - device, Input::Message { from, message });
+            let from = ReplicaId(u16::try_from(replica_id).unwrap());
+            self.step(1 - replica_id, Input::Message { from, message });
         }
     }
 
-    fn perform(&mut self, device: usize, output: Output) {
+    fn perform(&mut self, replica_id: usize, output: Output) {
         match output {
-            Output::Send { message, .. } => self.send(device, &message),
-            Output::Multicast { packets, .. } => self.send(device, &packets.concat()),
-            Output::Persist { token, .. } => self.step(device, Input::Durable { token }),
+            Output::Send { message, .. } => self.send(replica_id, &message),
+            Output::Multicast { packets, .. } => self.send(replica_id, &packets.concat()),
+            Output::Persist { token, .. } => self.step(replica_id, Input::Durable { token }),
             Output::Execute {
                 ticket, stamped, ..
-            } => self.begun[device].push((ticket, stamped.unwrap().mode)),
-            Output::Directory(proposal) if device == 0 || !self.is_cut => {
+            } => self.begun[replica_id].push((ticket, stamped.unwrap().mode)),
+            Output::Directory(proposal) if replica_id == 0 || !self.is_cut => {
                 if let Some(group) = self.group.after(&proposal) {
-                    self.step(device, Input::Group(&group));
+                    self.step(replica_id, Input::Group(&group));
                     self.group = group;
                 }
             }

@@ -3,22 +3,25 @@
 use super::at;
 use crate::protocol::executive::{self, Configuration, Recovered};
 use crate::protocol::multicast::{Config, Group, Logical, Member, Message, Storage};
-use crate::protocol::{Bytes, Device, Input, Output, Protocol, Request, RequestId};
+use crate::protocol::{Bytes, Input, Output, Protocol, ReplicaId, Request, RequestId};
 use crate::wire::Wire;
 use std::collections::{BTreeSet, VecDeque};
 
-pub(super) fn config(device: u16) -> Config {
-    let member = |device| Member {
-        device: Device(device),
+pub(super) fn config(replica_id: u16) -> Config {
+    let member = |replica_id| Member {
+        replica_id: ReplicaId(replica_id),
         incarnation: 1,
     };
     Config {
-        me: member(device),
+        me: member(replica_id),
         group: Group::new(vec![member(0), member(1)]),
         build: 7,
         storage: Storage::Whole,
         receive_packets: 100,
-        limits: executive::Config::new(Device(0), Configuration::new(vec![Device(0)]).unwrap()),
+        limits: executive::Config::new(
+            ReplicaId(0),
+            Configuration::new(vec![ReplicaId(0)]).unwrap(),
+        ),
     }
 }
 
@@ -35,7 +38,7 @@ fn damaged(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
 
 /// Two members and a spare that joins them.
 struct Three {
-    devices: [Logical; 3],
+    replica_ids: [Logical; 3],
     group: Group,
     outputs: VecDeque<(u16, Output)>,
     millis: u64,
@@ -45,14 +48,14 @@ struct Three {
 }
 
 impl Three {
-    fn step(&mut self, device: u16, input: Input<'_>) {
+    fn step(&mut self, replica_id: u16, input: Input<'_>) {
         let mut out = Vec::new();
-        self.devices[usize::from(device)].step(input, at(self.millis), &mut out);
+        self.replica_ids[usize::from(replica_id)].step(input, at(self.millis), &mut out);
         self.outputs
-            .extend(out.into_iter().map(|output| (device, output)));
+            .extend(out.into_iter().map(|output| (replica_id, output)));
     }
 
-    fn arrive(&mut self, from: u16, to: Device, message: &[u8]) {
+    fn arrive(&mut self, from: u16, to: ReplicaId, message: &[u8]) {
         let again: Vec<u8> = Message::all(message)
             .unwrap()
             .iter()
@@ -60,9 +63,9 @@ impl Three {
             .collect();
         assert_eq!(again, message);
         self.tags.insert(message[0]);
-        let from = Device(from);
+        let from = ReplicaId(from);
         for message in damaged(message) {
-            let mut copy = self.devices[usize::from(to.0)].clone();
+            let mut copy = self.replica_ids[usize::from(to.0)].clone();
             copy.step(
                 Input::Message {
                     from,
@@ -76,19 +79,19 @@ impl Three {
         self.step(to.0, Input::Message { from, message });
     }
 
-    fn perform(&mut self, device: u16, output: Output) {
+    fn perform(&mut self, replica_id: u16, output: Output) {
         match output {
-            Output::Send { to, message } => self.arrive(device, to, &message),
+            Output::Send { to, message } => self.arrive(replica_id, to, &message),
             Output::Multicast { to, packets } => to
                 .into_iter()
-                .for_each(|to| self.arrive(device, to, &packets.concat())),
+                .for_each(|to| self.arrive(replica_id, to, &packets.concat())),
             Output::Persist { token, records } => {
-                self.records[usize::from(device)].extend(records);
-                self.step(device, Input::Durable { token });
+                self.records[usize::from(replica_id)].extend(records);
+                self.step(replica_id, Input::Durable { token });
             }
             Output::Directory(proposal) => {
                 if let Some(group) = self.group.after(&proposal) {
-                    self.step(device, Input::Group(&group));
+                    self.step(replica_id, Input::Group(&group));
                     self.group = group;
                 }
             }
@@ -99,11 +102,11 @@ impl Three {
 
 #[test]
 fn what_is_damaged_is_taken_or_refused_without_a_panic() {
-    let start = |device, stored: &Recovered| {
-        Logical::recover(config(device), 1, at(0), stored, &mut Vec::new())
+    let start = |replica_id, stored: &Recovered| {
+        Logical::recover(config(replica_id), 1, at(0), stored, &mut Vec::new())
     };
     let mut three = Three {
-        devices: [0, 1, 2].map(|device| start(device, &Recovered::default()).unwrap()),
+        replica_ids: [0, 1, 2].map(|replica_id| start(replica_id, &Recovered::default()).unwrap()),
         group: config(0).group,
         outputs: VecDeque::new(),
         millis: 0,
@@ -123,33 +126,33 @@ fn what_is_damaged_is_taken_or_refused_without_a_panic() {
                 call: [1, 2].into(),
             }),
         );
-        for device in 0..3 {
+        for replica_id in 0..3 {
             three.step(
-                device,
+                replica_id,
                 Input::Members {
-                    devices: [0, 1, 2].map(Device).into(),
+                    replica_ids: [0, 1, 2].map(ReplicaId).into(),
                 },
             );
-            three.step(device, Input::Tick);
+            three.step(replica_id, Input::Tick);
         }
-        while let Some((device, output)) = three.outputs.pop_front() {
-            three.perform(device, output);
+        while let Some((replica_id, output)) = three.outputs.pop_front() {
+            three.perform(replica_id, output);
         }
         three.millis += 50;
     }
     assert_eq!(three.group.active.members.len(), 3);
     assert!(three.tags.len() >= 6, "{:?}", three.tags);
-    for (records, device) in three.records.iter().zip(0..) {
+    for (records, replica_id) in three.records.iter().zip(0..) {
         let mut stored = Recovered::default();
         for record in records {
             for bytes in damaged(record) {
                 let is_cut = bytes.len() < record.len();
                 stored.records.push(bytes.into());
-                assert!(start(device, &stored).is_err() || !is_cut);
+                assert!(start(replica_id, &stored).is_err() || !is_cut);
                 stored.records.pop();
             }
             stored.records.push(Bytes::clone(record));
         }
-        assert_eq!(start(device, &stored).unwrap().status().issued.0, 4);
+        assert_eq!(start(replica_id, &stored).unwrap().status().issued.0, 4);
     }
 }

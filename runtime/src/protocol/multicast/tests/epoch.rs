@@ -3,12 +3,12 @@
 use super::at;
 use crate::protocol::multicast::epoch::Epochs;
 use crate::protocol::multicast::{Group, Heartbeat, Mark, Member, Proposal};
-use crate::protocol::{Device, Number};
+use crate::protocol::{Number, ReplicaId};
 use crate::wire::Wire;
 
-fn member(device: u16) -> Member {
+fn member(replica_id: u16) -> Member {
     Member {
-        device: Device(device),
+        replica_id: ReplicaId(replica_id),
         incarnation: 1,
     }
 }
@@ -17,17 +17,17 @@ fn first() -> Group {
     Group::new(vec![member(0), member(1)])
 }
 
-fn renew(latest: u64, holds: u64, devices: &[u16]) -> Proposal {
+fn renew(latest: u64, holds: u64, replica_ids: &[u16]) -> Proposal {
     Proposal::Renew {
         latest,
         holds,
-        members: devices.iter().copied().map(member).collect(),
+        members: replica_ids.iter().copied().map(member).collect(),
     }
 }
 
-fn healthy(device: u16) -> Heartbeat {
+fn healthy(replica_id: u16) -> Heartbeat {
     Heartbeat {
-        member: member(device),
+        member: member(replica_id),
         group: first(),
         build: 7,
         holds: 1,
@@ -43,27 +43,27 @@ fn healthy(device: u16) -> Heartbeat {
         stops: false,
         execution: (Number(1), 0),
         is_suspended: false,
-        hears: [0, 1, 2].map(Device).into(),
+        hears: [0, 1, 2].map(ReplicaId).into(),
     }
 }
 
-fn restarted(device: u16, length: u64) -> Heartbeat {
+fn restarted(replica_id: u16, length: u64) -> Heartbeat {
     let member = Member {
         incarnation: 2,
-        ..member(device)
+        ..member(replica_id)
     };
     Heartbeat {
         member,
         length: Number(length),
-        ..healthy(device)
+        ..healthy(replica_id)
     }
 }
 
 /// The members that a device proposes when it has heard these others, and no more, for so long.
 fn proposed(own: &Heartbeat, others: &[Heartbeat], millis: u64) -> Option<Vec<u16>> {
     let mut epochs = Epochs::new(own.group.clone(), at(0));
-    epochs.wanted = [0, 1, 2].map(Device).into();
-    epochs.reachable = Some(others.iter().map(|other| other.member.device).collect());
+    epochs.wanted = [0, 1, 2].map(ReplicaId).into();
+    epochs.reachable = Some(others.iter().map(|other| other.member.replica_id).collect());
     epochs.beat(own, at(0));
     others
         .iter()
@@ -72,7 +72,13 @@ fn proposed(own: &Heartbeat, others: &[Heartbeat], millis: u64) -> Option<Vec<u1
         .group
         .after(&epochs.proposal(own, |_| false, at(millis))?)
         .unwrap();
-    Some(group.latest().devices().map(|device| device.0).collect())
+    Some(
+        group
+            .latest()
+            .replica_ids()
+            .map(|replica_id| replica_id.0)
+            .collect(),
+    )
 }
 
 #[test]
@@ -130,7 +136,7 @@ fn a_spare_enters_if_it_is_level_of_the_same_build_and_hears_all() {
     assert_eq!(with(|_| ()), Some(vec![0, 1, 2]));
     assert_eq!(with(|spare| spare.mark.number = Number(4)), None);
     assert_eq!(with(|spare| spare.build = 8), None);
-    assert_eq!(with(|spare| spare.hears = vec![Device(0)]), None);
+    assert_eq!(with(|spare| spare.hears = vec![ReplicaId(0)]), None);
 }
 
 #[test]

@@ -1,16 +1,16 @@
 //! When a message is delivered, and when an epoch is confirmed.
 
 use super::stamp;
-use crate::protocol::Device;
+use crate::protocol::ReplicaId;
 use crate::protocol::multicast::Stamp;
 use crate::protocol::multicast::order::Order;
 
 fn three() -> [Order; 3] {
-    [0, 1, 2].map(|me| Order::new(me, &[0, 1, 2].map(Device), Stamp::ZERO))
+    [0, 1, 2].map(|me| Order::new(me, &[0, 1, 2].map(ReplicaId), Stamp::ZERO))
 }
 
 fn hold(order: &mut Order, stamp: Stamp) {
-    let source = usize::from(stamp.device.0);
+    let source = usize::from(stamp.replica_id.0);
     let count = order.receive(source, stamp).unwrap();
     order.hold(source, count);
 }
@@ -33,7 +33,7 @@ fn what_all_hold_waits_for_a_smaller_stamp_that_was_sent() {
     all.iter_mut().for_each(|one| hold(one, b));
     all[..2].iter_mut().for_each(|one| hold(one, a));
     assert_eq!(exchange(&mut all), [[]; 3]);
-    assert!(all[2].awaited().eq([Device(0)]));
+    assert!(all[2].awaited().eq([ReplicaId(0)]));
     hold(&mut all[2], a);
     assert_eq!(exchange(&mut all), [[a, b]; 3]);
     assert_eq!(all[2].stamp(), stamp(2, 2));
@@ -65,7 +65,7 @@ fn a_round_is_confirmed_by_all_and_a_late_acknowledgement_takes_nothing_back() {
 
 #[test]
 fn stamps_go_on_from_the_cut_and_others_are_refused() {
-    let mut order = Order::new(0, &[Device(0), Device(1)], stamp(7, 0));
+    let mut order = Order::new(0, &[ReplicaId(0), ReplicaId(1)], stamp(7, 0));
     assert_eq!(order.receive(1, stamp(7, 1)), None);
     assert_eq!(order.receive(1, stamp(8, 0)), None);
     assert_eq!(order.stamp(), stamp(8, 0));

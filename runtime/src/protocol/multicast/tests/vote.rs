@@ -7,7 +7,7 @@ use crate::protocol::multicast::snapshot::Executed;
 use crate::protocol::multicast::vote::Vote;
 use crate::protocol::multicast::{Batch, Draw, Mark, Rules};
 use crate::protocol::{
-    Bytes, Device, Execution, Mode, Number, Output, Refusal, Request, RequestId, Step, Ticket,
+    Bytes, Execution, Mode, Number, Output, Refusal, ReplicaId, Request, RequestId, Step, Ticket,
     Verdict,
 };
 use std::sync::Arc;
@@ -61,7 +61,10 @@ fn deliver_as(vote: &mut Vote, rules: Rules, sequences: &[u64], draw: Option<Dra
 }
 
 fn end_first(vote: &mut Vote) -> Vec<Output> {
-    let limits = Config::new(Device(0), Configuration::new(vec![Device(0)]).unwrap());
+    let limits = Config::new(
+        ReplicaId(0),
+        Configuration::new(vec![ReplicaId(0)]).unwrap(),
+    );
     let execution = Execution {
         delta: [1].into(),
         reply: [2].into(),
@@ -86,7 +89,7 @@ fn a_copy_is_not_executed_and_a_request_before_its_turn_is_passed_over() {
     else {
         panic!("one execution begins");
     };
-    assert_eq!((stamped.now, stamped.device), (at(40), Device(1)));
+    assert_eq!((stamped.now, stamped.replica_id), (at(40), ReplicaId(1)));
     let expected = [
         Output::Settle,
         Output::Reply {
@@ -143,13 +146,14 @@ fn a_difference_is_a_doubt_until_a_majority_agrees() {
         number: Number(1),
         hash,
     };
-    let doubts = |hashes: &Hashes, members| hashes.is_in_doubt(Device(0), (0..members).map(Device));
+    let doubts =
+        |hashes: &Hashes, members| hashes.is_in_doubt(ReplicaId(0), (0..members).map(ReplicaId));
     let mut hashes = Hashes::new(Mark::default());
-    hashes.heard(Device(1), mark(6));
+    hashes.heard(ReplicaId(1), mark(6));
     assert!(!doubts(&hashes, 3));
     hashes.push(mark(5));
     assert!(doubts(&hashes, 3));
-    hashes.heard(Device(2), mark(5));
+    hashes.heard(ReplicaId(2), mark(5));
     assert!(!doubts(&hashes, 3) && doubts(&hashes, 2));
 }
 

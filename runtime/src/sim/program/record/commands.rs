@@ -73,7 +73,7 @@ impl Commands {
         let from = format!("request {number} of {}", short(session));
         match &entry.what {
             What::Members(configuration) => {
-                let hosts = configuration.devices().iter();
+                let hosts = configuration.replica_ids().iter();
                 let hosts: Vec<String> = hosts.map(ToString::to_string).collect();
                 format!("from now on the devices are {}", hosts.join(", "))
             }

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cmsl_runtime::protocol::multicast::{Batch, Logical};
-use cmsl_runtime::protocol::{Device, Number};
+use cmsl_runtime::protocol::{Number, ReplicaId};
 
 /// The property, with the batch that was first delivered under each number.
 #[derive(Default)]
 pub struct Deliveries {
     batches: Vec<Arc<Batch>>,
     /// Up to where each replica was looked at since it opened.
-    seen: BTreeMap<Device, Number>,
+    seen: BTreeMap<ReplicaId, Number>,
 }
 
 impl Deliveries {
@@ -21,13 +21,17 @@ impl Deliveries {
         Number(self.batches.len() as u64)
     }
 
-    pub(super) fn closed(&mut self, device: Device) {
-        self.seen.remove(&device);
+    pub(super) fn closed(&mut self, replica_id: ReplicaId) {
+        self.seen.remove(&replica_id);
     }
 
     /// What a device has delivered since the last look, in order.
-    pub(super) fn news(&self, device: Device, logical: &Logical) -> Vec<(Number, Arc<Batch>)> {
-        let seen = self.seen.get(&device).copied().unwrap_or_default();
+    pub(super) fn news(
+        &self,
+        replica_id: ReplicaId,
+        logical: &Logical,
+    ) -> Vec<(Number, Arc<Batch>)> {
+        let seen = self.seen.get(&replica_id).copied().unwrap_or_default();
         let news = logical.history().take_while(|(number, _)| *number > seen);
         let mut news: Vec<_> = news
             .map(|(number, batch)| (number, Arc::clone(batch)))
@@ -38,11 +42,11 @@ impl Deliveries {
 
     pub(super) fn delivered(
         &mut self,
-        device: Device,
+        replica_id: ReplicaId,
         number: Number,
         batch: &Arc<Batch>,
     ) -> Result<(), String> {
-        self.seen.insert(device, number);
+        self.seen.insert(replica_id, number);
         let wrong = match (self.batches.get(number.0 as usize - 1), self.batches.last()) {
             (Some(first), _) if first == batch => return Ok(()),
             (Some(first), _) => format!("which is {} elsewhere", first.stamp),
@@ -54,7 +58,7 @@ impl Deliveries {
             }
         };
         Err(format!(
-            "device {device} delivered {} as {number}, {wrong}",
+            "device {replica_id} delivered {} as {number}, {wrong}",
             batch.stamp
         ))
     }

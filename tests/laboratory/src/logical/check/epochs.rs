@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cmsl_runtime::protocol::Device;
+use cmsl_runtime::protocol::ReplicaId;
 use cmsl_runtime::protocol::multicast::{Epoch, Group, Message};
 
 /// The property.
@@ -13,10 +13,10 @@ pub struct Epochs {
     /// All that became active.
     active: BTreeMap<u64, Epoch>,
     /// Who has said that it has the cut of which epoch.
-    installed: BTreeSet<(u64, Device)>,
+    installed: BTreeSet<(u64, ReplicaId)>,
     /// The last epoch in which each device spoke, and the last in which it may speak no more.
-    spoke: BTreeMap<Device, u64>,
-    sealed: BTreeMap<Device, u64>,
+    spoke: BTreeMap<ReplicaId, u64>,
+    sealed: BTreeMap<ReplicaId, u64>,
 }
 
 impl Epochs {
@@ -39,7 +39,7 @@ impl Epochs {
     pub(super) fn decided(&mut self, group: &Group) -> Result<(), String> {
         let before = std::mem::replace(&mut self.group, group.clone());
         let number = group.latest().number;
-        if let Some(donor) = group.latest().devices().next()
+        if let Some(donor) = group.latest().replica_ids().next()
             && before.active.place(donor).is_none()
         {
             return Err(format!(
@@ -57,25 +57,28 @@ impl Epochs {
             return Ok(());
         }
         self.active.insert(number, group.active.clone());
-        let lacks = |device: &Device| !self.installed.contains(&(number, *device));
-        match group.active.devices().skip(1).find(lacks) {
-            Some(device) => Err(format!(
-                "epoch {number} is active, and device {device} lacks its cut"
+        let lacks = |replica_id: &ReplicaId| !self.installed.contains(&(number, *replica_id));
+        match group.active.replica_ids().skip(1).find(lacks) {
+            Some(replica_id) => Err(format!(
+                "epoch {number} is active, and device {replica_id} lacks its cut"
             )),
             None => Ok(()),
         }
     }
 
-    pub(super) fn closed(&mut self, device: Device) {
-        self.seal(device, self.spoke.get(&device).copied().unwrap_or(0));
+    pub(super) fn closed(&mut self, replica_id: ReplicaId) {
+        self.seal(
+            replica_id,
+            self.spoke.get(&replica_id).copied().unwrap_or(0),
+        );
     }
 
-    fn seal(&mut self, device: Device, epoch: u64) {
-        let sealed = self.sealed.entry(device).or_default();
+    fn seal(&mut self, replica_id: ReplicaId, epoch: u64) {
+        let sealed = self.sealed.entry(replica_id).or_default();
         *sealed = epoch.max(*sealed);
     }
 
-    pub(super) fn sent(&mut self, from: Device, message: &Message) -> Result<(), String> {
+    pub(super) fn sent(&mut self, from: ReplicaId, message: &Message) -> Result<(), String> {
         match message {
             Message::Installed(epoch) => drop(self.installed.insert((*epoch, from))),
             Message::Install(install) => self.seal(from, install.epoch - 1),

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use cmsl_runtime::protocol::multicast::{Ack, Batch, Epoch, Record, Storage, Traffic};
-use cmsl_runtime::protocol::{Bytes, Device, Token};
+use cmsl_runtime::protocol::{Bytes, ReplicaId, Token};
 use cmsl_runtime::wire::{Reader, Wire};
 
 /// The property.
@@ -16,10 +16,10 @@ pub struct Holds {
     /// By epoch and place.
     sources: BTreeMap<(u64, usize), Source>,
     /// The last one of each member in each epoch.
-    acks: BTreeMap<(u64, Device), Ack>,
+    acks: BTreeMap<(u64, ReplicaId), Ack>,
     /// The batches on their way to each disk, and those that have got there.
-    writing: BTreeMap<Device, VecDeque<(Token, u64)>>,
-    stored: BTreeSet<(Device, u64)>,
+    writing: BTreeMap<ReplicaId, VecDeque<(Token, u64)>>,
+    stored: BTreeSet<(ReplicaId, u64)>,
 }
 
 /// What a member has sent in an epoch.
@@ -39,11 +39,11 @@ impl Holds {
         }
     }
 
-    pub(super) fn written(&mut self, device: Device, token: Token, records: &[Bytes]) {
+    pub(super) fn written(&mut self, replica_id: ReplicaId, token: Token, records: &[Bytes]) {
         for record in records {
             if let Ok(Record::Held(batch) | Record::Cut(batch)) = Reader::new(record).value() {
                 self.writing
-                    .entry(device)
+                    .entry(replica_id)
                     .or_default()
                     .push_back((token, batch.seed));
             }
@@ -51,24 +51,24 @@ impl Holds {
     }
 
     /// The writes of a device up to this one are on its disk.
-    pub fn durable(&mut self, device: Device, token: Token) {
-        let writing = self.writing.entry(device).or_default();
+    pub fn durable(&mut self, replica_id: ReplicaId, token: Token) {
+        let writing = self.writing.entry(replica_id).or_default();
         while let Some((_, batch)) = writing.pop_front_if(|(written, _)| *written <= token) {
-            self.stored.insert((device, batch));
+            self.stored.insert((replica_id, batch));
         }
     }
 
-    pub(super) fn closed(&mut self, device: Device) {
-        self.writing.remove(&device);
+    pub(super) fn closed(&mut self, replica_id: ReplicaId) {
+        self.writing.remove(&replica_id);
     }
 
-    fn is_unwritten(&self, device: Device, batch: u64) -> bool {
-        self.has_disks && !self.stored.contains(&(device, batch))
+    fn is_unwritten(&self, replica_id: ReplicaId, batch: u64) -> bool {
+        self.has_disks && !self.stored.contains(&(replica_id, batch))
     }
 
     pub(super) fn sent(
         &mut self,
-        from: Device,
+        from: ReplicaId,
         epoch: u64,
         traffic: Traffic,
     ) -> Result<(), String> {
@@ -92,7 +92,7 @@ impl Holds {
         }
     }
 
-    fn acknowledged(&mut self, from: Device, epoch: u64, ack: Ack) -> Result<(), String> {
+    fn acknowledged(&mut self, from: ReplicaId, epoch: u64, ack: Ack) -> Result<(), String> {
         fn numbers(ack: &Ack) -> impl Iterator<Item = &u64> {
             ack.holds.iter().chain(&ack.asked).chain([&ack.sent])
         }
@@ -124,26 +124,26 @@ impl Holds {
     /// A device is the first to deliver a batch: one of this epoch, or of its cut.
     pub(super) fn delivered(
         &self,
-        device: Device,
+        replica_id: ReplicaId,
         epoch: &Epoch,
         batch: &Batch,
     ) -> Result<(), String> {
-        let sent = epoch.place(batch.stamp.device).and_then(|place| {
+        let sent = epoch.place(batch.stamp.replica_id).and_then(|place| {
             let batches = &self.sources.get(&(epoch.number, place))?.batches;
             Some((
                 place,
                 batches.iter().rposition(|seed| *seed == batch.seed)? as u64,
             ))
         });
-        let lacks = |member: &Device| {
+        let lacks = |member: &ReplicaId| {
             let ack = self.acks.get(&(epoch.number, *member));
             let has_said =
                 |(place, before): (usize, u64)| ack.is_some_and(|ack| ack.holds[place] > before);
             !sent.is_none_or(has_said) || self.is_unwritten(*member, batch.seed)
         };
-        match epoch.devices().find(lacks) {
+        match epoch.replica_ids().find(lacks) {
             Some(member) => Err(format!(
-                "device {device} delivered {}, which {member} does not hold",
+                "device {replica_id} delivered {}, which {member} does not hold",
                 batch.stamp
             )),
             None => Ok(()),

@@ -10,11 +10,11 @@ use cmsl_runtime::protocol::executive::{
     Ballot, Command, CommandId, Config, Configuration, Executive, Frontier, Message,
 };
 use cmsl_runtime::protocol::{
-    Bytes, Device, Input, Number, Output, Protocol, Request, RequestId, Role,
+    Bytes, Input, Number, Output, Protocol, ReplicaId, Request, RequestId, Role,
 };
 use cmsl_runtime::wire::Wire;
 
-use super::DEVICES;
+use super::REPLICAS;
 use crate::disk::Disk;
 use crate::replica::Replica;
 
@@ -93,9 +93,11 @@ pub struct Look {
 const NOW: Time = Time::from_nanos(1);
 
 fn config(index: usize) -> Config {
-    let devices = (0..DEVICES).map(|device| Device(device as u16)).collect();
-    let configuration = Configuration::new(devices).expect("there are devices");
-    let mut config = Config::new(Device(index as u16), configuration);
+    let replica_ids = (0..REPLICAS)
+        .map(|replica_id| ReplicaId(replica_id as u16))
+        .collect();
+    let configuration = Configuration::new(replica_ids).expect("there are devices");
+    let mut config = Config::new(ReplicaId(index as u16), configuration);
     config.heartbeat = Duration::ZERO;
     config.election_min = Duration::ZERO;
     config.election_max = Duration::ZERO;
@@ -125,7 +127,7 @@ impl Node {
         let before = self.last_issued();
         let mut given = match event {
             Event::Message(_) => envelope.map_or(Vec::new(), |envelope| {
-                let (from, message) = (Device(envelope.from as u16), &envelope.message);
+                let (from, message) = (ReplicaId(envelope.from as u16), &envelope.message);
                 self.step(Input::Message { from, message })
             }),
             Event::Request(client) => self.step(Input::Request(Request {
@@ -138,14 +140,14 @@ impl Node {
             })),
             Event::Stand => {
                 self.ballots += 1;
-                self.ask(|device, out| device.stand_now(out))
+                self.ask(|replica_id, out| replica_id.stand_now(out))
             }
             Event::Restart => {
                 self.judged.issued.clear();
                 self.replica.start(config(self.index), 0, NOW)
             }
         };
-        given.extend(self.ask(|device, out| device.forget_incidentals(out)));
+        given.extend(self.ask(|replica_id, out| replica_id.forget_incidentals(out)));
         self.note_votes();
         let mut sent = Vec::new();
         let mut answered = Vec::new();
@@ -172,26 +174,26 @@ impl Node {
     /// Has the device do something that is no event of the protocol.
     fn ask(&mut self, act: impl FnOnce(&mut Executive, &mut Vec<Output>)) -> Vec<Output> {
         let mut out = Vec::new();
-        if let Some(device) = &mut self.replica.device {
-            act(device, &mut out);
+        if let Some(replica_id) = &mut self.replica.replica_id {
+            act(replica_id, &mut out);
         }
         self.replica.perform_all(out, NOW, self.index as u64)
     }
 
     fn last_issued(&self) -> Number {
-        let device = self.replica.device.as_ref();
-        device.map_or(Number(0), |device| device.last_issued())
+        let replica_id = self.replica.replica_id.as_ref();
+        replica_id.map_or(Number(0), |replica_id| replica_id.last_issued())
     }
 
     fn role(&self) -> Option<Role> {
-        let device = self.replica.device.as_ref();
-        device.map(|device| device.status().role)
+        let replica_id = self.replica.replica_id.as_ref();
+        replica_id.map(|replica_id| replica_id.status().role)
     }
 
     /// Remembers the votes that were written at this event.
     fn note_votes(&mut self) {
         for (number, (ballot, id)) in self.replica.disk.votes() {
-            if ballot.device == Device(self.index as u16) && id.ballot != ballot {
+            if ballot.replica_id == ReplicaId(self.index as u16) && id.ballot != ballot {
                 let number = number.0 as usize;
                 self.judged.proposed_again = self.judged.proposed_again.max(number);
             }
@@ -257,8 +259,11 @@ impl Node {
     }
 
     fn issue(&mut self, number: Number) {
-        let device = self.replica.device.as_ref();
-        let Some(command) = device.and_then(|device| device.issued(number)).cloned() else {
+        let replica_id = self.replica.replica_id.as_ref();
+        let Some(command) = replica_id
+            .and_then(|replica_id| replica_id.issued(number))
+            .cloned()
+        else {
             self.breaks(DEPENDENCE, format!("{number} was issued after a gap"));
             return;
         };
@@ -302,17 +307,17 @@ impl Node {
     }
 
     fn breaks(&mut self, which: usize, what: String) {
-        let device = self.index;
+        let replica_id = self.index;
         self.judged
             .broken
-            .get_or_insert((BROKEN[which], format!("device {device}: {what}")));
+            .get_or_insert((BROKEN[which], format!("device {replica_id}: {what}")));
     }
 
     /// What a heartbeat would tell the others of a newly issued command.
     fn tell_frontier(&mut self, before: Number, sent: &mut Vec<Envelope>) {
         let number = self.last_issued();
-        let device = self.replica.device.as_ref();
-        let command = device.and_then(|device| device.issued(number));
+        let replica_id = self.replica.replica_id.as_ref();
+        let command = replica_id.and_then(|replica_id| replica_id.issued(number));
         let Some(command) = command.filter(|_| number > before) else {
             return;
         };
@@ -322,7 +327,7 @@ impl Node {
         };
         let message = Bytes::from(message.to_bytes());
         sent.extend(
-            (0..DEVICES)
+            (0..REPLICAS)
                 .filter(|to| *to != self.index)
                 .map(|to| Envelope {
                     from: self.index,
