@@ -58,7 +58,7 @@ pub struct ReplicaState {
     /// The class of the server.
     pub class: String,
     /// The number of the last issued command that the state contains.
-    pub issued: u64,
+    pub committed: u64,
     /// The canonical hash of the state.
     pub state_hash: [u8; 32],
     /// The snapshot, as `Service::snapshot` made it.

@@ -73,7 +73,7 @@ pub enum ToKernel {
         /// Of which server.
         server: ServerId,
         /// The state after that command; of no matter for the first piece.
-        issued: u64,
+        committed: u64,
         /// Where the piece begins.
         offset: u64,
     },

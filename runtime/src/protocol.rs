@@ -413,7 +413,7 @@ pub enum Output {
     Settle,
     /// All executions and applications of the commands up to this one are settled: the sequence of
     /// these outputs counts 1, 2, 3, … at every replica.
-    Issued {
+    Committed {
         /// Its number.
         number: Number,
     },
@@ -495,8 +495,8 @@ pub struct Status {
     /// The highest ballot that it promised: its round.
     pub round: u64,
     /// Number of the last command that it knows issued.
-    pub issued: Number,
-    /// Number of the last command that it has voted for, or `issued` if that is higher.
+    pub committed: Number,
+    /// Number of the last command that it has voted for, or `committed` if that is higher.
     pub voted: Number,
     /// How many commands others have said to be issued that it does not have.
     pub behind: u64,

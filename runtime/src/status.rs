@@ -39,7 +39,7 @@ pub struct ReplicaStatus {
     /// The round of the highest ballot that it promised.
     pub ballot: u64,
     /// The number of its last issued command.
-    pub issued: u64,
+    pub committed: u64,
     /// How often the leader changed since this replica started, the first election left out.
     pub leader_changes: u64,
     /// How often its log was made durable since this replica started: one sync can cover many
@@ -222,7 +222,7 @@ pub struct ServerView {
     /// The replica that leads, if any is known to.
     pub leader: Option<HostId>,
     /// The highest issued number among the reachable replicas.
-    pub issued: u64,
+    pub committed: u64,
     /// Whether calls are answered.
     pub availability: Availability,
     /// How many more of its hosts may fail without interrupting it.

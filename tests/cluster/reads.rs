@@ -16,7 +16,7 @@ fn reading_gives_no_command_with_one_replica_or_three() {
         let server = client.create(&ledger(replicas)).unwrap()[0];
         append(&mut client, server, 7);
         let replicas = usize::try_from(replicas).unwrap();
-        let issued = cluster.converged(server, replicas);
+        let committed = cluster.converged(server, replicas);
         for _ in 0..50 {
             assert_eq!(all(&mut client, server), [7]);
         }
@@ -24,7 +24,7 @@ fn reading_gives_no_command_with_one_replica_or_three() {
         for ticket in tickets {
             assert_eq!(client.reply(ticket).unwrap().body[..], 1_u64.to_bytes());
         }
-        assert_eq!(cluster.converged(server, replicas), issued);
+        assert_eq!(cluster.converged(server, replicas), committed);
     }
 }
 
@@ -59,13 +59,13 @@ fn a_change_that_claims_to_read_is_made_once_and_as_a_command() {
     let cluster = Cluster::start(3);
     let mut client = cluster.client();
     let server = client.create(&ledger(3)).unwrap()[0];
-    let issued = cluster.converged(server, 3);
+    let committed = cluster.converged(server, 3);
     for count in 1..=5_u64 {
         let reply = call(&mut client, server, APPEND_UNNOTICED, &count.to_le_bytes());
         assert_eq!(reply.unwrap().body[..], count.to_bytes());
     }
     assert_eq!(all(&mut client, server), [1, 2, 3, 4, 5]);
-    assert_eq!(cluster.converged(server, 3), issued + 5);
+    assert_eq!(cluster.converged(server, 3), committed + 5);
 }
 
 #[test]

@@ -52,7 +52,7 @@ fn begin_messages(cluster: &Cluster) -> Vec<TcpStream> {
 fn ask_without_end(cluster: &Cluster, server: ServerId) -> Vec<TcpStream> {
     let question = ToKernel::ReplicaState {
         server,
-        issued: 0,
+        committed: 0,
         offset: 0,
     };
     let question = frame_with(FROM_CLIENT, |to| question.write(to)).unwrap();

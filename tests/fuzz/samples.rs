@@ -151,7 +151,7 @@ fn messages() -> Vec<Message> {
         },
         Message::BallotInfo {
             ballot,
-            issued: vec![command(3), command(4)],
+            committed: vec![command(3), command(4)],
             votes: vec![vote(5), vote(6)],
             frontier,
         },
@@ -222,7 +222,7 @@ fn peers() -> Vec<Vec<u8>> {
     });
     let state = encoded(ToPeer::State(Box::new(StateMark {
         server: ServerId(3),
-        issued: 1000,
+        committed: 1000,
         program: "96d98a9a12ee5c66".to_owned(),
         digest: Digest {
             hash: [8; 32],
@@ -271,7 +271,7 @@ fn questions(call: &[u8]) -> [ToKernel; 6] {
         ToKernel::Status,
         ToKernel::ReplicaState {
             server: ServerId(3),
-            issued: 5,
+            committed: 5,
             offset: 1 << 20,
         },
         ToKernel::Backup {
@@ -320,7 +320,7 @@ fn clients() -> Vec<Vec<u8>> {
             server: ServerId(3),
             state: Some(StateHere {
                 class: "store".to_owned(),
-                issued: 5,
+                committed: 5,
                 hash: [8; 32],
                 total: 5,
                 offset: 0,
@@ -487,7 +487,7 @@ fn recovery() -> Vec<Vec<u8>> {
         Record::Learnt(command(1)),
         Record::Voted(vote(2)),
         Record::Voted(vote(3)),
-        Record::Issued(id(2)),
+        Record::Committed(id(2)),
         Record::Promised(ballot(302)),
     ];
     let pieces = records.iter().flat_map(|record| {

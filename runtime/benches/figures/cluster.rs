@@ -198,14 +198,14 @@ impl Cluster {
     }
 
     /// The highest issued number of the server, and the syncs of the log that was synced most.
-    pub fn issued_and_syncs(&self) -> Result<(u64, u64), String> {
+    pub fn committed_and_syncs(&self) -> Result<(u64, u64), String> {
         let server = self.view()?;
         let syncs = server
             .replicas
             .iter()
             .map(|(_, replica)| replica.syncs)
             .max();
-        Ok((server.issued, syncs.unwrap_or(0)))
+        Ok((server.committed, syncs.unwrap_or(0)))
     }
 
     /// Which kernel leads the server.
@@ -223,7 +223,7 @@ impl Cluster {
             let level = server
                 .replicas
                 .iter()
-                .all(|(_, replica)| replica.issued == server.issued);
+                .all(|(_, replica)| replica.committed == server.committed);
             (level && server.leader.is_some() && server.replicas.len() == NAMES.len()).then_some(())
         })
     }

@@ -68,9 +68,9 @@ pub fn durable(options: &Options, folder: &Path, report: &mut Report) -> Result<
     };
     let (mut calls, mut puts, mut shares) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..options.rounds {
-        let before = cluster.issued_and_syncs()?;
+        let before = cluster.committed_and_syncs()?;
         let load = cluster.load(Called::Change, CLIENTS, options.load)?;
-        let after = cluster.issued_and_syncs()?;
+        let after = cluster.committed_and_syncs()?;
         calls.push(load.calls_a_second);
         shares.push((after.0 - before.0) as f64 / (after.1 - before.1).max(1) as f64);
         report.line(&format!(

@@ -22,7 +22,7 @@ enum Said<T> {
 
 /// The state with its next piece, if that is what `next` is.
 fn continued(mut state: StateHere, next: StateHere) -> Option<StateHere> {
-    let fits = next.issued == state.issued
+    let fits = next.committed == state.committed
         && next.total == state.total
         && next.offset == state.piece.len() as u64
         && !next.piece.is_empty();
@@ -36,9 +36,9 @@ impl Client {
     /// # Errors
     /// `ServerFailed` when no replica shows it.
     pub fn replica_states(&mut self, server: ServerId) -> Result<Vec<ReplicaState>, CallError> {
-        let piece = |issued, offset| ToKernel::ReplicaState {
+        let piece = |committed, offset| ToKernel::ReplicaState {
             server,
-            issued,
+            committed,
             offset,
         };
         let mut begun: BTreeMap<HostId, StateHere> = BTreeMap::new();
@@ -63,9 +63,9 @@ impl Client {
             if length >= state.total {
                 return Said::Answer(Some(state));
             }
-            let issued = state.issued;
+            let committed = state.committed;
             begun.insert(host, state);
-            Said::Ask(piece(issued, length))
+            Said::Ask(piece(committed, length))
         });
         let states: Vec<ReplicaState> = found
             .into_iter()
@@ -75,7 +75,7 @@ impl Client {
                 Some(ReplicaState {
                     host,
                     class: state.class,
-                    issued: state.issued,
+                    committed: state.committed,
                     state_hash: state.hash,
                     snapshot: state.piece,
                 })

@@ -42,7 +42,7 @@ const LOOK_AFTER: Duration = Duration::from_millis(3);
 /// Lets the steps of one execution be issued.
 pub trait Gate: Send + Sync {
     /// Returns when the step is issued, with true; false if the execution is of no use any more.
-    fn issue(&self, step: Step) -> bool;
+    fn commit(&self, step: Step) -> bool;
 
     /// Whether the execution is of no use any more.
     fn is_closed(&self) -> bool;
@@ -437,7 +437,7 @@ impl Client {
             nested.renew_expired(&mut self.session);
         }
         if let Some(step) = nested.step()?
-            && !nested.gate.issue(step)
+            && !nested.gate.commit(step)
         {
             return Err(CallError::Stopped);
         }

@@ -120,7 +120,7 @@ pub struct Replica {
     /// The request that the machine is being handed, until its first outputs are distributed.
     arriving: Option<RequestId>,
     wake: Time,
-    issued: u64,
+    committed: u64,
     hashes: Hashes,
     volatile: bool,
     /// How often the store reported that something is durable.
@@ -193,7 +193,7 @@ impl Replica {
             also_waiting: BTreeMap::new(),
             arriving: None,
             wake: Time::NEVER,
-            issued: 0,
+            committed: 0,
             hashes: Hashes::default(),
             volatile,
             syncs: 0,
@@ -305,7 +305,7 @@ impl Replica {
 
     /// A new server's first leader sends it its constructor call.
     fn must_construct(&mut self) -> bool {
-        if self.issued > 0 || self.entry.id == ServerId::DIRECTORY {
+        if self.committed > 0 || self.entry.id == ServerId::DIRECTORY {
             return false;
         }
         let leads = self.machine.status().role == Role::Leading;
@@ -379,7 +379,7 @@ impl Replica {
         if self.turns_away(client, &request, around)? {
             return Ok(());
         }
-        let blank = self.issued == 0 && self.entry.id != ServerId::DIRECTORY;
+        let blank = self.committed == 0 && self.entry.id != ServerId::DIRECTORY;
         // One that is no member knows best where to ask, or that the state is lost.
         let is_spare = || self.entry.group.is_some() && self.machine.status().role != Role::Leading;
         if blank && !is_spare() && (id.is_read() || !self.constructing) {
@@ -508,7 +508,7 @@ impl Replica {
     pub(super) fn is_busy(&self) -> bool {
         let status = self.machine.status();
         let has_work =
-            self.service.is_none() || !self.waiting.is_empty() || self.issued < status.voted.0;
+            self.service.is_none() || !self.waiting.is_empty() || self.committed < status.voted.0;
         // Under `protocol logical`, a method goes on while the next epoch forms.
         let runs_on = self.entry.group.is_some() && self.service.is_none();
         runs_on || (has_work && status.role == Role::Leading && status.quorum_connected)

@@ -60,12 +60,12 @@ impl Wire for ToKernel {
             Self::Status => to.u8(LOOKS),
             Self::ReplicaState {
                 server,
-                issued,
+                committed,
                 offset,
             } => {
                 to.u8(3);
                 server.write(to);
-                to.u64(*issued);
+                to.u64(*committed);
                 to.u64(*offset);
             }
             Self::Backup {
@@ -94,7 +94,7 @@ impl Wire for ToKernel {
             2 => Ok(Self::Status),
             3 => Ok(Self::ReplicaState {
                 server: from.value()?,
-                issued: from.u64()?,
+                committed: from.u64()?,
                 offset: from.u64()?,
             }),
             4 => Ok(Self::Backup {

@@ -33,7 +33,7 @@ pub struct StateMark {
     /// The server.
     pub server: ServerId,
     /// The number of the command.
-    pub issued: u64,
+    pub committed: u64,
     /// The fingerprint of the program that has the state.
     pub program: String,
     /// The state.
@@ -60,14 +60,14 @@ impl Wire for StateMark {
     const BYTES_MIN: usize = 58;
     fn write(&self, to: &mut Writer) {
         self.server.write(to);
-        to.u64(self.issued);
+        to.u64(self.committed);
         to.str(&self.program);
         self.digest.write(to);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
             server: from.value()?,
-            issued: from.u64()?,
+            committed: from.u64()?,
             program: from.value()?,
             digest: from.value()?,
         })

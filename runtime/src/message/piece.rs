@@ -8,7 +8,7 @@ pub struct StateHere {
     /// The server's class.
     pub class: String,
     /// The number of the last issued command that it contains.
-    pub issued: u64,
+    pub committed: u64,
     /// The canonical hash.
     pub hash: [u8; 32],
     /// How long the snapshot is.
@@ -54,7 +54,7 @@ impl Wire for StateHere {
     const BYTES_MIN: usize = 58;
     fn write(&self, to: &mut Writer) {
         to.str(&self.class);
-        to.u64(self.issued);
+        to.u64(self.committed);
         to.raw(&self.hash);
         to.u64(self.total);
         to.u64(self.offset);
@@ -63,7 +63,7 @@ impl Wire for StateHere {
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
             class: from.str()?.to_owned(),
-            issued: from.u64()?,
+            committed: from.u64()?,
             hash: from.array()?,
             total: from.u64()?,
             offset: from.u64()?,

@@ -84,7 +84,7 @@ pub(super) fn run(program: &Program, look: &Look) -> Result<(), String> {
         println!(
             "{{\"host\":{},\"issued\":{},\"state_hash\":\"{}\",\"leader_changes\":{leader_changes},\"result\":{}}}",
             quoted(&state.host.name),
-            state.issued,
+            state.committed,
             hex(&state.state_hash),
             quoted(&result),
         );

@@ -131,9 +131,9 @@ const MARK: char = '\u{1}';
 /// Shows the run where it has stopped, and reads from stdin what comes next: `state`, or the number
 /// of a command.
 fn stop(moment: &Moment) -> u64 {
-    let issued = moment.issued.join("; ");
+    let committed = moment.committed.join("; ");
     println!("{MARK}at {}", moment.command);
-    println!("{:.6} s: {issued}", moment.at.as_secs_f64());
+    println!("{:.6} s: {committed}", moment.at.as_secs_f64());
     show(&moment.changed);
     loop {
         let mut line = String::new();

@@ -174,13 +174,13 @@ impl Executive {
 
     /// The last number that it knows issued.
     #[must_use]
-    pub fn last_issued(&self) -> Number {
+    pub fn last_committed(&self) -> Number {
         self.log.last().number
     }
 
     /// The command issued under a number, if it knows it and has not compacted it.
     #[must_use]
-    pub fn issued(&self, number: Number) -> Option<&Arc<Command>> {
+    pub fn committed(&self, number: Number) -> Option<&Arc<Command>> {
         self.log.command(number)
     }
 
@@ -252,12 +252,12 @@ impl Executive {
             }
             Message::BallotInfo {
                 ballot,
-                issued,
+                committed,
                 votes,
                 frontier,
             } => {
                 self.election.note_answer(from, ballot, Number(0));
-                self.handle_ballot_info(from, ballot, issued, votes, frontier, out);
+                self.handle_ballot_info(from, ballot, committed, votes, frontier, out);
             }
             Message::MyNextBallot { ballot, alive } => {
                 self.handle_my_next_ballot(ballot, alive, out)
@@ -469,7 +469,7 @@ impl Protocol for Executive {
             },
             leader: self.leader_hint(),
             round: self.next_ballot.round,
-            issued: self.log.last().number,
+            committed: self.log.last().number,
             voted: (self.prev_vote.keys().copied()).fold(self.log.last().number, Number::max),
             behind: self.catch_up.behind(self.log.last().number),
             leader_changes: self.election.leader_changes(),

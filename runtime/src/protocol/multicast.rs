@@ -396,7 +396,7 @@ impl Protocol for Logical {
                 .then_some(me.replica_id)
                 .or_else(|| self.other_member()),
             round: active.number,
-            issued: self.store.length(),
+            committed: self.store.length(),
             voted: self.store.length(),
             behind: furthest.map_or(0, |number| number.0.saturating_sub(self.vote.number().0)),
             leader_changes: 0,

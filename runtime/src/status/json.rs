@@ -56,11 +56,11 @@ impl ClusterStatus {
             server.effective_tolerance,
             about.durable,
             or_null(server.leader.map(|id| quoted(self.host_name(id)))),
-            server.issued,
+            server.committed,
             server.leader_changes,
         );
         let replicas = list(&server.replicas, |(host, replica)| {
-            self.replica_json(*host, replica, server.issued)
+            self.replica_json(*host, replica, server.committed)
         });
         let _ = write!(
             json,
@@ -82,7 +82,7 @@ impl ClusterStatus {
         json
     }
 
-    fn replica_json(&self, host: HostId, replica: &ReplicaStatus, issued: u64) -> String {
+    fn replica_json(&self, host: HostId, replica: &ReplicaStatus, committed: u64) -> String {
         format!(
             "{{\"host\":{},\"leads\":{},\"votes\":{},\"outdated\":{},\"ballot\":{},\"issued\":{},\
              \"leader_changes\":{},\"state_hash\":{},\"behind\":{},\"hears\":{},\"waiting\":{},\
@@ -92,10 +92,10 @@ impl ClusterStatus {
             replica.votes,
             replica.outdated,
             replica.ballot,
-            replica.issued,
+            replica.committed,
             replica.leader_changes,
             or_null(replica.state_hash.map(|hash| quoted(&hex(&hash)))),
-            issued.saturating_sub(replica.issued),
+            committed.saturating_sub(replica.committed),
             self.names_json(&replica.hears),
             replica.waiting,
             or_null(replica.running.as_ref().map(running_json)),

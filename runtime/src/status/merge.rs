@@ -121,7 +121,7 @@ fn directory_progress(report: &HostStatus) -> (u64, bool) {
         .replicas
         .iter()
         .find(|r| r.server == ServerId::DIRECTORY)
-        .map_or((0, false), |r| (r.issued, r.leads && r.has_quorum))
+        .map_or((0, false), |r| (r.committed, r.leads && r.has_quorum))
 }
 
 fn view(about: &ServerStatus, reports: &Placed<'_>) -> ServerView {
@@ -163,7 +163,7 @@ fn view(about: &ServerStatus, reports: &Placed<'_>) -> ServerView {
     ServerView {
         about: about.clone(),
         leader: leading.map(|(host, _)| *host),
-        issued: most(|replica| replica.issued),
+        committed: most(|replica| replica.committed),
         availability,
         effective_tolerance: u32::try_from(spare).unwrap_or(u32::MAX),
         missing,

@@ -135,7 +135,7 @@ impl Disk {
                     *kept = cast;
                 }
             }
-            Ok(Record::Issued(_) | Record::Learnt(_)) | Err(_) => {}
+            Ok(Record::Committed(_) | Record::Learnt(_)) | Err(_) => {}
         }
     }
 

@@ -176,7 +176,7 @@ impl Model for Group {
             Property::always(AGREEMENT, |group: &Group, state: &State| {
                 let looks = state.replica_ids.map(|id| group.universe.look(id));
                 let agree = |one: usize, other: usize| {
-                    let both = looks[one].issued.iter().zip(&looks[other].issued);
+                    let both = looks[one].committed.iter().zip(&looks[other].committed);
                     both.into_iter().all(|(one, other)| one == other)
                 };
                 agree(0, 1) && agree(0, 2) && agree(1, 2)
@@ -195,7 +195,7 @@ impl Model for Group {
             }),
             Property::sometimes(REACHABLE[0], |group: &Group, state: &State| {
                 let looks = state.replica_ids.iter().map(|id| group.universe.look(*id));
-                looks.filter(|look| !look.issued.is_empty()).count() > 1
+                looks.filter(|look| !look.committed.is_empty()).count() > 1
             }),
             Property::sometimes(REACHABLE[1], |group: &Group, state: &State| {
                 let mut looks = state.replica_ids.iter().map(|id| group.universe.look(*id));

@@ -24,7 +24,7 @@ pub struct Group<S> {
     /// What clients were told, in order.
     pub answers: Vec<(RequestId, Result<Bytes, Refusal>)>,
     /// What each device has issued since it started.
-    pub issued: Vec<Vec<Command>>,
+    pub committed: Vec<Vec<Command>>,
     configs: Vec<Config>,
     wakes: Vec<Time>,
     seed: u64,
@@ -62,7 +62,7 @@ impl<S: Service + Default> Group<S> {
             wires: Vec::new(),
             now: Time::from_nanos(1),
             answers: Vec::new(),
-            issued: vec![Vec::new(); replica_ids],
+            committed: vec![Vec::new(); replica_ids],
             configs: all.iter().map(config).collect(),
             wakes: vec![Time::NEVER; replica_ids],
             seed,
@@ -78,7 +78,7 @@ impl<S: Service + Default> Group<S> {
 
     /// Starts a device with what is on its disk.
     pub fn start(&mut self, index: usize) {
-        self.issued[index].clear();
+        self.committed[index].clear();
         let config = self.configs[index].clone();
         let seed = self.seed ^ (index as u64) << 32;
         let given = self.replicas[index].start(config, seed, self.now);
@@ -100,10 +100,10 @@ impl<S: Service + Default> Group<S> {
                     to: usize::from(to.0),
                     message,
                 }),
-                Output::Issued { number } => {
+                Output::Committed { number } => {
                     let replica_id = self.replicas[index].replica_id.as_ref();
-                    let command = replica_id.and_then(|replica_id| replica_id.issued(number));
-                    self.issued[index].extend(command.map(|command| Command::clone(command)));
+                    let command = replica_id.and_then(|replica_id| replica_id.committed(number));
+                    self.committed[index].extend(command.map(|command| Command::clone(command)));
                 }
                 Output::Reply { id, reply } => self.answers.push((id, Ok(reply))),
                 Output::Refused { id, why } => self.answers.push((id, Err(why))),

@@ -22,10 +22,10 @@ pub enum Observation<'a> {
         /// Its disk at that moment.
         disk: &'a Disk,
         /// The last command that it knew issued.
-        issued: Number,
+        committed: Number,
     },
     /// A device issued a command.
-    Issued {
+    Committed {
         /// Who.
         replica_id: ReplicaId,
         /// The command.
@@ -64,7 +64,7 @@ pub enum Observation<'a> {
     /// The run is over: everything is healed and quiet.
     Ended {
         /// Where each device stands.
-        issued: &'a [(ReplicaId, Number)],
+        committed: &'a [(ReplicaId, Number)],
     },
 }
 
@@ -78,7 +78,7 @@ pub struct Operation {
     /// What and when it was answered.
     pub answered: Option<(Time, Bytes)>,
     /// The last number that any device had issued when it was answered.
-    pub issued: Number,
+    pub committed: Number,
     /// The client stopped waiting.
     pub given_up: bool,
 }
@@ -89,7 +89,7 @@ pub struct History {
     /// By identity.
     pub operations: BTreeMap<RequestId, Operation>,
     /// The command that was first issued under each number, from 1.
-    pub issued: BTreeMap<Number, Arc<Command>>,
+    pub committed: BTreeMap<Number, Arc<Command>>,
     /// The calls that the other server made, each with its receipt.
     pub posts: BTreeMap<RequestId, (Post, i64)>,
     /// The devices with which the group began.
@@ -105,7 +105,7 @@ impl History {
             call,
             invoked: now,
             answered: None,
-            issued: Number(0),
+            committed: Number(0),
             given_up: false,
         };
         self.operations.insert(id, operation);
@@ -121,7 +121,7 @@ impl History {
     /// The devices of the group when a number was to be given.
     #[must_use]
     pub fn group(&self, number: Number) -> &[ReplicaId] {
-        let before = self.issued.range(..number).rev();
+        let before = self.committed.range(..number).rev();
         let mut changes = before.filter_map(|(_, command)| command.members());
         changes
             .next()

@@ -56,7 +56,7 @@ pub enum Operation {
     /// The oldest change is final.
     Settle,
     /// Everything up to this number is settled.
-    Issued(Number),
+    Committed(Number),
     /// Become this state.
     Install(Part),
     /// Say what the settled state is.
@@ -135,7 +135,7 @@ impl<S: Service + Default> Replica<S> {
                     self.disk.sync(now).map(|token| Input::Durable { token })
                 }
                 other => {
-                    if let Output::Issued { .. } = &other {
+                    if let Output::Committed { .. } = &other {
                         given.push(other.clone());
                     }
                     given.extend(self.take(other));
@@ -192,7 +192,7 @@ impl<S: Service + Default, P> Replica<S, P> {
             Output::Apply { delta, .. } => Operation::Apply(delta),
             Output::Undo => Operation::Undo,
             Output::Settle => Operation::Settle,
-            Output::Issued { number } => Operation::Issued(number),
+            Output::Committed { number } => Operation::Committed(number),
             Output::Install { state, .. } => Operation::Install(state),
             Output::TakeSnapshot { number } => Operation::TakeSnapshot(number),
             other => return Some(other),
@@ -225,7 +225,7 @@ impl<S: Service + Default, P> Replica<S, P> {
                 let execution = service.execute(&call, environment);
                 return Some(Done::Input(executed(ticket, execution)));
             }
-            Operation::Issued(number) => return Some(Done::Settled(number, service.hash())),
+            Operation::Committed(number) => return Some(Done::Settled(number, service.hash())),
             Operation::TakeSnapshot(number) => {
                 let state = service.snapshot().into();
                 return Some(Done::Input(Input::SnapshotTaken { number, state }));

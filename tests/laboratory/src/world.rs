@@ -53,7 +53,7 @@ pub struct Report {
     /// Reads that were answered.
     pub reads: u64,
     /// The last issued number.
-    pub issued: u64,
+    pub committed: u64,
     /// When the first request was made.
     pub asked: Option<Duration>,
     /// Virtual time.
@@ -103,7 +103,7 @@ struct World {
     soon: VecDeque<(usize, Done)>,
     /// Requests in sequence that are issued, and those that are answered and were not seen issued:
     /// whoever knew has crashed.
-    issued: BTreeSet<RequestId>,
+    committed: BTreeSet<RequestId>,
     owed: BTreeSet<RequestId>,
     /// What happens instead of chance, if anything is scripted.
     scripted: Option<scripted::Scripted>,
@@ -167,7 +167,7 @@ impl World {
             healed: None,
             out: Vec::new(),
             soon: VecDeque::new(),
-            issued: BTreeSet::new(),
+            committed: BTreeSet::new(),
             owed: BTreeSet::new(),
             scripted: None,
             crashed_as_planned: false,
@@ -183,7 +183,7 @@ impl World {
             traffic: self.network.traffic,
             commands: self.commands,
             reads: self.reads,
-            issued: self.history.issued.len() as u64,
+            committed: self.history.committed.len() as u64,
             asked: asked.map(|first| first.since(Time::ZERO)),
             lasted: self.now.since(Time::ZERO),
             trace: self.trace,
@@ -216,7 +216,7 @@ impl World {
             self.handle(event);
         }
         if self.violation.is_none() {
-            let issued: Vec<(ReplicaId, Number)> = (0..self.hosts.len())
+            let committed: Vec<(ReplicaId, Number)> = (0..self.hosts.len())
                 .filter_map(|host| {
                     self.hosts
                         .get(host)?
@@ -225,9 +225,11 @@ impl World {
                         .as_ref()
                         .map(|replica_id| replica_id.status())
                 })
-                .map(|status| (status.replica_id, status.issued))
+                .map(|status| (status.replica_id, status.committed))
                 .collect();
-            self.observe(&Observation::Ended { issued: &issued });
+            self.observe(&Observation::Ended {
+                committed: &committed,
+            });
         }
     }
 
@@ -264,7 +266,7 @@ impl World {
         }
         let last = self
             .history
-            .issued
+            .committed
             .keys()
             .next_back()
             .copied()
@@ -273,7 +275,7 @@ impl World {
             host.replica
                 .replica_id
                 .as_ref()
-                .is_some_and(|replica_id| replica_id.last_issued() == last)
+                .is_some_and(|replica_id| replica_id.last_committed() == last)
                 && host.busy(self.now).is_none()
         })
     }
@@ -406,8 +408,8 @@ impl World {
                 }
                 *left -= 1;
             }
-            let issued = match &output {
-                Output::Issued { number } => Some(*number),
+            let committed = match &output {
+                Output::Committed { number } => Some(*number),
                 _ => None,
             };
             let installed = match &output {
@@ -418,8 +420,8 @@ impl World {
             if let Some(number) = installed {
                 self.observe(&Observation::Installed { replica_id, number });
             }
-            if let Some(number) = issued {
-                self.note_issued(index, number);
+            if let Some(number) = committed {
+                self.note_committed(index, number);
             }
             let Some(host) = self.hosts.get_mut(index) else {
                 return;

@@ -105,13 +105,13 @@ fn the_supply_chain_goes_as_in_the_figure() {
     assert!(lab.deliver("r", "p").ends_with(success));
     for replica_id in ["p", "q", "r"] {
         assert_eq!(lab.goods(replica_id), [0, 0, 500], "{replica_id}");
-        assert_eq!(lab.issued(replica_id).len(), 5);
+        assert_eq!(lab.committed(replica_id).len(), 5);
     }
     assert_eq!(lab.answers(), 5);
 }
 
 #[test]
-fn a_transfer_is_never_issued_without_the_one_it_depends_on() {
+fn a_transfer_is_never_committed_without_the_one_it_depends_on() {
     let mut lab = laboratory();
     until_p_recovers(&mut lab);
     until_r_leads(&mut lab);

@@ -26,11 +26,11 @@ fn the_first_session_is_forgotten(settings: impl Fn(&mut Config)) {
         assert_eq!(ask(&mut alone, 1, 2), Err(Refusal::UnknownSession));
         // The latest is remembered, and gets the answer that it got.
         assert_eq!(ask(&mut alone, 4, 1), Ok(REPLY_BYTES));
-        assert_eq!(alone.status(0).unwrap().issued.0, 4);
+        assert_eq!(alone.status(0).unwrap().committed.0, 4);
         alone.start(0);
     }
     assert_eq!(ask(&mut alone, 5, 1), Ok(REPLY_BYTES));
-    assert_eq!(alone.status(0).unwrap().issued.0, 5);
+    assert_eq!(alone.status(0).unwrap().committed.0, 5);
 }
 
 #[test]

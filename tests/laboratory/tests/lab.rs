@@ -182,13 +182,13 @@ impl Lab {
     }
 
     /// What a device has issued.
-    pub fn issued(&self, name: &str) -> &[Command] {
-        &self.group.issued[self.index(name)]
+    pub fn committed(&self, name: &str) -> &[Command] {
+        &self.group.committed[self.index(name)]
     }
 
     /// The number of the last command that it knows issued.
     pub fn last(&self, name: &str) -> Number {
-        self.group.status(self.index(name)).unwrap().issued
+        self.group.status(self.index(name)).unwrap().committed
     }
 
     /// How many requests were answered.
@@ -211,11 +211,14 @@ fn show(wired: &Wired) -> String {
         }
         Message::BallotInfo {
             ballot,
-            issued,
+            committed,
             votes,
             frontier,
         } => {
-            let d: Vec<String> = issued.iter().map(|command| show_command(command)).collect();
+            let d: Vec<String> = committed
+                .iter()
+                .map(|command| show_command(command))
+                .collect();
             let v: Vec<String> = votes
                 .iter()
                 .map(|vote| {

@@ -45,7 +45,7 @@ fn cost(scenario: &Scenario) -> String {
         scenario.name,
         report.traffic.sent,
         effects.join("+"),
-        report.issued,
+        report.committed,
         report.lasted
     )
 }
@@ -60,7 +60,7 @@ fn cost_among_faults(replica_ids: usize) -> String {
         "{SEEDS} seeds of {replica_ids} devices: {} messages, {} effects, {} commands, {} requests in sequence and {} reads answered, {:?}",
         sum(|report| report.traffic.sent),
         sum(|report| report.effects.iter().sum()),
-        sum(|report| report.issued),
+        sum(|report| report.committed),
         sum(|report| report.commands),
         sum(|report| report.reads),
         reports.iter().map(|report| report.lasted).sum::<Duration>()

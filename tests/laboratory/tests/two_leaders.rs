@@ -50,7 +50,7 @@ fn play() -> (Option<String>, Option<String>) {
     }
     lab.deliver_matching("q", "p", |text| text.starts_with("Success(1"));
     let second = |name: &str| {
-        lab.issued(name)
+        lab.committed(name)
             .get(1)
             .map(|command| format!("{:?}", command.id))
     };
@@ -70,7 +70,7 @@ fn elect(lab: &mut Lab, leader: &str, others: &[&str]) {
 }
 
 #[test]
-fn with_the_rule_no_second_command_is_issued() {
+fn with_the_rule_no_second_command_is_committed() {
     let (p, q) = play();
     assert_eq!(p, None);
     assert!(q.is_some());

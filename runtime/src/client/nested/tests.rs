@@ -11,7 +11,7 @@ use std::sync::Mutex;
 struct Open(Mutex<Vec<Step>>);
 
 impl Gate for Open {
-    fn issue(&self, step: Step) -> bool {
+    fn commit(&self, step: Step) -> bool {
         self.0.lock().unwrap().push(step);
         true
     }

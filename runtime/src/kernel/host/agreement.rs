@@ -30,13 +30,13 @@ impl Agreement {
         mark: StateMark,
         replicas: usize,
     ) -> Option<String> {
-        let (server, issued) = (mark.server, mark.issued);
+        let (server, committed) = (mark.server, mark.committed);
         let marks = self.0.entry(server).or_default();
-        marks.entry(issued).or_default().insert(from, mark);
+        marks.entry(committed).or_default().insert(from, mark);
         while marks.len() > REMEMBERED {
             marks.pop_first();
         }
-        let said = marks.get(&issued)?;
+        let said = marks.get(&committed)?;
         let own = said.get(&me)?;
         let others = said
             .values()
@@ -73,7 +73,7 @@ impl Host {
         }
         let mark = StateMark {
             server: hashed.server,
-            issued: hashed.issued,
+            committed: hashed.committed,
             program: self.options.fingerprint.to_owned(),
             digest: hashed.digest,
         };
@@ -91,7 +91,7 @@ impl Host {
         mark: StateMark,
         effects: &mut Vec<Effect>,
     ) -> Result<(), String> {
-        let (server, issued) = (mark.server, mark.issued);
+        let (server, committed) = (mark.server, mark.committed);
         let Some(replica) = self.replicas.get(&server) else {
             self.seen.agreement.0.remove(&server);
             return Ok(());
@@ -106,7 +106,7 @@ impl Host {
             return Ok(());
         };
         let what = format!(
-            "{server} ({}): after command {issued} the state here is another than that of most \
+            "{server} ({}): after command {committed} the state here is another than that of most \
              replicas{parts}",
             entry.class
         );
@@ -134,10 +134,10 @@ mod tests {
     use super::*;
     use crate::message::Digest;
 
-    fn mark(program: &str, issued: u64, total: u64) -> StateMark {
+    fn mark(program: &str, committed: u64, total: u64) -> StateMark {
         StateMark {
             server: ServerId(3),
-            issued,
+            committed,
             program: program.to_owned(),
             digest: Digest {
                 hash: [u8::try_from(total).unwrap(); 32],

@@ -101,9 +101,9 @@ impl Host {
             }
             ToKernel::ReplicaState {
                 server,
-                issued,
+                committed,
                 offset,
-            } => self.show(client, server, (issued, offset), now, effects),
+            } => self.show(client, server, (committed, offset), now, effects),
             ToKernel::Backup {
                 server,
                 number,

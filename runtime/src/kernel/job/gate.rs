@@ -18,7 +18,7 @@ pub struct StepGate {
 
 #[derive(Default)]
 struct State {
-    issued: bool,
+    committed: bool,
     closed: bool,
     /// The draws that count, where all replicas execute.
     drawn: Vec<Step>,
@@ -35,7 +35,7 @@ impl StepGate {
 
     /// The step that was handed in is issued.
     pub fn open(&self) {
-        self.change(|state| state.issued = true);
+        self.change(|state| state.committed = true);
     }
 
     /// The next draw that counts is this one.
@@ -72,7 +72,7 @@ impl StepGate {
         let parker = world::here().map(|world| world.parker());
         {
             let mut state = self.state();
-            state.issued = false;
+            state.committed = false;
             state.parker.clone_from(&parker);
         }
         post(step);
@@ -90,8 +90,8 @@ impl StepGate {
 }
 
 impl Gate for StepGate {
-    fn issue(&self, step: Step) -> bool {
-        self.hand_in(step, |state| state.issued)
+    fn commit(&self, step: Step) -> bool {
+        self.hand_in(step, |state| state.committed)
     }
 
     fn order(&self, step: Step, index: usize) {

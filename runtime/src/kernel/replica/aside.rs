@@ -121,7 +121,7 @@ impl Reading {
                 Work::Apply(delta) => self.result = self.service.apply(&delta),
                 Work::Undo => self.service.undo(),
                 Work::Settle => self.service.settle(),
-                Work::Issued(_) => {}
+                Work::Committed(_) => {}
                 Work::Execute { .. } | Work::TakeSnapshot(_) => {
                     unreachable!("only what is read is handed over")
                 }
@@ -135,7 +135,7 @@ fn reads(work: &Work) -> Option<(usize, Option<Number>)> {
     match work {
         Work::Install { number, state } => Some((state.len(), Some(*number))),
         Work::Apply(delta) => Some((delta.len(), None)),
-        Work::Issued(number) => Some((0, Some(*number))),
+        Work::Committed(number) => Some((0, Some(*number))),
         Work::Undo | Work::Settle => Some((0, None)),
         Work::Execute { .. } | Work::TakeSnapshot(_) => None,
     }
@@ -187,7 +187,7 @@ impl Replica {
             return;
         };
         if let Some(Number(last)) = last {
-            self.issued = last;
+            self.committed = last;
         }
         let rest = self.work.split_off(count);
         let reading = Reading {

@@ -56,11 +56,15 @@ impl Replica {
         }
         let status = self.machine.status();
         // The directory of a new cluster has no commands. Other servers begin with a constructor.
-        let is_blank = status.issued.0 == 0 && self.entry.id != ServerId::DIRECTORY;
+        let is_blank = status.committed.0 == 0 && self.entry.id != ServerId::DIRECTORY;
         if status.role != Role::Leading || !status.quorum_connected || is_blank {
             return Ok(None);
         }
-        let wanted = if number == 0 { status.issued.0 } else { number };
+        let wanted = if number == 0 {
+            status.committed.0
+        } else {
+            number
+        };
         // One from before this process may be of another release.
         let taken = self.machine.snapshot().filter(|_| self.has_snapshot);
         if let Some((taken, parts)) = taken.filter(|(taken, _)| taken.0 >= wanted) {

@@ -16,7 +16,7 @@ const BYTES_A_ROUND: u64 = 1 << 20;
 /// A state that is to be hashed.
 pub struct HashJob {
     server: ServerId,
-    issued: u64,
+    committed: u64,
     /// How many times as long as a small state it takes, as far as is known.
     effort: u64,
     summary: Summary,
@@ -28,7 +28,7 @@ pub struct Hashed {
     /// Whose.
     pub server: ServerId,
     /// The last command in it.
-    pub issued: u64,
+    pub committed: u64,
     /// What identifies it.
     pub digest: Digest,
 }
@@ -45,7 +45,7 @@ impl HashJob {
     pub fn run(self) -> Hashed {
         Hashed {
             server: self.server,
-            issued: self.issued,
+            committed: self.committed,
             digest: (self.summary)(),
         }
     }
@@ -56,7 +56,7 @@ impl HostStatus {
     pub(in crate::kernel) fn set_hash(&mut self, hashed: &Hashed) {
         let same = |replica: &&mut ReplicaStatus| replica.server == hashed.server;
         if let Some(replica) = self.replicas.iter_mut().find(same)
-            && replica.issued == hashed.issued
+            && replica.committed == hashed.committed
         {
             replica.state_hash = Some(hashed.digest.hash);
         }
@@ -97,8 +97,8 @@ impl Hashes {
 impl Replica {
     /// The hash of the issued state, if it was computed before.
     pub(in crate::kernel) fn known_hash(&self) -> Option<[u8; 32]> {
-        let (issued, hash) = self.hashes.last?;
-        (issued == self.issued).then_some(hash)
+        let (committed, hash) = self.hashes.last?;
+        (committed == self.committed).then_some(hash)
     }
 
     /// What computes the hash of the issued state; none while a method runs, or one is computed, or
@@ -118,7 +118,7 @@ impl Replica {
         self.hashes.is_hashing = true;
         Some(HashJob {
             server: self.entry.id,
-            issued: self.issued,
+            committed: self.committed,
             effort: self.hashes.every,
             summary,
         })
@@ -126,7 +126,7 @@ impl Replica {
 
     /// A command was issued: the state is compared now and then.
     pub(super) fn compare_if_due(&mut self, service: &dyn Service, around: &mut Surroundings<'_>) {
-        let is_due = self.issued.is_multiple_of(self.hashes.every);
+        let is_due = self.committed.is_multiple_of(self.hashes.every);
         if is_due && !self.begins && self.entry.hosts.len() > 1 && self.entry.group.is_none() {
             let job = self.hash_job_of(service);
             around.effects.extend(job.map(Effect::Hash));
@@ -135,13 +135,15 @@ impl Replica {
 
     /// The state was hashed; whether the others are to know it.
     pub(in crate::kernel) fn hashed(&mut self, hashed: &Hashed) -> bool {
-        let Hashed { issued, digest, .. } = hashed;
+        let Hashed {
+            committed, digest, ..
+        } = hashed;
         let is_stale = std::mem::take(&mut self.hashes.is_stale);
-        self.hashes.last = (!is_stale).then_some((*issued, digest.hash));
+        self.hashes.last = (!is_stale).then_some((*committed, digest.hash));
         self.hashes.is_hashing = false;
         let rounds = (digest.bytes / BYTES_A_ROUND + 1).next_power_of_two();
         self.hashes.every = COMPARED_EVERY.saturating_mul(rounds);
-        issued.is_multiple_of(COMPARED_EVERY) && self.entry.hosts.len() > 1
+        committed.is_multiple_of(COMPARED_EVERY) && self.entry.hosts.len() > 1
     }
 
     /// The hash of the issued state, computed here and now unless it is known or on its way.
@@ -151,7 +153,7 @@ impl Replica {
             return known;
         }
         let hash = self.service.as_ref()?.hash();
-        self.hashes.last = Some((self.issued, hash));
+        self.hashes.last = Some((self.committed, hash));
         Some(hash)
     }
 }

@@ -12,7 +12,7 @@ const CLIENTS_MAX: usize = 4;
 
 /// A state that a client is being shown; kept until the client has its last piece, or is gone.
 pub(super) struct Shown {
-    issued: u64,
+    committed: u64,
     hash: [u8; 32],
     snapshot: Vec<u8>,
 }
@@ -21,21 +21,21 @@ pub(super) struct Shown {
 pub(super) type ToShow = Box<dyn FnOnce() -> Shown + Send>;
 
 impl Replica {
-    /// Sends a piece of the state after command `issued`, or the first one of the state as it is
+    /// Sends a piece of the state after command `committed`, or the first one of the state as it is
     /// now if that one is not kept; none while a method runs.
     pub(in crate::kernel) fn show(
         &mut self,
         client: ClientId,
-        (issued, offset): (u64, u64),
+        (committed, offset): (u64, u64),
         around: &mut Surroundings<'_>,
     ) {
         if let Some(None) = self.shown.get(&client) {
             return;
         }
         let kept = self.shown.remove(&client).flatten();
-        if let Some(shown) = kept.filter(|shown| offset > 0 && shown.issued == issued) {
+        if let Some(shown) = kept.filter(|shown| offset > 0 && shown.committed == committed) {
             self.send_piece(client, shown, offset, around);
-        } else if let Some(state) = self.issued_state() {
+        } else if let Some(state) = self.committed_state() {
             self.shown.insert(client, None);
             self.show_aside(client, state, around);
         } else {
@@ -71,7 +71,7 @@ impl Replica {
         let end = begin.saturating_add(PIECE_BYTES).min(total);
         let state = shown.snapshot.get(begin..end).map(|piece| StateHere {
             class: self.entry.class.clone(),
-            issued: shown.issued,
+            committed: shown.committed,
             hash: shown.hash,
             total: total as u64,
             offset: begin as u64,
@@ -111,15 +111,15 @@ impl Replica {
         Some(self.service.as_ref()?.describe())
     }
 
-    fn issued_state(&self) -> Option<ToShow> {
+    fn committed_state(&self) -> Option<ToShow> {
         if self.versions.is_outdated() || self.shown.len() + self.unwanted >= CLIENTS_MAX {
             return None;
         }
         let service = self.service.as_ref()?;
-        let (issued, frozen) = (self.issued, service.freeze());
+        let (committed, frozen) = (self.committed, service.freeze());
         let summary = service.summary().ok_or_else(|| service.hash());
         Some(Box::new(move || Shown {
-            issued,
+            committed,
             hash: summary.map_or_else(|hash| hash, |summary| summary().hash),
             snapshot: frozen(),
         }))

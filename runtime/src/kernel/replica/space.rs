@@ -94,7 +94,7 @@ impl Replica {
         &mut self,
         around: &mut Surroundings<'_>,
     ) -> Result<(), String> {
-        let (index, now) = (self.issued, around.now);
+        let (index, now) = (self.committed, around.now);
         let is_idle = self.space.is_idle(index, now);
         if self.versions.is_outdated() {
             return Ok(());
@@ -125,7 +125,7 @@ impl Replica {
             return Ok(());
         }
         if !self.volatile {
-            self.space.compaction.get_or_insert(self.issued);
+            self.space.compaction.get_or_insert(self.committed);
         }
         self.want_snapshot(around)
     }
@@ -133,7 +133,7 @@ impl Replica {
     /// Begins a compaction that covers every command known to be committed.
     pub(in crate::kernel) fn begin_compaction(&mut self) {
         let status = self.machine.status();
-        let index = status.issued.0 + status.behind;
+        let index = status.committed.0 + status.behind;
         if !self.volatile && index > 0 {
             self.space.compaction = Some(index);
         }

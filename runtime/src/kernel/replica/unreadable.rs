@@ -50,9 +50,9 @@ impl Fit {
         self.unfit.is_some() || (self.surplus.is_some() && !self.rolls_back)
     }
 
-    /// Notes that the newest record is undone, while `issued` is the last committed command.
-    pub(super) fn undoes(&mut self, issued: u64) {
-        self.undone_at = self.surplus.is_some().then_some(issued);
+    /// Notes that the newest record is undone, while `committed` is the last committed command.
+    pub(super) fn undoes(&mut self, committed: u64) {
+        self.undone_at = self.surplus.is_some().then_some(committed);
     }
 
     fn reason(&self) -> Option<&str> {
@@ -105,7 +105,7 @@ impl Replica {
         inner: &mut VecDeque<Inner>,
     ) {
         let (fit, surplus) = (&mut self.versions.fit, service.surplus());
-        let may_return = surplus.is_none() && fit.undone_at == Some(self.issued);
+        let may_return = surplus.is_none() && fit.undone_at == Some(self.committed);
         if surplus == fit.surplus || may_return || fit.is_unfit() {
             return;
         }

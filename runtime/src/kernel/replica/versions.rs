@@ -45,7 +45,7 @@ impl Versions {
 
     /// The command after which an interrupted method waited for another program.
     pub(super) fn waits_after(&self) -> Option<u64> {
-        self.waits_after.as_ref().map(|(issued, _)| *issued)
+        self.waits_after.as_ref().map(|(committed, _)| *committed)
     }
 
     /// That method.
@@ -58,10 +58,10 @@ impl Versions {
         self.share != Share::Majority && !self.is_incumbent
     }
 
-    fn may_lead(&self, issued: u64) -> MayLead {
+    fn may_lead(&self, committed: u64) -> MayLead {
         let gives_up_rollback =
             self.is_outdated() && (self.hands_over || self.share == Share::Minority);
-        let is_blocked = self.is_disk_full || self.waits_after() == Some(issued);
+        let is_blocked = self.is_disk_full || self.waits_after() == Some(committed);
         if self.fit.excludes() || gives_up_rollback || is_blocked {
             MayLead::No
         } else if self.hands_over {
@@ -190,7 +190,7 @@ impl Replica {
         around: &mut Surroundings<'_>,
         inner: &mut VecDeque<Inner>,
     ) -> Result<(), String> {
-        let is_due = |at: &mut u64| *at <= self.issued && self.service.is_some();
+        let is_due = |at: &mut u64| *at <= self.committed && self.service.is_some();
         if self.versions.reviews_at.take_if(is_due).is_some() {
             return self.review(around, inner);
         }
@@ -212,7 +212,7 @@ impl Replica {
         method: Option<Running>,
         around: &mut Surroundings<'_>,
     ) -> Result<(), String> {
-        self.versions.waits_after = Some((self.issued, method));
+        self.versions.waits_after = Some((self.committed, method));
         around.effects.push(Effect::Note(format!(
             "{} ({}): a method was interrupted after it had called other servers, and this program has \
              it no more as it was. Start a host with the former program: that ends the method, and \
@@ -226,7 +226,7 @@ impl Replica {
 
     /// Tells the protocol, if that is news.
     pub(super) fn tell_whether_it_may_lead(&mut self, inner: &mut VecDeque<Inner>) {
-        let may_lead = self.versions.may_lead(self.issued);
+        let may_lead = self.versions.may_lead(self.committed);
         if std::mem::replace(&mut self.versions.told, may_lead) != may_lead {
             inner.push_back(Inner::MayLead(may_lead));
         }

@@ -81,7 +81,7 @@ impl Replica {
             outdated: self.versions.is_outdated() || status.needs_other_build,
             unreadable: self.unreadable(),
             ballot: status.round,
-            issued: self.issued,
+            committed: self.committed,
             leader_changes: status.leader_changes,
             syncs: self.syncs,
             state_hash: self.known_hash(),
@@ -96,7 +96,7 @@ impl Replica {
             interrupted: self
                 .versions
                 .interrupted()
-                .filter(|_| self.versions.waits_after() == Some(self.issued))
+                .filter(|_| self.versions.waits_after() == Some(self.committed))
                 .cloned(),
             stands_still_until: self.stands_until.map(|until| Rfc3339(until).to_string()),
         }
@@ -120,8 +120,8 @@ impl Replica {
         let method = Call::decode(call).map_or(0, |call| call.method());
         self.watched.running = Some((method, id, around.now));
         self.log_call(id, around, |server| {
-            let (name, issued) = (self.name_of(method), self.issued);
-            format!("{server} runs {name} after command {issued}")
+            let (name, committed) = (self.name_of(method), self.committed);
+            format!("{server} runs {name} after command {committed}")
         });
     }
 

@@ -27,7 +27,7 @@ pub(super) enum Work {
     Apply(Bytes),
     Undo,
     Settle,
-    Issued(Number),
+    Committed(Number),
     Install { number: Number, state: Part },
     TakeSnapshot(Number),
 }
@@ -73,7 +73,7 @@ impl Work {
             Output::Apply { delta, .. } => Work::Apply(delta),
             Output::Undo => Work::Undo,
             Output::Settle => Work::Settle,
-            Output::Issued { number } => Work::Issued(number),
+            Output::Committed { number } => Work::Committed(number),
             Output::Install { number, state } => Work::Install { number, state },
             Output::TakeSnapshot { number } => Work::TakeSnapshot(number),
             Output::Send { .. }
@@ -136,18 +136,18 @@ impl Replica {
                 }
                 Work::Apply(delta) => self.reads(service.apply(&delta), around, inner)?,
                 Work::Undo => {
-                    self.versions.fit.undoes(self.issued);
+                    self.versions.fit.undoes(self.committed);
                     service.undo();
                 }
                 Work::Settle => service.settle(),
-                Work::Issued(number) => {
-                    self.issued = number.0;
+                Work::Committed(number) => {
+                    self.committed = number.0;
                     self.tell_whether_it_may_lead(inner);
                     self.compare_if_due(service.as_ref(), around);
                 }
                 Work::Install { number, state } => {
                     self.restores(service.restore(&state), around, inner)?;
-                    self.issued = number.0;
+                    self.committed = number.0;
                 }
                 Work::TakeSnapshot(number) => self.write_aside(number, service.as_ref(), around),
             }

@@ -47,7 +47,7 @@ impl Executive {
         self.restart_election_timer();
         let info = Message::BallotInfo {
             ballot,
-            issued: self.log.from(first, CATCH_UP_BYTES),
+            committed: self.log.from(first, CATCH_UP_BYTES),
             votes: self
                 .prev_vote
                 .range(first..)
@@ -92,7 +92,7 @@ impl Executive {
         self.handle_success(from, frontier, out);
         let number = command.number();
         if number <= self.log.last().number {
-            self.answer_issued(from, command.id, out);
+            self.answer_committed(from, command.id, out);
             return;
         }
         if !self.votes() {
@@ -195,7 +195,7 @@ impl Executive {
     }
 
     /// Step 4, for a number that is known issued: the answer is the issued command.
-    fn answer_issued(&mut self, to: ReplicaId, proposed: CommandId, out: &mut Vec<Output>) {
+    fn answer_committed(&mut self, to: ReplicaId, proposed: CommandId, out: &mut Vec<Output>) {
         let frontier = self.log.frontier();
         let message = match self.log.command(proposed.number) {
             Some(command) if command.id != proposed => Message::Commands {

@@ -62,7 +62,7 @@ impl Backup {
             last_tried: ballot,
             next_ballot: ballot,
             votes: Vec::new(),
-            issued: Vec::new(),
+            committed: Vec::new(),
             recalled: Ballot::ZERO,
         };
         saved.parts()

@@ -100,7 +100,7 @@ impl Bench {
             from,
             &Message::BallotInfo {
                 ballot: self.ballot(),
-                issued: Vec::new(),
+                committed: Vec::new(),
                 votes: Vec::new(),
                 frontier,
             },

@@ -140,7 +140,7 @@ impl Executive {
         &mut self,
         from: ReplicaId,
         ballot: Ballot,
-        issued: Vec<Arc<Command>>,
+        committed: Vec<Arc<Command>>,
         votes: Vec<Vote>,
         frontier: Frontier,
         out: &mut Vec<Output>,
@@ -159,10 +159,10 @@ impl Executive {
         candidate.infos.insert(from, Info { votes, frontier });
         candidate.deadline = candidate.deadline.max(deadline);
         // Adopt D. This may complete what the candidate waited for.
-        self.learn_all(issued, out);
+        self.learn_all(committed, out);
         // Send what X asks for.
         if frontier.number < self.log.last().number {
-            self.send_issued(from, frontier.number.next(), out);
+            self.send_committed(from, frontier.number.next(), out);
         }
         self.try_to_lead(out);
     }
@@ -185,7 +185,7 @@ impl Executive {
             return;
         }
         if let Some((replica_id, _)) = candidate.ahead_of(self.log.last().number) {
-            self.ask_for_issued(replica_id, out);
+            self.ask_for_committed(replica_id, out);
             return;
         }
         let begun = (candidate.ballot, candidate.promised);

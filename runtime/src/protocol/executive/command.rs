@@ -137,7 +137,7 @@ pub enum What {
 
 impl Sessions {
     /// Enters an issued execution of the command with this number, if it has ended.
-    pub(super) fn issued(&mut self, number: Number, entry: &Entry, limits: SessionLimits) {
+    pub(super) fn committed(&mut self, number: Number, entry: &Entry, limits: SessionLimits) {
         if let Some((reply, _)) = entry.done() {
             let answer = Answer {
                 id: entry.id,

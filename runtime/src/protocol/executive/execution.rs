@@ -116,7 +116,7 @@ impl Executor {
     }
 
     /// An execution of the leader state is issued.
-    pub(super) fn note_issued(&mut self, id: RequestId) {
+    pub(super) fn note_committed(&mut self, id: RequestId) {
         self.ahead = self.ahead.saturating_sub(1);
         if self.live.get(&id.session) == Some(&id.sequence) {
             self.live.remove(&id.session);
@@ -182,7 +182,7 @@ impl Executor {
     }
 
     /// A step of this request is issued; gives the execution that waited for it.
-    pub(super) fn step_is_issued(&mut self, id: RequestId) -> Option<Ticket> {
+    pub(super) fn step_is_committed(&mut self, id: RequestId) -> Option<Ticket> {
         let executing = self.executing.as_mut()?;
         let waited = executing.request.id == id && std::mem::take(&mut executing.waits);
         waited.then_some(executing.ticket)

@@ -86,8 +86,8 @@ impl Executive {
     }
 
     /// A step is issued: if the execution in progress waits for it, its calls may leave.
-    pub(super) fn step_is_issued(&mut self, id: RequestId, out: &mut Vec<Output>) {
-        if let Some(ticket) = self.executor.step_is_issued(id) {
+    pub(super) fn step_is_committed(&mut self, id: RequestId, out: &mut Vec<Output>) {
+        if let Some(ticket) = self.executor.step_is_committed(id) {
             out.push(Output::Journaled { ticket });
         }
     }
@@ -118,7 +118,7 @@ impl Executive {
     }
 
     /// What the issued command does to the journal.
-    pub(super) fn journal_issued(&mut self, command: &Command) {
+    pub(super) fn journal_committed(&mut self, command: &Command) {
         for entry in &command.entries {
             self.check(self.journal.takes(entry), "an open request ends first");
             self.journal.enter(entry);

@@ -326,7 +326,7 @@ impl Executive {
         }
         proposal.voted.insert(position);
         leader.joined.extend(replica_id);
-        self.issue_chosen(out);
+        self.commit_chosen(out);
     }
 
     /// Whether a quorum voted for the proposal at this place.
@@ -341,16 +341,16 @@ impl Executive {
     }
 
     /// Step 5: issues, in order, what has a quorum; then goes on with what waited for the window.
-    pub(super) fn issue_chosen(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn commit_chosen(&mut self, out: &mut Vec<Output>) {
         while self.is_chosen(0) {
-            self.issue_first(out);
+            self.commit_first(out);
         }
         self.send_window(out);
         self.run_waiting(out);
     }
 
     /// Step 5: the first proposal is issued: its precedent is.
-    pub(super) fn issue_first(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn commit_first(&mut self, out: &mut Vec<Output>) {
         let RoleState::Leading(leader) = &mut self.role else {
             return;
         };
@@ -367,11 +367,11 @@ impl Executive {
         for entry in &command.entries {
             let Some((reply, _)) = entry.done() else {
                 // A change of the group has the identity of no request.
-                self.step_is_issued(entry.id, out);
+                self.step_is_committed(entry.id, out);
                 continue;
             };
             out.push(Output::Settle);
-            self.executor.note_issued(entry.id);
+            self.executor.note_committed(entry.id);
             out.push(Output::Reply {
                 id: entry.id,
                 reply: Bytes::clone(reply),
@@ -382,7 +382,7 @@ impl Executive {
             .get(&command.number())
             .is_some_and(|vote| vote.command.id == command.id);
         let record = if voted {
-            Record::Issued(command.id)
+            Record::Committed(command.id)
         } else {
             Record::Learnt(Arc::clone(&command))
         };
@@ -396,7 +396,7 @@ impl Executive {
             self.broadcast(&Message::Commands { commands, frontier }, out);
         }
         let changed_in = command.members().map(|_| command.id.ballot);
-        self.enter_issued(command, out);
+        self.enter_committed(command, out);
         self.answer_reads(out);
         if let Some(ballot) = changed_in {
             self.lead_changed_group(ballot, out);

@@ -54,9 +54,9 @@ impl Executive {
         if let RoleState::Leading(leader) = &self.role {
             if leader.proposes(frontier.id) {
                 while self.log.last().number < frontier.number {
-                    self.issue_first(out);
+                    self.commit_first(out);
                 }
-                self.issue_chosen(out);
+                self.commit_chosen(out);
                 return;
             }
             // A quorum has gone on without this leader.
@@ -64,7 +64,7 @@ impl Executive {
         }
         match self.votes_up_to(frontier) {
             Some(commands) => self.learn_all(commands, out),
-            None => self.ask_for_issued(from, out),
+            None => self.ask_for_committed(from, out),
         }
         self.candidate_progresses(out);
     }
@@ -99,7 +99,7 @@ impl Executive {
     fn learn(&mut self, command: Arc<Command>, out: &mut Vec<Output>) {
         if let RoleState::Leading(leader) = &self.role {
             if leader.proposes(command.id) {
-                self.issue_first(out);
+                self.commit_first(out);
                 return;
             }
             self.step_down(out);
@@ -113,7 +113,7 @@ impl Executive {
             .get(&command.number())
             .is_some_and(|vote| vote.command.id == command.id);
         let record = if voted {
-            Record::Issued(command.id)
+            Record::Committed(command.id)
         } else {
             Record::Learnt(Arc::clone(&command))
         };
@@ -122,27 +122,27 @@ impl Executive {
             self.apply(command.number(), delta, out);
             out.push(Output::Settle);
         }
-        self.enter_issued(command, out);
+        self.enter_committed(command, out);
     }
 
     /// Enters a command whose executions are settled into the list and the table.
-    pub(super) fn enter_issued(&mut self, command: Arc<Command>, out: &mut Vec<Output>) {
+    pub(super) fn enter_committed(&mut self, command: Arc<Command>, out: &mut Vec<Output>) {
         let number = command.number();
         self.check(number == self.log.next(), "commands are issued in order");
         for entry in &command.entries {
-            self.sessions.issued(number, entry, self.config.sessions);
+            self.sessions.committed(number, entry, self.config.sessions);
         }
-        self.journal_issued(&command);
+        self.journal_committed(&command);
         self.log.push(Arc::clone(&command));
         self.prev_vote.remove(&number);
         self.early.remove(&number);
-        self.members_issued(&command, out);
-        out.push(Output::Issued { number });
+        self.members_committed(&command, out);
+        out.push(Output::Committed { number });
         self.take_snapshot_if_due(out);
     }
 
     /// Asks a device for what comes after the issued list, unless it has just asked somebody.
-    pub(super) fn ask_for_issued(&mut self, replica_id: ReplicaId, out: &mut Vec<Output>) {
+    pub(super) fn ask_for_committed(&mut self, replica_id: ReplicaId, out: &mut Vec<Output>) {
         let beat = self.config.heartbeat;
         let link = self.election.link(replica_id);
         let answers = link.map_or(beat, |link| link.patience(beat));
@@ -171,12 +171,12 @@ impl Executive {
         out: &mut Vec<Output>,
     ) {
         if first <= self.log.last().number {
-            self.send_issued(from, first, out);
+            self.send_committed(from, first, out);
         }
     }
 
     /// Sends issued commands from a number on, or a snapshot if they were compacted.
-    pub(super) fn send_issued(&mut self, to: ReplicaId, first: Number, out: &mut Vec<Output>) {
+    pub(super) fn send_committed(&mut self, to: ReplicaId, first: Number, out: &mut Vec<Output>) {
         if first <= self.log.base() {
             self.send_snapshot(to, (Number::default(), 0, 0), out);
             return;
@@ -198,10 +198,10 @@ impl Executive {
         self.learn_all(commands, out);
         if self.log.last().number > before {
             self.may_ask_again();
-            self.issue_chosen(out);
+            self.commit_chosen(out);
         }
         if frontier.number > self.log.last().number {
-            self.ask_for_issued(from, out);
+            self.ask_for_committed(from, out);
         }
         self.candidate_progresses(out);
     }

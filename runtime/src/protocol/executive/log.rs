@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_issued_since_a_snapshot_is_measured() {
+    fn what_was_committed_since_a_snapshot_is_measured() {
         let mut log = log();
         assert_eq!(log.bytes_since_snapshot(), 5 * command(1).size());
         log.snapshot_begins();

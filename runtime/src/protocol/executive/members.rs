@@ -105,10 +105,10 @@ impl Executive {
         match message {
             Message::Heartbeat(heartbeat) => self.hear_learner(from, heartbeat.frontier, out),
             Message::NextBallot { first, .. } if first <= self.log.last().number => {
-                self.send_issued(from, first, out);
+                self.send_committed(from, first, out);
             }
             Message::NextBallot { first, .. } if first > self.log.next() => {
-                self.ask_for_issued(from, out);
+                self.ask_for_committed(from, out);
             }
             Message::BeginBallot { frontier, .. } | Message::Success { frontier } => {
                 self.handle_success(from, frontier, out);
@@ -216,7 +216,7 @@ impl Executive {
     }
 
     /// What an issued command does to the group.
-    pub(super) fn members_issued(&mut self, command: &Command, out: &mut Vec<Output>) {
+    pub(super) fn members_committed(&mut self, command: &Command, out: &mut Vec<Output>) {
         if let Some(configuration) = command.members() {
             let others = self.others_to_ask();
             self.follow_configuration(configuration.clone(), command.id.ballot, out);

@@ -36,7 +36,7 @@ pub enum Message {
         /// The promised ballot.
         ballot: Ballot,
         /// D: issued commands from `first` on, as many as fit.
-        issued: Vec<Arc<Command>>,
+        committed: Vec<Arc<Command>>,
         /// V: its latest votes for unissued numbers.
         votes: Vec<Vote>,
         /// The last issued command that it knows.
@@ -198,12 +198,12 @@ impl Wire for Message {
             }
             Message::BallotInfo {
                 ballot,
-                issued,
+                committed,
                 votes,
                 frontier,
             } => {
                 ballot.write(to);
-                write_commands(issued, to);
+                write_commands(committed, to);
                 to.sequence(votes, |to, vote| vote.write(to));
                 frontier.write(to);
             }
@@ -268,7 +268,7 @@ impl Wire for Message {
             },
             2 => Message::BallotInfo {
                 ballot: Ballot::read(from)?,
-                issued: from.sequence(Command::BYTES_MIN, read_command)?,
+                committed: from.sequence(Command::BYTES_MIN, read_command)?,
                 votes: from.sequence(Vote::BYTES_MIN, Vote::read)?,
                 frontier: Frontier::read(from)?,
             },
@@ -423,7 +423,7 @@ mod tests {
             },
             Message::BallotInfo {
                 ballot,
-                issued: commands.clone(),
+                committed: commands.clone(),
                 votes: vec![vote.clone()],
                 frontier,
             },

@@ -101,11 +101,11 @@ impl Reads {
     }
 
     /// The next one that may be answered when everything up to this number is issued.
-    fn next_answer(&mut self, issued: Number) -> Option<(RequestId, Bytes)> {
+    fn next_answer(&mut self, committed: Number) -> Option<(RequestId, Bytes)> {
         let confirmed = self.confirmed;
         let read = self
             .executed
-            .pop_front_if(|read| read.state <= issued && read.round <= confirmed)?;
+            .pop_front_if(|read| read.state <= committed && read.round <= confirmed)?;
         self.held_bytes = self.held_bytes.saturating_sub(read.reply.len());
         Some((read.id, read.reply))
     }
@@ -261,11 +261,11 @@ impl Executive {
 
     /// Answers the reads whose state is issued and whose round is confirmed.
     pub(super) fn answer_reads(&mut self, out: &mut Vec<Output>) {
-        let issued = self.log.last().number;
+        let committed = self.log.last().number;
         let RoleState::Leading(leader) = &mut self.role else {
             return;
         };
-        while let Some((id, reply)) = leader.reads.next_answer(issued) {
+        while let Some((id, reply)) = leader.reads.next_answer(committed) {
             out.push(Output::Reply { id, reply });
         }
     }

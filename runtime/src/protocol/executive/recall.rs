@@ -177,7 +177,7 @@ impl Executive {
             .find(|(_, answer)| answer.frontier.number > last);
         if let Some((replica_id, _)) = ahead {
             let replica_id = *replica_id;
-            self.ask_for_issued(replica_id, out);
+            self.ask_for_committed(replica_id, out);
             return;
         }
         for answer in std::mem::take(&mut self.recall.answers).into_values() {

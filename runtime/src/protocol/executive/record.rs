@@ -18,7 +18,7 @@ pub enum Record {
     /// Step 4: it voted, and so promised the vote's ballot.
     Voted(Vote),
     /// Steps 5 and 6: everything up to this command is issued; the commands are those of its votes.
-    Issued(CommandId),
+    Committed(CommandId),
     /// Step 6: this command is issued; it did not vote for it.
     Learnt(Arc<Command>),
     /// It holds what all others held, who had promised nothing higher than this ballot.
@@ -42,7 +42,7 @@ impl Wire for Record {
                 to.u8(3);
                 vote.write(to);
             }
-            Record::Issued(id) => {
+            Record::Committed(id) => {
                 to.u8(4);
                 id.write(to);
             }
@@ -62,7 +62,7 @@ impl Wire for Record {
             1 => Record::Tried(Ballot::read(from)?),
             2 => Record::Promised(Ballot::read(from)?),
             3 => Record::Voted(Vote::read(from)?),
-            4 => Record::Issued(CommandId::read(from)?),
+            4 => Record::Committed(CommandId::read(from)?),
             5 => Record::Learnt(Arc::new(Command::read(from)?)),
             6 => Record::Recalled(Ballot::read(from)?),
             _ => return Err(WireError::BadTag("record")),

@@ -57,7 +57,7 @@ impl Executive {
             last_tried,
             next_ballot,
             votes,
-            issued,
+            committed,
             recalled,
         } = saved;
         if last_tried > next_ballot {
@@ -85,8 +85,8 @@ impl Executive {
         self.last_tried = self.last_tried.max(last_tried);
         self.recalled = recalled;
         self.recover_promise(next_ballot);
-        for command in issued {
-            self.recover_issued(command, out)?;
+        for command in committed {
+            self.recover_committed(command, out)?;
         }
         for vote in votes {
             self.recover_vote(vote);
@@ -109,8 +109,8 @@ impl Executive {
                 self.recover_promise(vote.ballot);
                 self.recover_vote(vote);
             }
-            Record::Issued(id) => self.recover_marker(id, out)?,
-            Record::Learnt(command) => self.recover_issued(command, out)?,
+            Record::Committed(id) => self.recover_marker(id, out)?,
+            Record::Learnt(command) => self.recover_committed(command, out)?,
         }
         Ok(())
     }
@@ -142,12 +142,12 @@ impl Executive {
             commands.push(Arc::clone(&vote.command));
         }
         for command in commands.into_iter().rev() {
-            self.recover_issued(command, out)?;
+            self.recover_committed(command, out)?;
         }
         Ok(())
     }
 
-    fn recover_issued(
+    fn recover_committed(
         &mut self,
         command: Arc<Command>,
         out: &mut Vec<Output>,
@@ -163,15 +163,15 @@ impl Executive {
         for (entry, _, delta) in command.done() {
             self.apply(number, delta, out);
             out.push(Output::Settle);
-            self.sessions.issued(number, entry, self.config.sessions);
+            self.sessions.committed(number, entry, self.config.sessions);
         }
-        self.journal_issued(&command);
+        self.journal_committed(&command);
         if let Some(configuration) = command.members() {
             self.recover_configuration(configuration.clone());
         }
         self.log.push(command);
         self.prev_vote.remove(&number);
-        out.push(Output::Issued { number });
+        out.push(Output::Committed { number });
         Ok(())
     }
 

@@ -57,7 +57,7 @@ pub(super) struct Saved {
     pub(super) last_tried: Ballot,
     pub(super) next_ballot: Ballot,
     pub(super) votes: Vec<Vote>,
-    pub(super) issued: Vec<Arc<Command>>,
+    pub(super) committed: Vec<Arc<Command>>,
     /// The highest ballot that it promised when it recalled what it had forgotten; zero if it never
     /// had to.
     pub(super) recalled: Ballot,
@@ -140,7 +140,7 @@ impl Saved {
         self.last_tried.write(&mut to);
         self.next_ballot.write(&mut to);
         to.sequence(&self.votes, |to, vote| vote.write(to));
-        to.sequence(&self.issued, |to, command| command.write(to));
+        to.sequence(&self.committed, |to, command| command.write(to));
         // Snapshots of the first release end here.
         if self.recalled > Ballot::ZERO {
             self.recalled.write(&mut to);
@@ -157,7 +157,8 @@ impl Saved {
             last_tried: Ballot::read(&mut from)?,
             next_ballot: Ballot::read(&mut from)?,
             votes: from.sequence(Vote::BYTES_MIN, Vote::read)?,
-            issued: from.sequence(Command::BYTES_MIN, |from| Command::read(from).map(Arc::new))?,
+            committed: from
+                .sequence(Command::BYTES_MIN, |from| Command::read(from).map(Arc::new))?,
             recalled: Ballot::ZERO,
         };
         if from.remaining() > 0 {
@@ -287,7 +288,7 @@ impl Executive {
             last_tried: self.last_tried,
             next_ballot: self.next_ballot,
             votes: self.prev_vote.values().cloned().collect(),
-            issued: self.log.from(number.next(), usize::MAX),
+            committed: self.log.from(number.next(), usize::MAX),
             recalled: self.recalled,
         };
         let snapshot = saved.parts();

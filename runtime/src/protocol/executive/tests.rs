@@ -81,7 +81,9 @@ fn a_replica_stops_when_an_invariant_does_not_hold() {
         |replica_id| {
             let (ballot, command) = (Ballot::ZERO, command(1));
             let vote = Vote { ballot, command };
-            replica_id.prev_vote.insert(replica_id.last_issued(), vote);
+            replica_id
+                .prev_vote
+                .insert(replica_id.last_committed(), vote);
         },
         |replica_id| replica_id.executor.note_unissued(id(1)),
     ];

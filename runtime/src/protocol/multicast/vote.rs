@@ -337,7 +337,7 @@ impl Vote {
         (self.executed.mark.number, self.executed.last) = (number, batch.stamp);
         self.executed.mark.hash = self.hash;
         self.hashes.push(self.executed.mark);
-        out.push(Output::Issued { number });
+        out.push(Output::Committed { number });
     }
 
     /// The driver performed an execution.

@@ -12,11 +12,11 @@ impl Play {
         let statuses = self.statuses();
         for status in &statuses {
             for replica in &status.replicas {
-                let (server, issued) = (replica.server, replica.issued);
-                let other = last.entry(server).or_insert((status.me, issued));
-                if in_the_end && other.1 != issued {
+                let (server, committed) = (replica.server, replica.committed);
+                let other = last.entry(server).or_insert((status.me, committed));
+                if in_the_end && other.1 != committed {
                     return Err(format!(
-                        "agreement: {server} has issued {} commands on host{} and {issued} on host{}",
+                        "agreement: {server} has issued {} commands on host{} and {committed} on host{}",
                         other.1,
                         other.0.0 + 1,
                         status.me.0 + 1
@@ -27,11 +27,11 @@ impl Play {
                 };
                 let (other, known) = self
                     .seen
-                    .entry((server, issued))
+                    .entry((server, committed))
                     .or_insert((status.me, hash));
                 if *known != hash {
                     return Err(format!(
-                        "agreement: after command {issued}, {server} has another state on host{} than on host{}",
+                        "agreement: after command {committed}, {server} has another state on host{} than on host{}",
                         other.0 + 1,
                         status.me.0 + 1
                     ));

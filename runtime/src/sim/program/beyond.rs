@@ -23,14 +23,14 @@ const UNAVAILABLE: [&str; 4] = [
 /// How much all replicas have issued, and since when it is no more.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Progress {
-    issued: u64,
+    committed: u64,
     since: Time,
 }
 
 impl Progress {
     /// Nothing yet.
     pub(super) const NONE: Self = Self {
-        issued: 0,
+        committed: 0,
         since: BEGIN,
     };
 }
@@ -50,10 +50,13 @@ impl Play {
     pub(super) fn look(&mut self) {
         let statuses = self.statuses();
         let replicas = statuses.iter().flat_map(|status| &status.replicas);
-        let issued = replicas.map(|replica| replica.issued).sum();
+        let committed = replicas.map(|replica| replica.committed).sum();
         let now = self.shared.inner().now;
-        if issued != self.progress.issued {
-            self.progress = Progress { issued, since: now };
+        if committed != self.progress.committed {
+            self.progress = Progress {
+                committed,
+                since: now,
+            };
         }
         self.has_stopped = self.is_beyond_repair() && now.since(self.progress.since) > TIMEOUT;
         self.begin_to_look();

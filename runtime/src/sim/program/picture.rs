@@ -165,7 +165,7 @@ impl Scene<'_> {
                     leaders.remove(&(*host, *server));
                 }
                 Happened::Ended => leaders.retain(|(known, _), _| known != host),
-                Happened::Joins(..) | Happened::Issued(..) | Happened::Started => {}
+                Happened::Joins(..) | Happened::Committed(..) | Happened::Started => {}
             }
         }
         let mut beside = BTreeMap::new();
@@ -306,7 +306,7 @@ impl Scene<'_> {
                 let text = format!("{} leads no more, ballot {ballot}, {time}", server(*of));
                 svg.add(Shape::disc("follows", at, 6.0), &text);
             }
-            Happened::Issued(of, first, last) => {
+            Happened::Committed(of, first, last) => {
                 let numbers = if first == last {
                     first.to_string()
                 } else {

@@ -64,7 +64,7 @@ pub(super) enum Happened {
     /// It is a member of this epoch.
     Joins(ServerId, u64),
     /// It knows these commands issued, the first and the last of them.
-    Issued(ServerId, u64, u64),
+    Committed(ServerId, u64, u64),
     /// The kernel is gone.
     Ended,
     /// The kernel starts.
@@ -85,7 +85,7 @@ pub(super) struct Record {
     /// How many commands are issued, of all servers.
     pub count: u64,
     /// Up to which number, of each server.
-    issued: BTreeMap<ServerId, u64>,
+    committed: BTreeMap<ServerId, u64>,
     /// Those that were issued since somebody asked.
     newly: Vec<(ServerId, u64)>,
     /// What each replica was seen to be.
@@ -181,9 +181,9 @@ impl Record {
         {
             let server = replica.server;
             self.names.learn(server, class);
-            let now = (replica.leads, replica.ballot, replica.issued);
+            let now = (replica.leads, replica.ballot, replica.committed);
             let before = self.seen.insert((host, server), now);
-            let (led, ballot, issued) = before.unwrap_or((false, 0, replica.issued));
+            let (led, ballot, committed) = before.unwrap_or((false, 0, replica.committed));
             if *protocol == Replication::Logical {
                 if replica.leads && (!led || ballot != replica.ballot) {
                     self.mark(host, at, Happened::Joins(server, replica.ballot));
@@ -193,17 +193,17 @@ impl Record {
             } else if led && !replica.leads {
                 self.mark(host, at, Happened::Follows(server, replica.ballot));
             }
-            let first = self.issued.entry(server).or_default();
-            while *first < replica.issued {
+            let first = self.committed.entry(server).or_default();
+            while *first < replica.committed {
                 *first += 1;
                 self.count += 1;
                 self.newly.push((server, *first));
             }
-            if replica.issued > issued {
+            if replica.committed > committed {
                 self.mark(
                     host,
                     at,
-                    Happened::Issued(server, issued + 1, replica.issued),
+                    Happened::Committed(server, committed + 1, replica.committed),
                 );
             }
         }
@@ -219,7 +219,7 @@ impl Record {
     }
 
     /// What was issued since the last time, in order.
-    pub(super) fn take_issued(&mut self) -> Vec<(ServerId, u64)> {
+    pub(super) fn take_committed(&mut self) -> Vec<(ServerId, u64)> {
         std::mem::take(&mut self.newly)
     }
 
@@ -271,7 +271,7 @@ mod tests {
             on: true,
             ..Record::default()
         };
-        let replica = |leads, ballot, issued| ListedReplica {
+        let replica = |leads, ballot, committed| ListedReplica {
             protocol: Replication::Executive,
             class: "counter".to_owned(),
             name: None,
@@ -283,12 +283,12 @@ mod tests {
                 leads,
                 votes: true,
                 ballot,
-                issued,
+                committed,
                 ..ReplicaStatus::default()
             },
         };
         for (step, replica) in [(false, 1, 0), (true, 2, 0), (true, 2, 3), (false, 4, 3)]
-            .map(|(leads, ballot, issued)| replica(leads, ballot, issued))
+            .map(|(leads, ballot, committed)| replica(leads, ballot, committed))
             .iter()
             .enumerate()
         {
@@ -301,7 +301,7 @@ mod tests {
             what,
             [
                 &Happened::Leads(server, 2),
-                &Happened::Issued(server, 1, 3),
+                &Happened::Committed(server, 1, 3),
                 &Happened::Follows(server, 4)
             ]
         );

@@ -21,7 +21,7 @@ pub struct Moment {
     /// Since the beginning.
     pub at: Duration,
     /// What was issued last, or how the run ended.
-    pub issued: Vec<String>,
+    pub committed: Vec<String>,
     /// The replicas of the servers whose commands those are, a line each.
     pub changed: Vec<String>,
     /// Those of all servers, and what fails.
@@ -34,7 +34,7 @@ impl Play {
         let (count, newly) = {
             let mut inner = self.shared.inner();
             let record: &mut Record = &mut inner.record;
-            (record.count, record.take_issued())
+            (record.count, record.take_committed())
         };
         self.newly.extend(newly);
         if self.steps.as_ref().is_none_or(|steps| steps.next > count) {
@@ -43,7 +43,7 @@ impl Play {
             return;
         }
         let newly = std::mem::take(&mut self.newly);
-        let issued = {
+        let committed = {
             let inner = self.shared.inner();
             let told = newly.iter().map(|(server, number)| {
                 let command = inner.record.command(*server, *number);
@@ -52,7 +52,7 @@ impl Play {
             told.collect()
         };
         let servers: Vec<ServerId> = newly.into_iter().map(|(server, _)| server).collect();
-        self.show(count, issued, &servers);
+        self.show(count, committed, &servers);
     }
 
     /// The run is over, which is shown too.
@@ -63,7 +63,7 @@ impl Play {
         }
     }
 
-    fn show(&mut self, command: u64, issued: Vec<String>, servers: &[ServerId]) {
+    fn show(&mut self, command: u64, committed: Vec<String>, servers: &[ServerId]) {
         let reports: Vec<HostStatus> = self.statuses();
         let cluster = ClusterStatus::merge(&reports);
         let (mut changed, mut all) = (Vec::new(), Vec::new());
@@ -78,7 +78,7 @@ impl Play {
         let moment = Moment {
             command,
             at: self.shared.inner().now.since(BEGIN),
-            issued,
+            committed,
             changed,
             all,
         };
@@ -115,7 +115,7 @@ impl Play {
                 "  host{}  {role} {}  issued {}  {first}",
                 host.0 + 1,
                 replica.ballot,
-                replica.issued
+                replica.committed
             ));
             lines.extend(state.map(|line| format!("      {line}")));
         }

@@ -12,14 +12,14 @@ impl Property for Agreement {
     }
 
     fn observe(&mut self, observation: &Observation<'_>, history: &History) -> Result<(), String> {
-        let Observation::Issued {
+        let Observation::Committed {
             replica_id,
             command,
         } = observation
         else {
             return Ok(());
         };
-        match history.issued.get(&command.number()) {
+        match history.committed.get(&command.number()) {
             // Contents are compared, not identities: an identity may have been used twice.
             Some(first) if first != *command => Err(format!(
                 "device {replica_id} issued {} although {} was issued",

@@ -15,7 +15,7 @@ use cmsl_runtime::protocol::{Number, ReplicaId};
 pub struct Chosen {
     votes: BTreeMap<(CommandId, Ballot), BTreeSet<ReplicaId>>,
     /// Everything up to here was issued.
-    issued: Number,
+    committed: Number,
 }
 
 impl Property for Chosen {
@@ -29,14 +29,14 @@ impl Property for Chosen {
                 from,
                 message: Message::Voted { ballot, id },
                 ..
-            } if id.number > self.issued => {
+            } if id.number > self.committed => {
                 let voted = self.votes.entry((*id, *ballot)).or_default();
                 voted.insert(*from);
             }
-            Observation::Issued {
+            Observation::Committed {
                 replica_id,
                 command,
-            } if command.number() > self.issued => {
+            } if command.number() > self.committed => {
                 let of = command.id;
                 let group = history.group(of.number);
                 let ballots = self.votes.range((of, Ballot::ZERO)..);
@@ -55,7 +55,7 @@ impl Property for Chosen {
                         group.len()
                     ));
                 }
-                self.issued = command.number();
+                self.committed = command.number();
                 self.votes.retain(|(id, _), _| id.number > of.number);
             }
             _ => {}

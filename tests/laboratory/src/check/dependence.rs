@@ -21,7 +21,7 @@ impl Property for Dependence {
 
     fn observe(&mut self, observation: &Observation<'_>, history: &History) -> Result<(), String> {
         match observation {
-            Observation::Issued {
+            Observation::Committed {
                 replica_id,
                 command,
             } => {
@@ -42,7 +42,7 @@ impl Property for Dependence {
                 self.last.remove(replica_id);
             }
             Observation::Installed { replica_id, number } => {
-                let id = match history.issued.get(number) {
+                let id = match history.committed.get(number) {
                     Some(command) => command.id,
                     None if *number == Number(0) => CommandId::NULL,
                     None => {

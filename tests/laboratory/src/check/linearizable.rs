@@ -49,7 +49,7 @@ fn replay(history: &History) -> Result<Witness, String> {
     let mut accounts = [0i64; ACCOUNTS];
     let (mut places, mut states) = (BTreeMap::new(), vec![accounts]);
     let mut ends = BTreeMap::from([(Number(0), 0)]);
-    let commands = history.issued.values();
+    let commands = history.committed.values();
     let done = commands.flat_map(|command| command.done().map(|done| (command.number(), done)));
     for (number, (entry, reply, _)) in done {
         let Some(operation) = history.operations.get(&entry.id) else {

@@ -13,7 +13,7 @@ impl Property for Liveness {
     }
 
     fn observe(&mut self, observation: &Observation<'_>, history: &History) -> Result<(), String> {
-        let Observation::Ended { issued } = observation else {
+        let Observation::Ended { committed } = observation else {
             return Ok(());
         };
         let waiting = history
@@ -23,8 +23,8 @@ impl Property for Liveness {
         if let Some((id, operation)) = waiting {
             return Err(format!("{id} ({:?}) was never answered", operation.call));
         }
-        let last = history.issued.keys().next_back();
-        match issued.iter().find(|(_, number)| Some(number) != last) {
+        let last = history.committed.keys().next_back();
+        match committed.iter().find(|(_, number)| Some(number) != last) {
             Some((replica_id, number)) => Err(format!(
                 "device {replica_id} stayed at {number} of {last:?}"
             )),

@@ -27,7 +27,7 @@ impl Property for Nested {
         for (post, _) in history.posts.values() {
             *made.entry(post.request).or_default() += post.amount;
         }
-        let commands = history.issued.values();
+        let commands = history.committed.values();
         for (entry, reply, _) in commands.flat_map(|command| command.done()) {
             let made = made.remove(&entry.id);
             match (Answer::from_bytes(reply), made) {

@@ -11,7 +11,7 @@ use cmsl_runtime::protocol::{Bytes, Number, RequestId};
 /// The property, with where each request was issued.
 #[derive(Default)]
 pub struct Once {
-    issued: BTreeMap<RequestId, (Number, Bytes)>,
+    committed: BTreeMap<RequestId, (Number, Bytes)>,
     /// Up to where the issued sequence was looked at.
     seen: Number,
     /// The last request of each session.
@@ -26,14 +26,14 @@ impl Property for Once {
 
     fn observe(&mut self, observation: &Observation<'_>, _history: &History) -> Result<(), String> {
         match observation {
-            Observation::Issued { command, .. } if command.number() > self.seen => {
+            Observation::Committed { command, .. } if command.number() > self.seen => {
                 self.seen = command.number();
                 for (entry, reply, _) in command.done() {
                     if entry.id.is_read() {
                         return Err(format!("{} was issued", entry.id));
                     }
                     let place = (command.number(), Bytes::clone(reply));
-                    if let Some((number, _)) = self.issued.insert(entry.id, place) {
+                    if let Some((number, _)) = self.committed.insert(entry.id, place) {
                         return Err(format!(
                             "{} was issued in {number} and in {}",
                             entry.id,
@@ -54,8 +54,8 @@ impl Property for Once {
             }
             Observation::Answered { id, .. } if id.is_read() => {}
             Observation::Answered { id, reply } => {
-                if let Some((_, issued)) = self.issued.get(id)
-                    && issued != *reply
+                if let Some((_, committed)) = self.committed.get(id)
+                    && committed != *reply
                 {
                     return Err(format!("{id} was answered otherwise than issued"));
                 }
@@ -63,9 +63,9 @@ impl Property for Once {
             }
             Observation::Ended { .. } => {
                 for (id, reply) in &self.answered {
-                    match self.issued.get(id) {
+                    match self.committed.get(id) {
                         None => return Err(format!("{id} was answered and never issued")),
-                        Some((_, issued)) if issued != reply => {
+                        Some((_, committed)) if committed != reply => {
                             return Err(format!("{id} was answered otherwise than issued"));
                         }
                         Some(_) => {}

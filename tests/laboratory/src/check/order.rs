@@ -19,14 +19,14 @@ impl Property for Order {
             from,
             message: Message::Voted { ballot, id },
             disk,
-            issued,
+            committed,
         } = observation
         else {
             return Ok(());
         };
         let before = Number(id.number.0 - 1);
         let knows =
-            before <= *issued || disk.vote(before).is_some_and(|(voted, _)| voted >= *ballot);
+            before <= *committed || disk.vote(before).is_some_and(|(voted, _)| voted >= *ballot);
         if knows {
             Ok(())
         } else {

@@ -33,7 +33,7 @@ impl Property for Promises {
                 // It asks the devices of the group that it knows. What it promised to a later one
                 // it asks for when it learns of that, before it votes there.
                 if history
-                    .issued
+                    .committed
                     .values()
                     .any(|command| command.members().is_some())
                 {

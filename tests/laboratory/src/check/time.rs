@@ -13,10 +13,10 @@ impl Property for Time {
     }
 
     fn observe(&mut self, observation: &Observation<'_>, history: &History) -> Result<(), String> {
-        let Observation::Issued { command, .. } = observation else {
+        let Observation::Committed { command, .. } = observation else {
             return Ok(());
         };
-        match history.issued.get(&command.precedent.number) {
+        match history.committed.get(&command.precedent.number) {
             Some(precedent) if precedent.time > command.time => Err(format!(
                 "{} is of {:?}, and {} before it of {:?}",
                 command.id, command.time, precedent.id, precedent.time

@@ -17,19 +17,19 @@ impl Property for Window {
         let Observation::Sent {
             from,
             message: Message::BeginBallot { command, .. },
-            issued,
+            committed,
             ..
         } = observation
         else {
             return Ok(());
         };
         // What is sent again may be issued by now.
-        let unissued = command.number().0.saturating_sub(issued.0);
+        let unissued = command.number().0.saturating_sub(committed.0);
         if unissued <= history.window {
             Ok(())
         } else {
             Err(format!(
-                "device {from} proposes {} and knows {issued} issued",
+                "device {from} proposes {} and knows {committed} issued",
                 command.id
             ))
         }

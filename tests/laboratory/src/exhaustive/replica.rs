@@ -69,7 +69,7 @@ pub struct Node {
 struct Judged {
     promised: Option<Ballot>,
     votes: BTreeMap<Number, (Ballot, CommandId)>,
-    issued: Vec<Command>,
+    committed: Vec<Command>,
     has_led: bool,
     proposed_again: usize,
     broken: Option<(&'static str, String)>,
@@ -81,7 +81,7 @@ pub struct Look {
     pub ballots: u8,
     pub takes_requests: bool,
     /// Digests of what it issued.
-    pub issued: Vec<u64>,
+    pub committed: Vec<u64>,
     pub has_led: bool,
     /// The highest number that it proposed again in another ballot.
     pub proposed_again: usize,
@@ -124,7 +124,7 @@ impl Node {
 
     /// What happens at this event; gives what is sent.
     pub fn happen(&mut self, event: Event, envelope: Option<&Envelope>) -> Vec<Envelope> {
-        let before = self.last_issued();
+        let before = self.last_committed();
         let mut given = match event {
             Event::Message(_) => envelope.map_or(Vec::new(), |envelope| {
                 let (from, message) = (ReplicaId(envelope.from as u16), &envelope.message);
@@ -143,7 +143,7 @@ impl Node {
                 self.ask(|replica_id, out| replica_id.stand_now(out))
             }
             Event::Restart => {
-                self.judged.issued.clear();
+                self.judged.committed.clear();
                 self.replica.start(config(self.index), 0, NOW)
             }
         };
@@ -154,7 +154,7 @@ impl Node {
         for output in given {
             match output {
                 Output::Send { to, message } => self.send(usize::from(to.0), &message, &mut sent),
-                Output::Issued { number } => self.issue(number),
+                Output::Committed { number } => self.commit(number),
                 Output::Reply { id, reply } => answered.push((id, reply)),
                 // No time passes, nothing is compacted, and no method calls another server.
                 _ => {}
@@ -180,9 +180,9 @@ impl Node {
         self.replica.perform_all(out, NOW, self.index as u64)
     }
 
-    fn last_issued(&self) -> Number {
+    fn last_committed(&self) -> Number {
         let replica_id = self.replica.replica_id.as_ref();
-        replica_id.map_or(Number(0), |replica_id| replica_id.last_issued())
+        replica_id.map_or(Number(0), |replica_id| replica_id.last_committed())
     }
 
     fn role(&self) -> Option<Role> {
@@ -207,11 +207,15 @@ impl Node {
     /// What was answered at this event is issued, and with that answer.
     fn judge_answers(&mut self, answered: Vec<(RequestId, Bytes)>) {
         for (id, reply) in answered {
-            let entries = self.judged.issued.iter().flat_map(|command| command.done());
+            let entries = self
+                .judged
+                .committed
+                .iter()
+                .flat_map(|command| command.done());
             let mut replies = entries.filter(|(entry, ..)| entry.id == id);
-            let issued = replies.any(|(_, issued, _)| *issued == reply);
+            let committed = replies.any(|(_, committed, _)| *committed == reply);
             drop(replies);
-            if !issued {
+            if !committed {
                 self.breaks(ONCE, format!("{id} was answered and not issued"));
             }
         }
@@ -236,8 +240,8 @@ impl Node {
                 self.promise(*ballot);
                 let before = Number(id.number.0 - 1);
                 let vote = self.judged.votes.get(&before);
-                let knows =
-                    before <= self.last_issued() || vote.is_some_and(|(voted, _)| voted >= ballot);
+                let knows = before <= self.last_committed()
+                    || vote.is_some_and(|(voted, _)| voted >= ballot);
                 if !knows {
                     self.breaks(DEPENDENCE, format!("a vote for {id} without its precedent"));
                 }
@@ -258,28 +262,28 @@ impl Node {
         self.judged.promised = self.judged.promised.max(Some(ballot));
     }
 
-    fn issue(&mut self, number: Number) {
+    fn commit(&mut self, number: Number) {
         let replica_id = self.replica.replica_id.as_ref();
         let Some(command) = replica_id
-            .and_then(|replica_id| replica_id.issued(number))
+            .and_then(|replica_id| replica_id.committed(number))
             .cloned()
         else {
             self.breaks(DEPENDENCE, format!("{number} was issued after a gap"));
             return;
         };
-        let issued = self.judged.issued.clone();
-        let last = issued.last().map_or(CommandId::NULL, |last| last.id);
+        let committed = self.judged.committed.clone();
+        let last = committed.last().map_or(CommandId::NULL, |last| last.id);
         if command.precedent != last {
             self.breaks(
                 DEPENDENCE,
                 format!("{} was issued after {last}", command.id),
             );
         }
-        let mut state = state_after(&issued);
+        let mut state = state_after(&committed);
         for (entry, reply, delta) in command.done() {
             let earlier = self
                 .judged
-                .issued
+                .committed
                 .iter()
                 .flat_map(|command| &command.entries);
             if earlier.filter(|other| other.id == entry.id).count() > 0 {
@@ -291,13 +295,13 @@ impl Node {
                 self.breaks(SEQUENCE, what);
             }
         }
-        self.judged.issued.push(Command::clone(&command));
+        self.judged.committed.push(Command::clone(&command));
     }
 
     /// The settled state is that after the issued commands.
     fn judge_state(&mut self) {
         let (state, settled) = (
-            state_after(&self.judged.issued),
+            state_after(&self.judged.committed),
             self.replica.service.settled(),
         );
         if settled != state {
@@ -315,9 +319,9 @@ impl Node {
 
     /// What a heartbeat would tell the others of a newly issued command.
     fn tell_frontier(&mut self, before: Number, sent: &mut Vec<Envelope>) {
-        let number = self.last_issued();
+        let number = self.last_committed();
         let replica_id = self.replica.replica_id.as_ref();
-        let command = replica_id.and_then(|replica_id| replica_id.issued(number));
+        let command = replica_id.and_then(|replica_id| replica_id.committed(number));
         let Some(command) = command.filter(|_| number > before) else {
             return;
         };
@@ -342,7 +346,7 @@ impl Node {
         Look {
             ballots: self.ballots,
             takes_requests: self.role() != Some(Role::Following),
-            issued: self.judged.issued.iter().map(digest).collect(),
+            committed: self.judged.committed.iter().map(digest).collect(),
             has_led: self.judged.has_led,
             proposed_again: self.judged.proposed_again,
             broken: self.judged.broken.clone(),
@@ -351,8 +355,8 @@ impl Node {
 }
 
 /// The state after these commands.
-fn state_after(issued: &[Command]) -> Vec<u8> {
-    let deltas = issued.iter().flat_map(Command::done);
+fn state_after(committed: &[Command]) -> Vec<u8> {
+    let deltas = committed.iter().flat_map(Command::done);
     deltas
         .flat_map(|(_, _, delta)| delta.iter().copied())
         .collect()

@@ -65,7 +65,7 @@ impl Cluster {
                     && let Some(operation) = checkers.history.operations.get_mut(&id)
                 {
                     operation.answered = Some((self.now, reply));
-                    operation.issued = checkers.deliveries.last();
+                    operation.committed = checkers.deliveries.last();
                     let kind = if id.is_read() {
                         "reads answered"
                     } else {

@@ -39,7 +39,7 @@ impl Cluster {
             }
             let host = &mut self.hosts[index];
             host.crash_in = crash_in.and_then(|left| left.checked_sub(1));
-            if let Output::Issued { number } | Output::Install { number, .. } = output {
+            if let Output::Committed { number } | Output::Install { number, .. } = output {
                 host.methods.number = number;
             }
             if let Some(output) = host.replica.take(output) {

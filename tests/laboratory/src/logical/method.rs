@@ -223,7 +223,7 @@ impl Cluster {
             number,
         };
         let precedent = id(Number(number.0 - 1));
-        let before = checkers.history.issued.get(&precedent.number);
+        let before = checkers.history.committed.get(&precedent.number);
         let time = times.last().copied().or(before.map(|command| command.time));
         let command = Arc::new(Command {
             id: id(number),
@@ -237,10 +237,10 @@ impl Cluster {
             number,
             hash,
         });
-        checkers.observe(&Observation::Issued {
+        checkers.observe(&Observation::Committed {
             replica_id,
             command: &command,
         });
-        checkers.history.issued.entry(number).or_insert(command);
+        checkers.history.committed.entry(number).or_insert(command);
     }
 }

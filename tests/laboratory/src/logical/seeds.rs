@@ -191,7 +191,8 @@ impl Cluster {
             self.advance(Duration::from_millis(50));
         }
         self.checkers.judge("liveness", self.is_whole());
-        self.checkers.observe(&Observation::Ended { issued: &[] });
+        self.checkers
+            .observe(&Observation::Ended { committed: &[] });
         if let Some((index, replica_id, number, _)) = self.differences.first() {
             let what = format!("device {index} says that {replica_id} differs after {number}");
             self.checkers.judge("equal hashes", Err(what));

@@ -17,14 +17,14 @@ impl World {
         };
         if let Some(operation) = self.history.operations.get_mut(&id) {
             operation.answered = Some((now, Bytes::clone(reply)));
-            let issued = self.history.issued.keys().next_back();
-            operation.issued = issued.copied().unwrap_or_default();
+            let committed = self.history.committed.keys().next_back();
+            operation.committed = committed.copied().unwrap_or_default();
         }
         if id.is_read() {
             self.reads += 1;
         } else {
             self.commands += 1;
-            if !self.issued.contains(&id) {
+            if !self.committed.contains(&id) {
                 self.owed.insert(id);
             }
         }

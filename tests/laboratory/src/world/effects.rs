@@ -74,13 +74,13 @@ impl World {
         {
             match Message::from_bytes(&message) {
                 Ok(message) => {
-                    let issued = replica_id.last_issued();
+                    let committed = replica_id.last_committed();
                     let disk = &host.replica.disk;
                     let sent = Observation::Sent {
                         from,
                         message: &message,
                         disk,
-                        issued,
+                        committed,
                     };
                     observe(
                         &mut self.properties,
@@ -304,13 +304,13 @@ impl World {
     }
 
     /// A device issued a command.
-    pub(super) fn note_issued(&mut self, index: usize, number: Number) {
+    pub(super) fn note_committed(&mut self, index: usize, number: Number) {
         let replica_id = self
             .hosts
             .get(index)
             .and_then(|host| host.replica.replica_id.as_ref());
         let Some(command) = replica_id
-            .and_then(|replica_id| replica_id.issued(number))
+            .and_then(|replica_id| replica_id.committed(number))
             .cloned()
         else {
             let property = "dependence";
@@ -319,15 +319,15 @@ impl World {
             return;
         };
         let replica_id = ReplicaId(index as u16);
-        self.observe(&Observation::Issued {
+        self.observe(&Observation::Committed {
             replica_id,
             command: &command,
         });
-        if let Entry::Vacant(place) = self.history.issued.entry(command.number()) {
+        if let Entry::Vacant(place) = self.history.committed.entry(command.number()) {
             self.faults.changes += u64::from(command.members().is_some());
             for (entry, ..) in command.done() {
                 self.owed.remove(&entry.id);
-                self.issued.insert(entry.id);
+                self.committed.insert(entry.id);
             }
             place.insert(command);
         }

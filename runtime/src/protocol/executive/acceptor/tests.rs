@@ -47,7 +47,7 @@ fn knowing_two() -> Bench {
     let commands = vec![command(1), command(2)];
     let frontier = up_to(2);
     bench.says(1, &Message::Commands { commands, frontier });
-    assert_eq!(bench.replica_id.last_issued(), Number(2));
+    assert_eq!(bench.replica_id.last_committed(), Number(2));
     bench
 }
 
@@ -170,7 +170,7 @@ fn what_waits_in_vain_is_forgotten() {
 }
 
 #[test]
-fn who_proposes_what_is_issued_is_told_so() {
+fn who_proposes_what_is_committed_is_told_so() {
     let mut bench = knowing_two();
     let frontier = up_to(2);
     let same = said(&mut bench, 1, &proposes(ballot(1, 1), 1));
@@ -188,7 +188,7 @@ fn who_proposes_what_is_issued_is_told_so() {
 }
 
 #[test]
-fn a_promise_tells_what_was_issued_and_voted_for() {
+fn a_promise_tells_what_was_committed_and_voted_for() {
     let mut bench = knowing_two();
     said(&mut bench, 1, &proposes(ballot(1, 1), 3));
     let out = said(
@@ -199,10 +199,15 @@ fn a_promise_tells_what_was_issued_and_voted_for() {
             first: Number(2),
         },
     );
-    let [Message::BallotInfo { issued, votes, .. }] = &out[..] else {
+    let [
+        Message::BallotInfo {
+            committed, votes, ..
+        },
+    ] = &out[..]
+    else {
         panic!("{out:?}");
     };
-    assert_eq!(*issued, [command(2)]);
+    assert_eq!(*committed, [command(2)]);
     let (ballot, command) = (ballot(1, 1), command(3));
     assert_eq!(*votes, [Vote { ballot, command }]);
 }

@@ -160,7 +160,10 @@ fn only_who_waits_for_a_step_goes_on_with_it() {
     let mut bench = Bench::leading();
     bench.ask(id(1));
     for sequence in 1..=2 {
-        assert_eq!(bench.replica_id.executor.step_is_issued(id(sequence)), None);
+        assert_eq!(
+            bench.replica_id.executor.step_is_committed(id(sequence)),
+            None
+        );
     }
 }
 

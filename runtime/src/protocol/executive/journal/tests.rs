@@ -101,7 +101,7 @@ fn goes_on(out: &[Output]) -> bool {
 }
 
 #[test]
-fn calls_leave_when_their_step_is_issued_with_what_was_executed_before() {
+fn calls_leave_when_their_step_is_committed_with_what_was_executed_before() {
     let mut bench = Bench::leading();
     let asked = bench.ask(id(1));
     for sequence in 2..=3 {
@@ -189,7 +189,7 @@ fn an_open_request_is_executed_before_all_others() {
         1,
         &Message::BallotInfo {
             ballot,
-            issued: Vec::new(),
+            committed: Vec::new(),
             votes: vec![vote],
             frontier: crate::protocol::executive::bench::frontier(),
         },
@@ -198,7 +198,7 @@ fn an_open_request_is_executed_before_all_others() {
     assert_eq!(bench.ask(id(1)), []);
     let id_ = command.id;
     let out = bench.says(1, &Message::Voted { ballot, id: id_ });
-    assert_eq!(bench.replica_id.last_issued(), number);
+    assert_eq!(bench.replica_id.last_committed(), number);
     assert_eq!(executes(&out), [id(1)]);
     let told = out.iter().find_map(|output| match output {
         Output::Execute { journaled, .. } => journaled.clone(),

@@ -15,7 +15,7 @@ fn proposing() -> Bench {
     let first = leader(&bench).proposals[0].command.id;
     let ballot = bench.ballot();
     bench.says(1, &Message::Voted { ballot, id: first });
-    assert_eq!(bench.replica_id.last_issued(), Number(1));
+    assert_eq!(bench.replica_id.last_committed(), Number(1));
     assert_eq!(leader(&bench).proposals.len(), 3);
     bench
 }
@@ -28,7 +28,7 @@ fn leader(bench: &Bench) -> &Leader {
 }
 
 #[test]
-fn proposals_with_a_gap_do_not_continue_the_issued_list() {
+fn proposals_with_a_gap_do_not_continue_the_committed_list() {
     let bench = proposing();
     let last = bench.replica_id.log.last();
     let leader = leader(&bench);
@@ -64,9 +64,9 @@ fn votes_for_something_else_do_not_count() {
         ballot: ballot.above(ReplicaId(1)),
         ..next
     };
-    let issued = bench.replica_id.log.last();
+    let committed = bench.replica_id.log.last();
     for (ballot, id) in [
-        (ballot, issued),
+        (ballot, committed),
         (ballot, beyond),
         (ballot, other),
         (ballot.above(ReplicaId(0)), next),
@@ -79,12 +79,12 @@ fn votes_for_something_else_do_not_count() {
             .iter()
             .any(|out| matches!(out, Output::Reply { .. }))
     );
-    assert_eq!(bench.replica_id.last_issued(), Number(2));
+    assert_eq!(bench.replica_id.last_committed(), Number(2));
 }
 
 /// What others issue is taken by its leader only if it is what it proposes itself.
 #[test]
-fn only_what_it_proposes_is_issued_by_word_of_others() {
+fn only_what_it_proposes_is_committed_by_word_of_others() {
     let mut bench = proposing();
     let second = leader(&bench).proposals[1].command.id;
     let frontier = crate::protocol::executive::Frontier {
@@ -92,7 +92,7 @@ fn only_what_it_proposes_is_issued_by_word_of_others() {
         id: second,
     };
     bench.says(1, &Message::Success { frontier });
-    assert_eq!(bench.replica_id.last_issued(), second.number);
+    assert_eq!(bench.replica_id.last_committed(), second.number);
     assert_eq!(leader(&bench).proposals.len(), 1);
     let third = leader(&bench).proposals[0].command.id;
     let id = CommandId {
@@ -112,13 +112,13 @@ fn only_what_it_proposes_is_issued_by_word_of_others() {
 
 /// What was voted for is known already.
 #[test]
-fn what_is_issued_is_written_once() {
+fn what_is_committed_is_written_once() {
     let mut bench = proposing();
     let ballot = bench.ballot();
     let id = leader(&bench).proposals[0].command.id;
     let first = bench.replica_id.log.last();
     let written = bench.writes(1, &Message::Voted { ballot, id });
-    assert_eq!(written, [first, id].map(Record::Issued));
+    assert_eq!(written, [first, id].map(Record::Committed));
 }
 
 /// In full or with what follows: as the configuration says.

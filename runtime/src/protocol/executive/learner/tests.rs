@@ -48,16 +48,16 @@ fn what_it_voted_for_need_not_be_sent_again() {
     let frontier = up_to(2);
     let out = bench.says(2, &Message::Success { frontier });
     assert_eq!(asks(out), [] as [u64; 0]);
-    assert_eq!(bench.replica_id.last_issued(), Number(2));
+    assert_eq!(bench.replica_id.last_committed(), Number(2));
     let left: Vec<Number> = bench.replica_id.prev_vote.keys().copied().collect();
     assert_eq!(left, [Number(3)]);
     let out = bench.says(2, &Message::Success { frontier: up_to(3) });
     assert_eq!(asks(out), [] as [u64; 0]);
-    assert_eq!(bench.replica_id.last_issued(), Number(3));
+    assert_eq!(bench.replica_id.last_committed(), Number(3));
 }
 
 #[test]
-fn votes_for_others_are_not_what_is_issued() {
+fn votes_for_others_are_not_what_is_committed() {
     let mut other = up_to(2);
     other.id.ballot = other.id.ballot.above(ReplicaId(2));
     let mut bench = voted();
@@ -72,19 +72,19 @@ fn votes_for_others_are_not_what_is_issued() {
         frontier: frontier(),
     };
     bench.says(2, &learnt);
-    assert_eq!(bench.replica_id.last_issued(), Number(1));
+    assert_eq!(bench.replica_id.last_committed(), Number(1));
     let frontier = up_to(2);
     let out = bench.says(2, &Message::Success { frontier });
     assert_eq!(asks(out), [2]);
-    assert_eq!(bench.replica_id.last_issued(), Number(1));
+    assert_eq!(bench.replica_id.last_committed(), Number(1));
 }
 
 #[test]
-fn what_is_issued_is_written_once() {
+fn what_is_committed_is_written_once() {
     let frontier = up_to(2);
     let written = voted().writes(2, &Message::Success { frontier });
     let ids: [CommandId; 2] = [1, 2].map(|number| command(number).id);
-    assert_eq!(written, ids.map(Record::Issued));
+    assert_eq!(written, ids.map(Record::Committed));
     let written = Bench::new(3).writes(2, &tells(&[1], 1));
     assert_eq!(written, [Record::Learnt(command(1))]);
 }
@@ -97,7 +97,7 @@ fn what_is_missing_is_asked_for_as_long_as_something_comes() {
     assert_eq!(asks(bench.says(1, &tells(&[], 3))), [] as [u64; 0]);
     assert_eq!(asks(bench.says(1, &tells(&[1], 3))), [2]);
     assert_eq!(asks(bench.says(1, &tells(&[2, 3], 3))), [] as [u64; 0]);
-    assert_eq!(bench.replica_id.last_issued(), Number(3));
+    assert_eq!(bench.replica_id.last_committed(), Number(3));
     assert_eq!(asks(bench.says(2, &tells(&[1], 2))), [] as [u64; 0]);
 }
 

@@ -51,7 +51,7 @@ fn voted(bench: &mut Bench, from: u16, out: &[Output]) -> Vec<Output> {
 }
 
 #[test]
-fn a_replica_joins_once_it_knows_what_is_issued_and_the_leader_goes_on() {
+fn a_replica_joins_once_it_knows_what_is_committed_and_the_leader_goes_on() {
     let mut bench = Bench::leading();
     bench.says(1, &heartbeat(frontier()));
     assert_eq!(changes(&wants(&mut bench, &[0, 1, 3])), []);
@@ -66,8 +66,8 @@ fn a_replica_joins_once_it_knows_what_is_issued_and_the_leader_goes_on() {
     assert_eq!(bench.replica_id.configuration(), &group(&[0, 1, 3]));
     assert_eq!(role(&bench), Role::Leading);
     // The one that is left out hears it as well.
-    let issued = receivers(&told, |message| matches!(message, Message::Commands { .. }));
-    assert_eq!(issued, [1, 2, 3]);
+    let committed = receivers(&told, |message| matches!(message, Message::Commands { .. }));
+    assert_eq!(committed, [1, 2, 3]);
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn nothing_behind_a_change_of_others_is_proposed_before_the_new_group_is_asked()
     let votes = [Arc::new(change), behind].map(|command| Vote { ballot, command });
     let promise = Message::BallotInfo {
         ballot: bench.ballot(),
-        issued: Vec::new(),
+        committed: Vec::new(),
         votes: votes.to_vec(),
         frontier: frontier(),
     };
@@ -116,7 +116,7 @@ fn nothing_behind_a_change_of_others_is_proposed_before_the_new_group_is_asked()
 }
 
 #[test]
-fn strangers_are_told_what_is_issued_and_get_no_promise() {
+fn strangers_are_told_what_is_committed_and_get_no_promise() {
     let mut bench = Bench::new(3);
     let commands = vec![command(1), command(2)];
     let frontier = up_to(2);

@@ -29,7 +29,7 @@ fn a_read_is_taken_back_and_answered_when_a_quorum_confirms() {
     assert_eq!(rounds(asked), [1, 1]);
     assert_eq!(bench.confirmed(1, 1), [reply(read(1), "answer")]);
     assert_eq!(bench.confirmed(2, 1), []);
-    assert_eq!(bench.replica_id.last_issued(), Number(0));
+    assert_eq!(bench.replica_id.last_committed(), Number(0));
 }
 
 #[test]
@@ -81,8 +81,8 @@ fn a_read_waits_for_the_commands_of_the_state_that_it_saw() {
         panic!("one command");
     };
     let (ballot, id_) = (bench.ballot(), command.id);
-    let issued = bench.says(1, &Message::Voted { ballot, id: id_ });
-    let answers: Vec<_> = issued
+    let committed = bench.says(1, &Message::Voted { ballot, id: id_ });
+    let answers: Vec<_> = committed
         .into_iter()
         .filter(|output| matches!(output, Output::Reply { .. }))
         .collect();

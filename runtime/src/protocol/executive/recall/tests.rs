@@ -53,7 +53,7 @@ fn it_votes_when_all_others_have_said_what_they_hold() {
 }
 
 #[test]
-fn it_first_learns_what_is_issued() {
+fn it_first_learns_what_is_committed() {
     let mut bench = without_vote(true);
     let ahead = Message::Recalled(Recalled {
         promised: ballot(1, 1),

@@ -41,7 +41,7 @@ fn saved(last_tried: Ballot, next_ballot: Ballot) -> Part {
         last_tried,
         next_ballot,
         votes: vec![vote(2, 3)],
-        issued: Vec::new(),
+        committed: Vec::new(),
         recalled: last_tried,
     };
     saved.parts().concat().into()
@@ -99,11 +99,11 @@ fn old_records_do_no_harm() {
         Record::Voted(vote(1, 1)),
         Record::Voted(vote(1, 2)),
         Record::Voted(vote(1, 3)),
-        Record::Issued(command(1).id),
+        Record::Committed(command(1).id),
         Record::Learnt(command(2)),
     ];
     let replica_id = recovers(Some(saved(ballot(2, 0), ballot(6, 1))), &old).unwrap();
-    assert_eq!(replica_id.last_issued(), Number(2));
+    assert_eq!(replica_id.last_committed(), Number(2));
     let votes: Vec<&Vote> = replica_id.prev_vote.values().collect();
     assert_eq!(votes, [&vote(2, 3)]);
     let later = [
@@ -118,18 +118,18 @@ fn old_records_do_no_harm() {
 
 /// A mark stands for all commands up to it, if the device voted for them.
 #[test]
-fn what_is_marked_as_issued_is_that_of_the_votes() {
+fn what_is_marked_as_committed_is_that_of_the_votes() {
     let votes = [1, 2, 3].map(|number| Record::Voted(vote(1, number)));
-    let records = |mark| [&votes[..], &[Record::Issued(mark)]].concat();
+    let records = |mark| [&votes[..], &[Record::Committed(mark)]].concat();
     let replica_id = recovers(None, &records(command(2).id)).unwrap();
-    assert_eq!(replica_id.last_issued(), Number(2));
+    assert_eq!(replica_id.last_committed(), Number(2));
     let left: Vec<Number> = replica_id.prev_vote.keys().copied().collect();
     assert_eq!(left, [Number(3)]);
     let mut other = command(2).id;
     other.ballot = other.ballot.above(ReplicaId(2));
     for unknown in [other, command(4).id] {
         let replica_id = recovers(None, &records(unknown)).unwrap();
-        assert_eq!(replica_id.last_issued(), Number(0));
+        assert_eq!(replica_id.last_committed(), Number(0));
     }
     // What does not follow is left out.
     let mut stranger = Command::clone(&command(2));
@@ -138,7 +138,7 @@ fn what_is_marked_as_issued_is_that_of_the_votes() {
     for stranger in [command(3), Arc::new(stranger)] {
         let records = [command(1), stranger].map(Record::Learnt);
         let replica_id = recovers(None, &records).unwrap();
-        assert_eq!(replica_id.last_issued(), Number(1));
+        assert_eq!(replica_id.last_committed(), Number(1));
     }
 }
 

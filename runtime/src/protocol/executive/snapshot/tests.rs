@@ -75,7 +75,7 @@ fn pieces_are_put_together_in_their_order() {
         state: b"the state".to_vec().into(),
     };
     assert!(out.contains(&installed), "{out:?}");
-    assert_eq!(bench.replica_id.last_issued(), Number(5));
+    assert_eq!(bench.replica_id.last_committed(), Number(5));
     // All of it again changes nothing.
     assert_eq!(bench.says(1, &piece(5, 0, usize::MAX)), []);
 }
@@ -119,7 +119,7 @@ fn another_snapshot_begins_anew() {
             [(number, 12)]
         );
         assert!(installs(&bench.says(from, &piece(number, 12, usize::MAX))));
-        assert_eq!(bench.replica_id.last_issued(), Number(number));
+        assert_eq!(bench.replica_id.last_committed(), Number(number));
     }
 }
 
@@ -341,11 +341,11 @@ fn snapshots(out: &[Output]) -> (Vec<u64>, Vec<u64>) {
 
 /// A snapshot is due when as much was issued as was agreed and as the last one has, one at a time.
 #[test]
-fn a_snapshot_is_taken_when_enough_was_issued() {
+fn a_snapshot_is_taken_when_enough_was_committed() {
     let mut bench = Bench::new(3);
     bench.replica_id.config.log_keep = 0;
     bench.replica_id.config.snapshot_bytes = 2 * command(1).size();
-    let issued = |bench: &mut Bench, number| {
+    let committed = |bench: &mut Bench, number| {
         let (commands, frontier) = (vec![command(number)], up_to(number));
         snapshots(&bench.says(1, &Message::Commands { commands, frontier }))
     };
@@ -353,17 +353,17 @@ fn a_snapshot_is_taken_when_enough_was_issued() {
         let (number, state) = (Number(number), vec![0; bytes].into());
         snapshots(&bench.step(Input::SnapshotTaken { number, state }))
     };
-    assert_eq!(issued(&mut bench, 1), (vec![], vec![]));
-    assert_eq!(issued(&mut bench, 2), (vec![2], vec![]));
+    assert_eq!(committed(&mut bench, 1), (vec![], vec![]));
+    assert_eq!(committed(&mut bench, 2), (vec![2], vec![]));
     // Another one is not begun before that is taken, nor is any other one taken for it.
-    assert_eq!(issued(&mut bench, 3), (vec![], vec![]));
-    assert_eq!(issued(&mut bench, 4), (vec![], vec![]));
+    assert_eq!(committed(&mut bench, 3), (vec![], vec![]));
+    assert_eq!(committed(&mut bench, 4), (vec![], vec![]));
     assert_eq!(taken(&mut bench, 3, 0), (vec![], vec![]));
     assert_eq!(taken(&mut bench, 2, 200), (vec![], vec![2]));
     assert_eq!(bench.replica_id.log.base(), Number(2));
     // It has more than 200 bytes, as four commands have.
-    assert_eq!(issued(&mut bench, 5), (vec![], vec![]));
-    assert_eq!(issued(&mut bench, 6), (vec![6], vec![]));
+    assert_eq!(committed(&mut bench, 5), (vec![], vec![]));
+    assert_eq!(committed(&mut bench, 6), (vec![6], vec![]));
     assert_eq!(taken(&mut bench, 6, 0), (vec![], vec![6]));
     assert_eq!(taken(&mut bench, 6, 0), (vec![], vec![]));
 }
@@ -382,7 +382,7 @@ fn answers_come_with_a_snapshot() {
         },
     };
     let limits = Bench::new(1).replica_id.config.sessions;
-    shared.sessions.issued(Number(5), &entry, limits);
+    shared.sessions.committed(Number(5), &entry, limits);
     let all = Bytes::from(encoded(&shared));
     let whole = Message::Snapshot {
         number: Number(5),
@@ -413,6 +413,6 @@ fn a_replica_that_cannot_take_a_snapshot_compacts_with_that_of_the_leader() {
         (snapshots(&out), installs(&out)),
         ((vec![], vec![2]), false)
     );
-    let kept = [2, 3].map(|number| bench.replica_id.issued(Number(number)).is_some());
+    let kept = [2, 3].map(|number| bench.replica_id.committed(Number(number)).is_some());
     assert_eq!(kept, [false, true]);
 }

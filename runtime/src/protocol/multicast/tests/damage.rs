@@ -153,6 +153,6 @@ fn what_is_damaged_is_taken_or_refused_without_a_panic() {
             }
             stored.records.push(Bytes::clone(record));
         }
-        assert_eq!(start(replica_id, &stored).unwrap().status().issued.0, 4);
+        assert_eq!(start(replica_id, &stored).unwrap().status().committed.0, 4);
     }
 }

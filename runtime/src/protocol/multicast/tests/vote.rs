@@ -100,7 +100,7 @@ fn a_copy_is_not_executed_and_a_request_before_its_turn_is_passed_over() {
             id: id(3),
             why: Refusal::Busy,
         },
-        Output::Issued { number: Number(1) },
+        Output::Committed { number: Number(1) },
     ];
     assert_eq!(end_first(&mut vote), expected);
 }

@@ -98,12 +98,12 @@ fn text_of(message: &Message) -> Option<String> {
         }
         Message::BallotInfo {
             ballot,
-            issued,
+            committed,
             votes,
             ..
         } => format!(
             "ballot {ballot} is promised; {} issued, {} votes",
-            issued.len(),
+            committed.len(),
             votes.len()
         ),
         Message::MyNextBallot { ballot, .. } => format!("ballot {ballot} was promised"),

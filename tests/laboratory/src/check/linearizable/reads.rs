@@ -64,7 +64,7 @@ fn place_of(
     lowest: usize,
     witness: &Witness,
 ) -> Result<usize, String> {
-    let highest = witness.ends.range(..=operation.issued).next_back();
+    let highest = witness.ends.range(..=operation.committed).next_back();
     let highest = highest.map_or(0, |(_, place)| *place);
     let reply = operation.answered.as_ref().map(|(_, reply)| reply);
     let answer = reply.map_or(Ok(Answer::Raised), |reply| Answer::from_bytes(reply));
@@ -102,7 +102,7 @@ mod tests {
     }
 
     /// An operation on account 0, made and answered then, when this number was issued.
-    fn operation(call: Call, times: (u64, u64), balance: i64, issued: u64) -> Operation {
+    fn operation(call: Call, times: (u64, u64), balance: i64, committed: u64) -> Operation {
         Operation {
             call,
             invoked: at(times.0),
@@ -110,7 +110,7 @@ mod tests {
                 at(times.1),
                 Bytes::from(Answer::Balance(balance).to_bytes()),
             )),
-            issued: Number(issued),
+            committed: Number(committed),
             given_up: false,
         }
     }
@@ -121,12 +121,12 @@ mod tests {
     fn judge(reads: &[((u64, u64), i64, u64)]) -> Result<(), String> {
         let mut history = History::default();
         let deposit =
-            |times, balance, issued| operation(Call::Deposit(0, 0), times, balance, issued);
+            |times, balance, committed| operation(Call::Deposit(0, 0), times, balance, committed);
         let changes = [deposit((10, 20), 50, 1), deposit((30, 40), 0, 2)];
         let ids = [request(1), request(2)];
         history.operations.extend(ids.into_iter().zip(changes));
-        for (number, (times, balance, issued)) in (1..).zip(reads) {
-            let read = operation(Call::Balance(0), *times, *balance, *issued);
+        for (number, (times, balance, committed)) in (1..).zip(reads) {
+            let read = operation(Call::Balance(0), *times, *balance, *committed);
             let id = request(RequestId::READS + number);
             history.operations.insert(id, read);
         }
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_shows_nothing_that_is_not_issued() {
+    fn a_read_shows_nothing_that_is_not_committed() {
         assert!(judge(&[((12, 18), 50, 0)]).is_err());
         assert!(judge(&[((22, 35), 0, 1)]).is_err());
     }
