@@ -164,17 +164,17 @@ pub struct Token(pub u64);
 
 /// The number of a command in the issued sequence; 0 is the null command, before everything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct Number(pub u64);
+pub struct LogIndex(pub u64);
 
-impl Number {
+impl LogIndex {
     /// The number after this one.
     #[must_use]
-    pub const fn next(self) -> Number {
-        Number(self.0 + 1)
+    pub const fn next(self) -> LogIndex {
+        LogIndex(self.0 + 1)
     }
 }
 
-impl fmt::Display for Number {
+impl fmt::Display for LogIndex {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.0)
     }
@@ -215,7 +215,7 @@ pub enum Input<'a> {
     /// An [`Output::TakeSnapshot`] was performed.
     SnapshotTaken {
         /// Its number.
-        number: Number,
+        number: LogIndex,
         /// The service's state after that command.
         state: Part,
     },
@@ -341,7 +341,7 @@ pub enum Output {
         /// That replica.
         replica_id: ReplicaId,
         /// A command after which they differ.
-        number: Number,
+        number: LogIndex,
         /// The calls since they were last seen to agree.
         calls: Vec<Bytes>,
     },
@@ -361,7 +361,7 @@ pub enum Output {
         /// at all.
         token: Option<Token>,
         /// Number of the last command in it, for a file name or a listing.
-        number: Number,
+        number: LogIndex,
         /// Everything: service state, request table, ballots, votes and what was issued since. In
         /// parts that follow one another.
         snapshot: Vec<Part>,
@@ -403,7 +403,7 @@ pub enum Output {
     /// Apply a delta that some leader's execution yielded.
     Apply {
         /// Number of the command it belongs to.
-        number: Number,
+        number: LogIndex,
         /// The delta; may be empty, and then still pushes an (empty) undo record.
         delta: Bytes,
     },
@@ -415,12 +415,12 @@ pub enum Output {
     /// these outputs counts 1, 2, 3, … at every replica.
     Committed {
         /// Its number.
-        number: Number,
+        number: LogIndex,
     },
     /// Replace the service's state. No undo record is on it at this moment.
     Install {
         /// Number of the last command in it.
-        number: Number,
+        number: LogIndex,
         /// The state, as a [`Input::SnapshotTaken`] gave it somewhere.
         state: Part,
     },
@@ -428,7 +428,7 @@ pub enum Output {
     /// then [`Input::SnapshotTaken`].
     TakeSnapshot {
         /// Number of the last command in it.
-        number: Number,
+        number: LogIndex,
     },
     /// Answer a client: the request is issued. Drop it if nobody at this host waits for it.
     Reply {
@@ -495,9 +495,9 @@ pub struct Status {
     /// The highest ballot that it promised: its round.
     pub round: u64,
     /// Number of the last command that it knows issued.
-    pub committed: Number,
+    pub committed: LogIndex,
     /// Number of the last command that it has voted for, or `committed` if that is higher.
-    pub voted: Number,
+    pub voted: LogIndex,
     /// How many commands others have said to be issued that it does not have.
     pub behind: u64,
     /// How often the leader changed, as far as it saw.
@@ -549,5 +549,5 @@ pub trait Protocol: Send {
 
     /// The latest snapshot, if there is one: its number, and what all devices share of it, in parts
     /// that follow one another.
-    fn snapshot(&self) -> Option<(Number, Vec<Part>)>;
+    fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)>;
 }

@@ -22,7 +22,7 @@ use cmsl_runtime::protocol::executive::{
     Advice, Answered, Ballot, Command, CommandId, Entry as Executed, Frontier, Heartbeat, Message,
     Recalled, Record, Stands, Timing, Vote, What,
 };
-use cmsl_runtime::protocol::{Bytes, Number, ReplicaId, RequestId, Step};
+use cmsl_runtime::protocol::{Bytes, LogIndex, ReplicaId, RequestId, Step};
 use cmsl_runtime::storage::disk::{Disk, Simulated};
 use cmsl_runtime::storage::{Log, Store};
 use cmsl_runtime::wire::{Wire, Writer, frame};
@@ -71,7 +71,7 @@ fn ballot(round: u64) -> Ballot {
 fn id(number: u64) -> CommandId {
     CommandId {
         ballot: ballot(300),
-        number: Number(number),
+        number: LogIndex(number),
     }
 }
 
@@ -123,10 +123,10 @@ fn heartbeat() -> Message {
         hears: 0b101,
         leader_age: Some(Duration::from_millis(7)),
         frontier: Frontier {
-            number: Number(4),
+            number: LogIndex(4),
             id: id(4),
         },
-        voted: Number(5),
+        voted: LogIndex(5),
         votes: true,
         timing: Timing {
             sent: Time::from_nanos(7_000_000),
@@ -141,13 +141,13 @@ fn heartbeat() -> Message {
 fn messages() -> Vec<Message> {
     let ballot = ballot(301);
     let frontier = Frontier {
-        number: Number(4),
+        number: LogIndex(4),
         id: id(4),
     };
     vec![
         Message::NextBallot {
             ballot,
-            first: Number(5),
+            first: LogIndex(5),
         },
         Message::BallotInfo {
             ballot,
@@ -181,17 +181,17 @@ fn messages() -> Vec<Message> {
         }),
         Message::Answered(Answered {
             ballot,
-            number: Number(5),
+            number: LogIndex(5),
         }),
-        Message::CatchUp { first: Number(2) },
+        Message::CatchUp { first: LogIndex(2) },
         Message::Snapshot {
-            number: Number(4),
+            number: LogIndex(4),
             offset: 0,
             total: 5,
             piece: Bytes::from(&b"piece"[..]),
         },
         Message::MoreSnapshot {
-            number: Number(4),
+            number: LogIndex(4),
             offset: 128,
             sum: 7,
         },

@@ -44,7 +44,7 @@ use crate::identity::{Caller, HostId, ServerId};
 use crate::message::{Refusal, ServerRequest, ToClient};
 use crate::object::Service;
 use crate::protocol::{
-    self, Execution, Input, MayLead, Number, Output, Protocol, Reason, Request, RequestId, Role,
+    self, Execution, Input, LogIndex, MayLead, Output, Protocol, Reason, Request, RequestId, Role,
     Ticket,
 };
 use crate::status::ReplicaStatus;
@@ -95,7 +95,7 @@ impl Seeds {
 /// What happened inside while work was performed.
 enum Inner {
     Executed(Ticket, Execution),
-    SnapshotTaken(Number, Part),
+    SnapshotTaken(LogIndex, Part),
     SnapshotSkipped,
     WantSnapshot,
     Durable(protocol::Token),

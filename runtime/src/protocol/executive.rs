@@ -87,7 +87,7 @@ use super::stable::Stable;
 use crate::clock::Time;
 use crate::identity::Caller;
 use crate::protocol::{
-    Bytes, Footprint, Input, MayLead, Number, Output, Protocol, ReplicaId, Role, Status,
+    Bytes, Footprint, Input, LogIndex, MayLead, Output, Protocol, ReplicaId, Role, Status,
 };
 use crate::wire::{Part, Wire};
 
@@ -103,7 +103,7 @@ pub struct Executive {
     next_ballot: Ballot,
     /// Its latest vote for each number that it does not know issued. Stable, and kept also when a
     /// leader dropped the command.
-    prev_vote: BTreeMap<Number, Vote>,
+    prev_vote: BTreeMap<LogIndex, Vote>,
     /// The issued list L. Stable, with the snapshot that it continues.
     log: Log,
     /// The exactly-once table after the last command of `log`.
@@ -124,7 +124,7 @@ pub struct Executive {
     /// Until then it may lead although it should not: nobody else did.
     leads_until: Time,
     /// Proposals that came before their precedents.
-    early: BTreeMap<Number, (Ballot, Arc<Command>)>,
+    early: BTreeMap<LogIndex, (Ballot, Arc<Command>)>,
     /// When the driver was last asked to call.
     wake: Time,
     garbage: u64,
@@ -174,13 +174,13 @@ impl Executive {
 
     /// The last number that it knows issued.
     #[must_use]
-    pub fn last_committed(&self) -> Number {
+    pub fn last_committed(&self) -> LogIndex {
         self.log.last().number
     }
 
     /// The command issued under a number, if it knows it and has not compacted it.
     #[must_use]
-    pub fn committed(&self, number: Number) -> Option<&Arc<Command>> {
+    pub fn committed(&self, number: LogIndex) -> Option<&Arc<Command>> {
         self.log.command(number)
     }
 
@@ -256,7 +256,7 @@ impl Executive {
                 votes,
                 frontier,
             } => {
-                self.election.note_answer(from, ballot, Number(0));
+                self.election.note_answer(from, ballot, LogIndex(0));
                 self.handle_ballot_info(from, ballot, committed, votes, frontier, out);
             }
             Message::MyNextBallot { ballot, alive } => {
@@ -401,7 +401,7 @@ impl Protocol for Executive {
         self.sessions.next_generation(caller)
     }
 
-    fn snapshot(&self) -> Option<(Number, Vec<Part>)> {
+    fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)> {
         self.snapshots.latest()
     }
 
@@ -470,7 +470,7 @@ impl Protocol for Executive {
             leader: self.leader_hint(),
             round: self.next_ballot.round,
             committed: self.log.last().number,
-            voted: (self.prev_vote.keys().copied()).fold(self.log.last().number, Number::max),
+            voted: (self.prev_vote.keys().copied()).fold(self.log.last().number, LogIndex::max),
             behind: self.catch_up.behind(self.log.last().number),
             leader_changes: self.election.leader_changes(),
             stood_for: matches!(self.role, RoleState::Leading(_))

@@ -64,7 +64,9 @@ use super::executive::Random;
 use super::offered::Offered;
 use super::recovered::{Damaged, Recovered};
 use super::stable::Stable;
-use super::{Bytes, Footprint, Input, MayLead, Number, Output, Protocol, ReplicaId, Role, Status};
+use super::{
+    Bytes, Footprint, Input, LogIndex, MayLead, Output, Protocol, ReplicaId, Role, Status,
+};
 use crate::clock::Time;
 use crate::identity::Caller;
 use crate::wire::{Part, Wire};
@@ -85,7 +87,7 @@ pub struct Logical {
     store: Store,
     stable: Stable<Pending>,
     /// The serial number of the last record.
-    serial: Number,
+    serial: LogIndex,
     epochs: Epochs,
     /// None while it takes no part in an epoch.
     member: Option<Membership>,
@@ -95,8 +97,8 @@ pub struct Logical {
     learner: Learner,
     offered: Offered,
     /// The last snapshot whose durability is reported, and the last one for which it was.
-    saving: Number,
-    saved: Number,
+    saving: LogIndex,
+    saved: LogIndex,
     /// Its host is about to stop.
     stops: bool,
     /// Its program cannot read the state.
@@ -126,7 +128,7 @@ enum Pending {
     /// Storage counts as whole.
     Trusted,
     /// The snapshot with this number is saved.
-    Saved(Number),
+    Saved(LogIndex),
 }
 
 impl Logical {
@@ -149,7 +151,7 @@ impl Logical {
             clock_offset: 0,
             store: Store::new(),
             stable: Stable::default(),
-            serial: Number(0),
+            serial: LogIndex(0),
             epochs: Epochs::new(config.group.clone(), now),
             member: None,
             donation: None,
@@ -157,8 +159,8 @@ impl Logical {
             vote: Vote::new(config.build, Executed::default()),
             learner: Learner::default(),
             offered: Offered::default(),
-            saving: Number(0),
-            saved: Number(0),
+            saving: LogIndex(0),
+            saved: LogIndex(0),
             stops: false,
             is_outdated: false,
             awaited: (Awaited::default(), now),
@@ -192,9 +194,9 @@ impl Logical {
     }
 
     /// The last commands that were delivered here, with their numbers, the latest first.
-    pub fn history(&self) -> impl Iterator<Item = (Number, &Arc<Batch>)> {
-        let numbers = (1..=self.store.delivered().0).rev().map(Number);
-        numbers.zip(self.store.after(Number(0)).rev())
+    pub fn history(&self) -> impl Iterator<Item = (LogIndex, &Arc<Batch>)> {
+        let numbers = (1..=self.store.delivered().0).rev().map(LogIndex);
+        numbers.zip(self.store.after(LogIndex(0)).rev())
     }
 
     /// Changes what is stable. What can be found out again waits for the next write.
@@ -426,7 +428,7 @@ impl Protocol for Logical {
         self.vote.executed.sessions.next_generation(caller)
     }
 
-    fn snapshot(&self) -> Option<(Number, Vec<Part>)> {
+    fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)> {
         self.offered.latest()
     }
 }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{Bytes, Number};
+use super::{Bytes, LogIndex};
 use crate::clock::Time;
 use crate::wire::{Part, checksum_from, piece_bytes, piece_of};
 
@@ -19,7 +19,7 @@ const IN_USE: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Piece {
     /// The last command in the snapshot.
-    pub number: Number,
+    pub number: LogIndex,
     /// Where the piece begins.
     pub offset: u64,
     /// The size of the whole.
@@ -38,7 +38,7 @@ pub(super) struct Offered {
 
 #[derive(Debug, Clone)]
 struct Snapshot {
-    number: Number,
+    number: LogIndex,
     /// What all replicas share of it.
     parts: Vec<Part>,
     /// When a peer that wants more of it asked last.
@@ -49,7 +49,7 @@ struct Snapshot {
 
 impl Offered {
     /// The latest one, as peers get it.
-    pub(super) fn latest(&self) -> Option<(Number, Vec<Part>)> {
+    pub(super) fn latest(&self) -> Option<(LogIndex, Vec<Part>)> {
         let latest = self.latest.as_ref()?;
         Some((latest.number, latest.parts.clone()))
     }
@@ -60,9 +60,9 @@ impl Offered {
     }
 
     /// The last command in it, or 0 without a snapshot.
-    pub(super) fn number(&self) -> Number {
+    pub(super) fn number(&self) -> LogIndex {
         let latest = self.latest.as_ref();
-        latest.map_or(Number(0), |latest| latest.number)
+        latest.map_or(LogIndex(0), |latest| latest.number)
     }
 
     /// Size of the service's state in it.
@@ -72,7 +72,7 @@ impl Offered {
     }
 
     /// Keeps what all replicas share of a snapshot: its first two parts.
-    pub(super) fn keep(&mut self, number: Number, parts: &[Part], now: Time) {
+    pub(super) fn keep(&mut self, number: LogIndex, parts: &[Part], now: Time) {
         let latest = Snapshot {
             number,
             parts: parts.iter().take(2).cloned().collect(),
@@ -87,7 +87,7 @@ impl Offered {
     /// The piece after what somebody has, or else the first one of the latest snapshot.
     pub(super) fn piece(
         &mut self,
-        (number, offset, sum): (Number, u64, u32),
+        (number, offset, sum): (LogIndex, u64, u32),
         bytes_max: usize,
         now: Time,
     ) -> Option<Piece> {
@@ -147,16 +147,16 @@ mod tests {
     fn a_transfer_goes_on_with_the_former_snapshot_but_none_begins_with_it() {
         let (mut offered, now) = (Offered::default(), Time::ZERO);
         let parts = [Part::from(vec![7; 4 << 20])];
-        offered.keep(Number(1), &parts, now);
-        let first = offered.piece((Number(1), 0, 0), 1 << 20, now).unwrap();
-        offered.keep(Number(2), &parts, now);
+        offered.keep(LogIndex(1), &parts, now);
+        let first = offered.piece((LogIndex(1), 0, 0), 1 << 20, now).unwrap();
+        offered.keep(LogIndex(2), &parts, now);
         let has = (
-            Number(1),
+            LogIndex(1),
             first.bytes.len() as u64,
             checksum_from(0, &first.bytes),
         );
         let mut number_after = |has| offered.piece(has, 1 << 20, now).unwrap().number;
-        assert_eq!(number_after(has), Number(1));
-        assert_eq!(number_after((Number(1), 0, 0)), Number(2));
+        assert_eq!(number_after(has), LogIndex(1));
+        assert_eq!(number_after((LogIndex(1), 0, 0)), LogIndex(2));
     }
 }

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::identity::{Caller, generation_of};
-use crate::protocol::{Bytes, Number, RequestId};
+use crate::protocol::{Bytes, LogIndex, RequestId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// The part of the sessions that is forgotten at once is one over this.
@@ -73,7 +73,7 @@ struct Session {
     /// The replies above `acknowledged`, ascending.
     replies: VecDeque<(u64, Bytes)>,
     /// The last command with one of its requests.
-    last_used: Number,
+    last_used: LogIndex,
 }
 
 /// What the table says about a request.
@@ -166,7 +166,7 @@ impl Sessions {
     /// Enters an issued execution of the command with this number.
     pub fn enter(
         &mut self,
-        number: Number,
+        number: LogIndex,
         entry: &Answer,
         limits: SessionLimits,
         eviction: Eviction,
@@ -238,7 +238,7 @@ impl Sessions {
             .sessions
             .iter()
             .filter(|(id, session)| matches(**id, session));
-        let mut idle: Vec<(Number, u128)> =
+        let mut idle: Vec<(LogIndex, u128)> =
             all.map(|(id, session)| (session.last_used, *id)).collect();
         idle.sort_unstable();
         idle.truncate((idle.len() / EVICTED_PART).max(1));
@@ -313,7 +313,7 @@ impl Wire for Sessions {
             let session = Session {
                 executed: from.varint()?,
                 acknowledged: from.varint()?,
-                last_used: Number(from.varint()?),
+                last_used: LogIndex(from.varint()?),
                 replies: from
                     .sequence(2, |from| Ok((from.varint()?, Bytes::from(from.bytes()?))))?
                     .into(),

@@ -7,7 +7,7 @@ use cmsl_runtime::protocol::multicast::{
     Ack, Batch, Epoch, Fragment, Group, Install, Mark, Member, Message, Nak, Record, Rules, Stamp,
     Traffic,
 };
-use cmsl_runtime::protocol::{Number, ReplicaId, Request};
+use cmsl_runtime::protocol::{LogIndex, ReplicaId, Request};
 use cmsl_runtime::wire::Wire;
 
 fn batch() -> Arc<Batch> {
@@ -71,15 +71,15 @@ pub(super) fn logical() -> Vec<Vec<u8>> {
     let others = [
         Message::Install(Install {
             epoch: 2,
-            after: Number(3),
+            after: LogIndex(3),
             count: 1,
             first: 0,
             batches: vec![batch()],
         }),
         Message::MoreCut(2, 1),
         Message::Installed(2),
-        Message::CatchUp(Number(3)),
-        Message::Commands(Number(3), vec![batch()]),
+        Message::CatchUp(LogIndex(3)),
+        Message::Commands(LogIndex(3), vec![batch()]),
     ];
     let mut all = vec![
         joined.concat(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::scenario::Unsynced;
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::{Ballot, CommandId, Random, Record, Recovered};
-use cmsl_runtime::protocol::{Bytes, Number, Token};
+use cmsl_runtime::protocol::{Bytes, LogIndex, Token};
 use cmsl_runtime::wire::{Part, Wire};
 
 /// A snapshot on which nothing depends is there so long after the records before it.
@@ -25,7 +25,7 @@ pub struct Disk {
     /// The highest promise in durable records; never goes back, as the device's must not.
     promise: Option<Ballot>,
     /// The durable vote of the highest ballot for each number.
-    votes: BTreeMap<Number, (Ballot, CommandId)>,
+    votes: BTreeMap<LogIndex, (Ballot, CommandId)>,
 }
 
 #[derive(Debug, Clone)]
@@ -208,12 +208,12 @@ impl Disk {
 
     /// The durable vote for a number.
     #[must_use]
-    pub fn vote(&self, number: Number) -> Option<(Ballot, CommandId)> {
+    pub fn vote(&self, number: LogIndex) -> Option<(Ballot, CommandId)> {
         self.votes.get(&number).copied()
     }
 
     /// The durable votes, one for each number.
-    pub fn votes(&self) -> impl Iterator<Item = (Number, (Ballot, CommandId))> + '_ {
+    pub fn votes(&self) -> impl Iterator<Item = (LogIndex, (Ballot, CommandId))> + '_ {
         self.votes.iter().map(|(number, cast)| (*number, *cast))
     }
 

@@ -8,7 +8,7 @@ use super::disk::Disk;
 use super::payout::Post;
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::{Command, Message};
-use cmsl_runtime::protocol::{Bytes, Number, ReplicaId, RequestId};
+use cmsl_runtime::protocol::{Bytes, LogIndex, ReplicaId, RequestId};
 
 /// One thing that happened.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ pub enum Observation<'a> {
         /// Its disk at that moment.
         disk: &'a Disk,
         /// The last command that it knew issued.
-        committed: Number,
+        committed: LogIndex,
     },
     /// A device issued a command.
     Committed {
@@ -36,7 +36,7 @@ pub enum Observation<'a> {
         /// Who.
         replica_id: ReplicaId,
         /// The number.
-        number: Number,
+        number: LogIndex,
     },
     /// A device came back after a crash and begins with what was stable.
     Restarted {
@@ -50,7 +50,7 @@ pub enum Observation<'a> {
         /// Who.
         replica_id: ReplicaId,
         /// The number.
-        number: Number,
+        number: LogIndex,
         /// The hash of its settled state.
         hash: [u8; 32],
     },
@@ -64,7 +64,7 @@ pub enum Observation<'a> {
     /// The run is over: everything is healed and quiet.
     Ended {
         /// Where each device stands.
-        committed: &'a [(ReplicaId, Number)],
+        committed: &'a [(ReplicaId, LogIndex)],
     },
 }
 
@@ -78,7 +78,7 @@ pub struct Operation {
     /// What and when it was answered.
     pub answered: Option<(Time, Bytes)>,
     /// The last number that any device had issued when it was answered.
-    pub committed: Number,
+    pub committed: LogIndex,
     /// The client stopped waiting.
     pub given_up: bool,
 }
@@ -89,7 +89,7 @@ pub struct History {
     /// By identity.
     pub operations: BTreeMap<RequestId, Operation>,
     /// The command that was first issued under each number, from 1.
-    pub committed: BTreeMap<Number, Arc<Command>>,
+    pub committed: BTreeMap<LogIndex, Arc<Command>>,
     /// The calls that the other server made, each with its receipt.
     pub posts: BTreeMap<RequestId, (Post, i64)>,
     /// The devices with which the group began.
@@ -105,7 +105,7 @@ impl History {
             call,
             invoked: now,
             answered: None,
-            committed: Number(0),
+            committed: LogIndex(0),
             given_up: false,
         };
         self.operations.insert(id, operation);
@@ -120,7 +120,7 @@ impl History {
 
     /// The devices of the group when a number was to be given.
     #[must_use]
-    pub fn group(&self, number: Number) -> &[ReplicaId] {
+    pub fn group(&self, number: LogIndex) -> &[ReplicaId] {
         let before = self.committed.range(..number).rev();
         let mut changes = before.filter_map(|(_, command)| command.members());
         changes

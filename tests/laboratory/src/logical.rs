@@ -19,7 +19,7 @@ use std::time::Duration;
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::Random;
 use cmsl_runtime::protocol::multicast::Proposal;
-use cmsl_runtime::protocol::{Bytes, Input, Number, Refusal, ReplicaId, Request, RequestId};
+use cmsl_runtime::protocol::{Bytes, Input, LogIndex, Refusal, ReplicaId, Request, RequestId};
 
 pub use host::Host;
 pub use seeds::{Figures, Report, Setup, run};
@@ -40,7 +40,7 @@ pub struct Cluster {
     /// The links. The directory has the place after the last host.
     pub network: Network,
     /// Which host reported other results of which, after which command, and the calls it named.
-    pub differences: Vec<(usize, ReplicaId, Number, Vec<Bytes>)>,
+    pub differences: Vec<(usize, ReplicaId, LogIndex, Vec<Bytes>)>,
     setup: Setup,
     random: Random,
     now: Time,

@@ -11,7 +11,8 @@ use cmsl_runtime::clock::Time;
 use cmsl_runtime::object::{self, Environment, Service, Verdict};
 use cmsl_runtime::protocol::executive::{Config, Executive};
 use cmsl_runtime::protocol::{
-    self, Bytes, Execution, Input, Journaled, Number, Output, Protocol, RequestId, Stamped, Ticket,
+    self, Bytes, Execution, Input, Journaled, LogIndex, Output, Protocol, RequestId, Stamped,
+    Ticket,
 };
 
 use cmsl_runtime::wire::Part;
@@ -56,11 +57,11 @@ pub enum Operation {
     /// The oldest change is final.
     Settle,
     /// Everything up to this number is settled.
-    Committed(Number),
+    Committed(LogIndex),
     /// Become this state.
     Install(Part),
     /// Say what the settled state is.
-    TakeSnapshot(Number),
+    TakeSnapshot(LogIndex),
 }
 
 /// What an operation gave.
@@ -71,7 +72,7 @@ pub enum Done {
     /// A method calls another server, as only a `Payout` does.
     Call(Post),
     /// The hash of the settled state after a number.
-    Settled(Number, [u8; 32]),
+    Settled(LogIndex, [u8; 32]),
     /// A delta or snapshot did not fit.
     Damaged(String),
 }

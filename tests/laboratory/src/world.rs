@@ -26,7 +26,7 @@ use super::scenario::{Moment, is_effect};
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::{Config, Configuration, Executive, Message, Random};
 use cmsl_runtime::protocol::{
-    Bytes, Input, Number, Output, Protocol, Refusal, ReplicaId, Request, RequestId, Role,
+    Bytes, Input, LogIndex, Output, Protocol, Refusal, ReplicaId, Request, RequestId, Role,
 };
 use cmsl_runtime::wire::Wire;
 
@@ -216,7 +216,7 @@ impl World {
             self.handle(event);
         }
         if self.violation.is_none() {
-            let committed: Vec<(ReplicaId, Number)> = (0..self.hosts.len())
+            let committed: Vec<(ReplicaId, LogIndex)> = (0..self.hosts.len())
                 .filter_map(|host| {
                     self.hosts
                         .get(host)?

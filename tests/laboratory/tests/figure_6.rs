@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::{Ballot, Command, CommandId, Vote, initial_history};
-use cmsl_runtime::protocol::{Number, ReplicaId};
+use cmsl_runtime::protocol::{LogIndex, ReplicaId};
 
 const A: CommandId = id(1, 1);
 const B: CommandId = id(2, 2);
@@ -26,7 +26,7 @@ const fn ballot(round: u64) -> Ballot {
 const fn id(round: u64, number: u64) -> CommandId {
     CommandId {
         ballot: ballot(round),
-        number: Number(number),
+        number: LogIndex(number),
     }
 }
 
@@ -98,7 +98,7 @@ fn ballot_43_takes_what_plain_paxos_would_not() {
 fn of_several_anchored_votes_the_latest_is_taken() {
     let other = CommandId {
         ballot: ballot(40),
-        number: Number(3),
+        number: LogIndex(3),
     };
     assert_eq!(
         chosen(B_PRIME, &[vote(29, C_PRIME), vote(41, other), vote(32, C)]),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use cmsl_laboratory::group::{Group, Wired};
 use cmsl_runtime::object::{Damaged, Environment, Execution, Service, Verdict};
 use cmsl_runtime::protocol::executive::{Ballot, Command, Config, Message, Record};
-use cmsl_runtime::protocol::{Bytes, Input, MayLead, Number, ReplicaId, Token};
+use cmsl_runtime::protocol::{Bytes, Input, LogIndex, MayLead, ReplicaId, Token};
 use cmsl_runtime::wire::Wire;
 
 /// Amounts of goods in the warehouses A, B and C.
@@ -187,7 +187,7 @@ impl Lab {
     }
 
     /// The number of the last command that it knows issued.
-    pub fn last(&self, name: &str) -> Number {
+    pub fn last(&self, name: &str) -> LogIndex {
         self.group.status(self.index(name)).unwrap().committed
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cmsl_laboratory::logical::{Cluster, Figures, Setup, run};
 use cmsl_laboratory::{Answer, Call, Unsynced};
 use cmsl_runtime::protocol::multicast::Storage;
-use cmsl_runtime::protocol::{Bytes, Number, Refusal};
+use cmsl_runtime::protocol::{Bytes, LogIndex, Refusal};
 use cmsl_runtime::wire::Wire;
 
 const SEEDS: u64 = 40;
@@ -184,7 +184,7 @@ fn two_with_other_results_name_the_call_and_wait_until_one_is_restarted() {
         cluster.pass(10_000);
         assert_eq!(cluster.differences.len(), 2);
         for (host, other, number, calls) in &cluster.differences {
-            assert_eq!((usize::from(other.0), *number), (1 - host, Number(2)));
+            assert_eq!((usize::from(other.0), *number), (1 - host, LogIndex(2)));
             assert_eq!(*calls, [Bytes::from(Call::Lottery(1).to_bytes())]);
         }
         (0..2).for_each(|host| assert_eq!(deposit(&mut cluster, host, 3), None));

@@ -6,7 +6,7 @@ use crate::kernel::job::{Finished, Job};
 use crate::kernel::log::Level;
 use crate::kernel::replica::{Aside, ClientId, Done, HashJob, Hashed};
 use crate::message::ToClient;
-use crate::protocol::{Bytes, Number, Step, Ticket, Token};
+use crate::protocol::{Bytes, LogIndex, Step, Ticket, Token};
 use crate::status::{DiskSpace, HostStatus};
 use crate::transport::{Listed, Rights};
 use crate::wire::Part;
@@ -148,7 +148,7 @@ pub enum Effect {
         /// What `Durable` will name; none if nothing that follows depends on the snapshot.
         token: Option<Token>,
         /// Number of the last command in it.
-        number: Number,
+        number: LogIndex,
         /// The snapshot, in parts that follow one another.
         snapshot: Vec<Part>,
     },

@@ -11,7 +11,7 @@ use crate::identity::ServerId;
 use crate::kernel::host::Effect;
 use crate::kernel::job::Life;
 use crate::object::{Damaged, Frozen, Service};
-use crate::protocol::Number;
+use crate::protocol::LogIndex;
 use std::any::Any;
 use std::collections::VecDeque;
 
@@ -26,7 +26,7 @@ pub struct Aside {
 }
 
 enum What {
-    Write(Number, Frozen),
+    Write(LogIndex, Frozen),
     Measure(Frozen),
     Show(ClientId, ToShow),
     Read(Reading),
@@ -51,7 +51,7 @@ pub struct Done {
 }
 
 enum Came {
-    Written(Number, Vec<u8>),
+    Written(LogIndex, Vec<u8>),
     /// The size of the state in a snapshot.
     Measured(usize),
     Shown(ClientId, Shown),
@@ -131,7 +131,7 @@ impl Reading {
 }
 
 /// How many bytes there are to read, and the last command in them; none if it is something else.
-fn reads(work: &Work) -> Option<(usize, Option<Number>)> {
+fn reads(work: &Work) -> Option<(usize, Option<LogIndex>)> {
     match work {
         Work::Install { number, state } => Some((state.len(), Some(*number))),
         Work::Apply(delta) => Some((delta.len(), None)),
@@ -145,7 +145,7 @@ impl Replica {
     /// Has the state of this moment written down.
     pub(super) fn write_aside(
         &self,
-        number: Number,
+        number: LogIndex,
         service: &dyn Service,
         around: &mut Surroundings<'_>,
     ) {
@@ -186,7 +186,7 @@ impl Replica {
         let Some(service) = self.service.take() else {
             return;
         };
-        if let Some(Number(last)) = last {
+        if let Some(LogIndex(last)) = last {
             self.committed = last;
         }
         let rest = self.work.split_off(count);

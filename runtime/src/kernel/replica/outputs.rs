@@ -8,7 +8,7 @@ use crate::kernel::host::Effect;
 use crate::kernel::job::StepGate;
 use crate::message::{Refusal, ServerRequest, ToClient};
 use crate::protocol::multicast::Proposal;
-use crate::protocol::{self, Bytes, Number, Output, RequestId};
+use crate::protocol::{self, Bytes, LogIndex, Output, RequestId};
 use std::collections::{BTreeSet, VecDeque};
 
 /// What a replica leaves to its host.
@@ -17,7 +17,7 @@ pub(in crate::kernel) enum ForHost {
     /// To ask this of the directory.
     Proposal(Proposal),
     /// To say that the replica there has other results after that command, by one of these methods.
-    Differs(HostId, Number, BTreeSet<&'static str>),
+    Differs(HostId, LogIndex, BTreeSet<&'static str>),
 }
 
 impl Replica {

@@ -9,7 +9,7 @@
 
 use super::{Replica, Surroundings};
 use crate::clock::Time;
-use crate::protocol::{Footprint, Input, Number};
+use crate::protocol::{Footprint, Input, LogIndex};
 use std::time::Duration;
 
 /// Unused disk space below this size is not worth a snapshot.
@@ -42,7 +42,7 @@ pub(super) struct Space {
 
 impl Space {
     /// Whether a snapshot at this index completes a pending compaction.
-    pub(super) fn is_compacted_by(&self, snapshot: Number) -> bool {
+    pub(super) fn is_compacted_by(&self, snapshot: LogIndex) -> bool {
         self.compaction.is_some_and(|index| snapshot.0 >= index)
     }
 

@@ -9,7 +9,7 @@ use crate::kernel::job::{Job, Journal, Outcome};
 use crate::limits::CallLimits;
 use crate::object::{Environment, Service};
 use crate::protocol::{
-    Bytes, Execution, Input, Journaled, Mode, Number, Output, Stamped, Step, Ticket, Verdict,
+    Bytes, Execution, Input, Journaled, LogIndex, Mode, Output, Stamped, Step, Ticket, Verdict,
 };
 use crate::wire::Part;
 use std::collections::VecDeque;
@@ -27,9 +27,9 @@ pub(super) enum Work {
     Apply(Bytes),
     Undo,
     Settle,
-    Committed(Number),
-    Install { number: Number, state: Part },
-    TakeSnapshot(Number),
+    Committed(LogIndex),
+    Install { number: LogIndex, state: Part },
+    TakeSnapshot(LogIndex),
 }
 
 /// The fields of [`Output::Execute`].

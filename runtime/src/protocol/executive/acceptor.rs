@@ -13,7 +13,7 @@ use super::command::{Ballot, Command, CommandId, Vote};
 use super::message::{Frontier, Message};
 use super::record::Record;
 use super::{Executive, RoleState};
-use crate::protocol::{Number, Output, ReplicaId};
+use crate::protocol::{LogIndex, Output, ReplicaId};
 
 /// Issued commands in a BallotInfo or Commands message: about this many bytes, the rest is asked
 /// for.
@@ -28,7 +28,7 @@ impl Executive {
         &mut self,
         from: ReplicaId,
         ballot: Ballot,
-        first: Number,
+        first: LogIndex,
         out: &mut Vec<Output>,
     ) {
         if ballot.replica_id != from || !self.votes() {

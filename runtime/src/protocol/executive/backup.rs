@@ -7,7 +7,7 @@
 use super::snapshot::{Saved, Shared};
 use super::{Ballot, Configuration, Executive};
 use crate::identity::Caller;
-use crate::protocol::{Number, Output, ReplicaId};
+use crate::protocol::{LogIndex, Output, ReplicaId};
 use crate::wire::{Part, WireError};
 
 /// The state of a group after one of its commands, with all that belongs to it.
@@ -25,7 +25,7 @@ impl Backup {
 
     /// The last command in it.
     #[must_use]
-    pub fn number(&self) -> Number {
+    pub fn number(&self) -> LogIndex {
         self.0.last.number
     }
 
@@ -93,7 +93,7 @@ mod tests {
         let (commands, frontier) = ((1..=3).map(command).collect(), up_to(3));
         let _ = bench.says(1, &Message::Commands { commands, frontier });
         let out = bench.step(Input::WantSnapshot);
-        let number = Number(3);
+        let number = LogIndex(3);
         assert!(out.contains(&Output::TakeSnapshot { number }), "{out:?}");
         // Once is enough.
         let out = bench.step(Input::WantSnapshot);
@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn a_new_group_begins_with_it_and_does_not_know_old_sessions() {
         let backup = backup();
-        assert_eq!(backup.number(), Number(3));
+        assert_eq!(backup.number(), LogIndex(3));
         assert_eq!(**backup.state(), *b"the state");
         let now = Time::from_nanos(1 << 60);
         let backup = backup.with_state(b"another".to_vec().into());
@@ -121,7 +121,7 @@ mod tests {
         let mut out = Vec::new();
         let mut replica_id = Executive::recover(config, 1, now, &recovered, &mut out).unwrap();
         let installed = Output::Install {
-            number: Number(3),
+            number: LogIndex(3),
             state: b"another".to_vec().into(),
         };
         assert_eq!(out, [installed]);

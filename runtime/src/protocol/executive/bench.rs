@@ -5,7 +5,7 @@ use super::heartbeat::{Advice, Heartbeat, Stands, Timing};
 use super::{CommandId, Config, Configuration, Executive, Frontier, Message, Record, RoleState};
 use crate::clock::Time;
 use crate::protocol::{
-    Bytes, Execution, Input, Number, Output, Protocol, Refusal, ReplicaId, Request, RequestId,
+    Bytes, Execution, Input, LogIndex, Output, Protocol, Refusal, ReplicaId, Request, RequestId,
     Ticket, Verdict,
 };
 use crate::wire::Wire;
@@ -47,7 +47,7 @@ pub(super) fn command(number: u64) -> Arc<Command> {
     let ballot = Ballot::ZERO.above(ReplicaId(1));
     let id = |number| CommandId {
         ballot,
-        number: Number(number),
+        number: LogIndex(number),
     };
     Arc::new(Command {
         id: id(number),
@@ -125,7 +125,7 @@ impl Bench {
             hears: 0b11,
             leader_age: None,
             frontier: frontier(),
-            voted: Number(0),
+            voted: LogIndex(0),
             votes: true,
             timing: Timing {
                 sent: self.now,
@@ -227,7 +227,7 @@ pub(super) fn ticket(asked: &[Output]) -> Ticket {
 
 pub(super) fn frontier() -> Frontier {
     Frontier {
-        number: Number(0),
+        number: LogIndex(0),
         id: CommandId::NULL,
     }
 }

@@ -19,14 +19,14 @@ use super::message::{Frontier, Message};
 use super::record::Record;
 use super::{Executive, RoleState};
 use crate::clock::Time;
-use crate::protocol::{Number, Output, Reason, ReplicaId};
+use crate::protocol::{LogIndex, Output, Reason, ReplicaId};
 
 /// A device that has begun a ballot.
 #[derive(Debug, Clone)]
 pub(super) struct Candidate {
     ballot: Ballot,
     /// The first number whose command it did not know when it began.
-    first: Number,
+    first: LogIndex,
     /// When its own promise was stable, and the ballot thus begun.
     begun: Option<Time>,
     /// Who has promised, itself included.
@@ -55,7 +55,7 @@ impl Candidate {
     }
 
     /// The first frontier above `number` that a promise named, and whose it is.
-    fn ahead_of(&self, number: Number) -> Option<(ReplicaId, Frontier)> {
+    fn ahead_of(&self, number: LogIndex) -> Option<(ReplicaId, Frontier)> {
         let ahead = self
             .infos
             .iter()

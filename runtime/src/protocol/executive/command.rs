@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::configuration::Configuration;
 use crate::clock::Time;
 use crate::protocol::sessions::{Answer, Eviction, SessionLimits, Sessions};
-use crate::protocol::{Bytes, Number, ReplicaId, RequestId, Step};
+use crate::protocol::{Bytes, LogIndex, ReplicaId, RequestId, Step};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// The number of an attempt to lead: totally ordered, and owned by one device (condition B1).
@@ -69,14 +69,14 @@ pub struct CommandId {
     /// The ballot in which it was first proposed.
     pub ballot: Ballot,
     /// The number for which it was proposed.
-    pub number: Number,
+    pub number: LogIndex,
 }
 
 impl CommandId {
     /// The null command, number 0: the precedent of the first one.
     pub const NULL: CommandId = CommandId {
         ballot: Ballot::ZERO,
-        number: Number(0),
+        number: LogIndex(0),
     };
 }
 
@@ -97,7 +97,7 @@ impl Wire for CommandId {
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(CommandId {
             ballot: Ballot::read(from)?,
-            number: Number(from.varint()?),
+            number: LogIndex(from.varint()?),
         })
     }
 }
@@ -137,7 +137,7 @@ pub enum What {
 
 impl Sessions {
     /// Enters an issued execution of the command with this number, if it has ended.
-    pub(super) fn committed(&mut self, number: Number, entry: &Entry, limits: SessionLimits) {
+    pub(super) fn committed(&mut self, number: LogIndex, entry: &Entry, limits: SessionLimits) {
         if let Some((reply, _)) = entry.done() {
             let answer = Answer {
                 id: entry.id,
@@ -269,7 +269,7 @@ pub struct Command {
 impl Command {
     /// Its number.
     #[must_use]
-    pub fn number(&self) -> Number {
+    pub fn number(&self) -> LogIndex {
         self.id.number
     }
 

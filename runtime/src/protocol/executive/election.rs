@@ -23,7 +23,7 @@ use super::links::Link;
 use super::recall::Answered;
 use super::{Executive, RoleState};
 use crate::clock::Time;
-use crate::protocol::{MayLead, Number, Output, Reason, ReplicaId};
+use crate::protocol::{LogIndex, MayLead, Output, Reason, ReplicaId};
 
 /// So many times the longest election without a leader are too long.
 const PATIENCE: u32 = 10;
@@ -219,7 +219,7 @@ impl Election {
     }
 
     /// This device answered that, and what it answered is stable there.
-    pub(super) fn note_answer(&mut self, replica_id: ReplicaId, ballot: Ballot, number: Number) {
+    pub(super) fn note_answer(&mut self, replica_id: ReplicaId, ballot: Ballot, number: LogIndex) {
         if let Some(peer) = self.peer(replica_id) {
             peer.answered = peer.answered.with(ballot, number);
         }

@@ -10,7 +10,7 @@ use super::command::Ballot;
 use super::message::{Frontier, Message};
 use super::{Executive, RoleState};
 use crate::clock::Time;
-use crate::protocol::{Number, Output, ReplicaId};
+use crate::protocol::{LogIndex, Output, ReplicaId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// What every device tells all others all the time.
@@ -31,7 +31,7 @@ pub struct Heartbeat {
     /// The last issued command that it knows.
     pub frontier: Frontier,
     /// The highest number that it voted for or knows issued.
-    pub voted: Number,
+    pub voted: LogIndex,
     /// Whether it has a vote.
     pub votes: bool,
     /// What it tells of time, to this receiver alone.
@@ -198,7 +198,7 @@ impl Wire for Heartbeat {
             hears: from.u64()?,
             leader_age: from.option(|from| Ok(Duration::from_nanos(from.u64()?)))?,
             frontier: Frontier::read(from)?,
-            voted: Number(from.varint()?),
+            voted: LogIndex(from.varint()?),
             votes: from.bool()?,
             timing: Timing::read(from)?,
             advice: match from.u8()? {

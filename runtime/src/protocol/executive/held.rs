@@ -1,7 +1,7 @@
 //! What a device puts off until its records are durable.
 
 use super::command::Ballot;
-use crate::protocol::{Bytes, Number, ReplicaId};
+use crate::protocol::{Bytes, LogIndex, ReplicaId};
 
 /// Something that may happen only after what it depends on is durable.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub enum Held {
         /// In which ballot.
         ballot: Ballot,
         /// For which number.
-        number: Number,
+        number: LogIndex,
     },
     /// The device holds what all others hold, and votes again.
     Remembers,

@@ -19,7 +19,7 @@ use super::record::Record;
 use super::{Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::journal::Journal;
-use crate::protocol::{Bytes, Number, Output, Refusal, ReplicaId};
+use crate::protocol::{Bytes, LogIndex, Output, Refusal, ReplicaId};
 
 /// A device that leads.
 #[derive(Debug, Clone)]
@@ -87,7 +87,7 @@ impl Leader {
     }
 
     /// The number of the last command of the leader state.
-    pub(super) fn tail_number(&self) -> Number {
+    pub(super) fn tail_number(&self) -> LogIndex {
         self.tail.number
     }
 
@@ -166,7 +166,7 @@ impl Executive {
     }
 
     /// Hands one execution's delta to the service.
-    pub(super) fn apply(&self, number: Number, delta: &Bytes, out: &mut Vec<Output>) {
+    pub(super) fn apply(&self, number: LogIndex, delta: &Bytes, out: &mut Vec<Output>) {
         let delta = Bytes::clone(delta);
         out.push(Output::Apply { number, delta });
     }
@@ -277,7 +277,7 @@ impl Executive {
     pub(super) fn own_vote_is_durable(
         &mut self,
         ballot: Ballot,
-        number: Number,
+        number: LogIndex,
         out: &mut Vec<Output>,
     ) {
         let Some(position) = self.configuration().position(self.config.replica_id) else {
@@ -303,7 +303,7 @@ impl Executive {
         &mut self,
         position: usize,
         ballot: Ballot,
-        number: Number,
+        number: LogIndex,
         id: Option<CommandId>,
         out: &mut Vec<Output>,
     ) {

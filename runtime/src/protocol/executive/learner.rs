@@ -15,7 +15,7 @@ use super::message::{Frontier, Message};
 use super::record::Record;
 use super::{Executive, RoleState};
 use crate::clock::Time;
-use crate::protocol::{Number, Output, ReplicaId};
+use crate::protocol::{LogIndex, Output, ReplicaId};
 
 /// How far this device has come in asking for what it lacks.
 #[derive(Debug, Clone, Default)]
@@ -25,12 +25,12 @@ pub(super) struct CatchUp {
     /// How often it has asked since there last was an answer.
     questions: u32,
     /// The last command that others said to be issued.
-    heard: Number,
+    heard: LogIndex,
 }
 
 impl CatchUp {
     /// How many commands are missing, if this one is the last that is here.
-    pub(super) fn behind(&self, last: Number) -> u64 {
+    pub(super) fn behind(&self, last: LogIndex) -> u64 {
         self.heard.0.saturating_sub(last.0)
     }
 }
@@ -167,7 +167,7 @@ impl Executive {
     pub(super) fn handle_catch_up(
         &mut self,
         from: ReplicaId,
-        first: Number,
+        first: LogIndex,
         out: &mut Vec<Output>,
     ) {
         if first <= self.log.last().number {
@@ -176,9 +176,9 @@ impl Executive {
     }
 
     /// Sends issued commands from a number on, or a snapshot if they were compacted.
-    pub(super) fn send_committed(&mut self, to: ReplicaId, first: Number, out: &mut Vec<Output>) {
+    pub(super) fn send_committed(&mut self, to: ReplicaId, first: LogIndex, out: &mut Vec<Output>) {
         if first <= self.log.base() {
-            self.send_snapshot(to, (Number::default(), 0, 0), out);
+            self.send_snapshot(to, (LogIndex::default(), 0, 0), out);
             return;
         }
         let commands = self.log.from(first, CATCH_UP_BYTES);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::command::{Command, CommandId};
 use super::message::Frontier;
 use crate::clock::Time;
-use crate::protocol::Number;
+use crate::protocol::LogIndex;
 
 /// L, without what was compacted away.
 #[derive(Debug, Clone)]
@@ -60,13 +60,13 @@ impl Log {
 
     /// The first number that is not known issued.
     #[must_use]
-    pub fn next(&self) -> Number {
+    pub fn next(&self) -> LogIndex {
         self.last.number.next()
     }
 
     /// The last number that is not in memory.
     #[must_use]
-    pub fn base(&self) -> Number {
+    pub fn base(&self) -> LogIndex {
         self.base.number
     }
 
@@ -82,14 +82,14 @@ impl Log {
 
     /// The command issued under a number, if it is in memory.
     #[must_use]
-    pub fn command(&self, number: Number) -> Option<&Arc<Command>> {
+    pub fn command(&self, number: LogIndex) -> Option<&Arc<Command>> {
         let at = number.0.checked_sub(self.base.number.0 + 1)?;
         self.commands.get(usize::try_from(at).ok()?)
     }
 
     /// The commands from `first` on, at least one if there is one, until `bytes_max` are reached.
     #[must_use]
-    pub fn from(&self, first: Number, bytes_max: usize) -> Vec<Arc<Command>> {
+    pub fn from(&self, first: LogIndex, bytes_max: usize) -> Vec<Arc<Command>> {
         let Some(skip) = first.0.checked_sub(self.base.number.0 + 1) else {
             return Vec::new();
         };
@@ -119,17 +119,17 @@ impl Log {
     }
 
     /// Drops commands up to `number` from memory, but keeps the last `keep`.
-    pub fn compact(&mut self, number: Number, keep: usize) {
+    pub fn compact(&mut self, number: LogIndex, keep: usize) {
         while self.commands.len() > keep && self.drop_first(number) {}
     }
 
     /// Drops commands up to `number` from memory until the rest has at most `keep_bytes`.
-    pub fn trim(&mut self, number: Number, keep_bytes: usize) {
+    pub fn trim(&mut self, number: LogIndex, keep_bytes: usize) {
         while self.bytes > keep_bytes && self.drop_first(number) {}
     }
 
     /// Drops the oldest command unless it comes after `number`; returns whether it did.
-    fn drop_first(&mut self, number: Number) -> bool {
+    fn drop_first(&mut self, number: LogIndex) -> bool {
         let Some(first) = self.commands.pop_front_if(|first| first.number() <= number) else {
             return false;
         };
@@ -168,7 +168,7 @@ mod tests {
     }
 
     fn numbers(log: &Log, first: u64, bytes_max: usize) -> Vec<u64> {
-        let commands = log.from(Number(first), bytes_max);
+        let commands = log.from(LogIndex(first), bytes_max);
         commands.iter().map(|command| command.number().0).collect()
     }
 
@@ -183,21 +183,21 @@ mod tests {
         assert_eq!(numbers(&log, 2, 1), [2]);
         assert_eq!(numbers(&log, 2, size), [2]);
         assert_eq!(numbers(&log, 2, size + 1), [2, 3]);
-        log.compact(Number(3), 0);
-        assert_eq!(log.base(), Number(3));
+        log.compact(LogIndex(3), 0);
+        assert_eq!(log.base(), LogIndex(3));
         assert_eq!(numbers(&log, 3, usize::MAX), [] as [u64; 0]);
         assert_eq!(numbers(&log, 4, usize::MAX), [4, 5]);
-        assert_eq!(log.command(Number(3)), None);
-        assert_eq!(log.command(Number(4)), Some(&command(4)));
-        assert_eq!(log.command(Number(6)), None);
+        assert_eq!(log.command(LogIndex(3)), None);
+        assert_eq!(log.command(LogIndex(4)), Some(&command(4)));
+        assert_eq!(log.command(LogIndex(6)), None);
     }
 
     #[test]
     fn some_stay_in_memory_whatever_a_snapshot_covers() {
         for (number, keep, base) in [(5, 2, 3), (5, 5, 0), (5, 9, 0), (2, 0, 2), (2, 4, 1)] {
             let mut log = log();
-            log.compact(Number(number), keep);
-            assert_eq!(log.base(), Number(base), "up to {number}, but {keep}");
+            log.compact(LogIndex(number), keep);
+            assert_eq!(log.base(), LogIndex(base), "up to {number}, but {keep}");
             assert!(log.is_sound());
         }
     }
@@ -207,8 +207,8 @@ mod tests {
         let size = command(1).size();
         for (number, keep_bytes, base) in [(5, 2 * size, 3), (5, 2 * size - 1, 4), (2, 0, 2)] {
             let mut log = log();
-            log.trim(Number(number), keep_bytes);
-            assert_eq!(log.base(), Number(base));
+            log.trim(LogIndex(number), keep_bytes);
+            assert_eq!(log.base(), LogIndex(base));
             assert_eq!(log.bytes() as u64, (5 - base) * size as u64);
             assert!(log.is_sound());
         }

@@ -28,7 +28,7 @@ use super::configuration::Configuration;
 use super::message::{Frontier, Message};
 use super::{Executive, RoleState};
 use crate::clock::Time;
-use crate::protocol::{Number, Output, Reason, ReplicaId};
+use crate::protocol::{LogIndex, Output, Reason, ReplicaId};
 
 /// What a device knows of a change to come.
 #[derive(Debug, Clone, Default)]
@@ -44,9 +44,9 @@ pub(super) struct Members {
 struct Learner {
     heard: Time,
     /// The last command that it knows issued.
-    knows: Number,
+    knows: LogIndex,
     /// The one that it must know to become one of the group.
-    needs: Number,
+    needs: LogIndex,
 }
 
 impl Executive {

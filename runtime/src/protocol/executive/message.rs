@@ -8,14 +8,14 @@ use std::sync::Arc;
 use super::command::{Ballot, Command, CommandId, Vote};
 use super::heartbeat::Heartbeat;
 use super::recall::{Answered, Recalled};
-use crate::protocol::{Bytes, Number};
+use crate::protocol::{Bytes, LogIndex};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// The last issued command that a device knows; piggy-backed wherever it helps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frontier {
     /// Its number; everything up to it is issued and known to the sender.
-    pub number: Number,
+    pub number: LogIndex,
     /// Its identity.
     pub id: CommandId,
 }
@@ -28,7 +28,7 @@ pub enum Message {
         /// The ballot.
         ballot: Ballot,
         /// The first number whose command the sender does not know.
-        first: Number,
+        first: LogIndex,
     },
     /// Step 2: the sender's promise, with what it knows. The numbers below `first` that it lacks
     /// (the patent's X) are those above its frontier.
@@ -97,12 +97,12 @@ pub enum Message {
     /// Catch-up (claim 4): send what is issued from this number on.
     CatchUp {
         /// The first number that the sender lacks.
-        first: Number,
+        first: LogIndex,
     },
     /// Catch-up: a piece of a snapshot, because the commands asked for were compacted.
     Snapshot {
         /// Number of the last command in the snapshot.
-        number: Number,
+        number: LogIndex,
         /// Where the piece begins.
         offset: u64,
         /// How long the snapshot is.
@@ -113,7 +113,7 @@ pub enum Message {
     /// Catch-up: send the next piece of that snapshot.
     MoreSnapshot {
         /// Number of the last command in the snapshot.
-        number: Number,
+        number: LogIndex,
         /// Where the piece begins.
         offset: u64,
         /// The checksum of what the sender has, which ends there.
@@ -181,7 +181,7 @@ fn read_command(from: &mut Reader<'_>) -> Result<Arc<Command>, WireError> {
 }
 
 /// Appends where a piece of a snapshot begins.
-fn write_place(to: &mut Writer, number: Number, offset: u64) {
+fn write_place(to: &mut Writer, number: LogIndex, offset: u64) {
     to.varint(number.0);
     to.varint(offset);
 }
@@ -264,7 +264,7 @@ impl Wire for Message {
         Ok(match from.u8()? {
             Message::NEXT_BALLOT => Message::NextBallot {
                 ballot: Ballot::read(from)?,
-                first: Number(from.varint()?),
+                first: LogIndex(from.varint()?),
             },
             2 => Message::BallotInfo {
                 ballot: Ballot::read(from)?,
@@ -294,16 +294,16 @@ impl Wire for Message {
             },
             Message::HEARTBEAT => Message::Heartbeat(Heartbeat::read(from)?),
             9 => Message::CatchUp {
-                first: Number(from.varint()?),
+                first: LogIndex(from.varint()?),
             },
             10 => Message::Snapshot {
-                number: Number(from.varint()?),
+                number: LogIndex(from.varint()?),
                 offset: from.varint()?,
                 total: from.varint()?,
                 piece: Bytes::from(from.bytes()?),
             },
             11 => Message::MoreSnapshot {
-                number: Number(from.varint()?),
+                number: LogIndex(from.varint()?),
                 offset: from.varint()?,
                 sum: from.u32()?,
             },
@@ -343,11 +343,11 @@ mod tests {
     fn command() -> Command {
         let id = CommandId {
             ballot: ballot(3),
-            number: Number(300),
+            number: LogIndex(300),
         };
         let precedent = CommandId {
             ballot: ballot(1),
-            number: Number(299),
+            number: LogIndex(299),
         };
         let entry = Entry {
             id: RequestId {
@@ -382,7 +382,7 @@ mod tests {
                     number: command().id.number,
                     id: command().id,
                 },
-                voted: Number(1 << 20),
+                voted: LogIndex(1 << 20),
                 votes: leader_age.is_none(),
                 timing: Timing {
                     sent: Time::from_nanos(1 << 60),
@@ -404,7 +404,7 @@ mod tests {
 
     /// One of each other kind.
     fn messages() -> Vec<Message> {
-        let (ballot, number, round) = (ballot(1 << 40), Number(1 << 20), 77);
+        let (ballot, number, round) = (ballot(1 << 40), LogIndex(1 << 20), 77);
         let command = Arc::new(command());
         let id = command.id;
         let frontier = Frontier {
@@ -499,7 +499,7 @@ mod tests {
     fn what_is_counted_is_as_short_as_it_says() {
         let nothing = CommandId::NULL;
         let first = CommandId {
-            number: Number(1),
+            number: LogIndex(1),
             ..nothing
         };
         let command = Command {

@@ -24,7 +24,7 @@ use super::message::Message;
 use super::{Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::{
-    Bytes, Execution, Number, Output, Refusal, ReplicaId, Request, RequestId, Ticket, Verdict,
+    Bytes, Execution, LogIndex, Output, Refusal, ReplicaId, Request, RequestId, Ticket, Verdict,
 };
 
 /// The reads of one tenure.
@@ -67,7 +67,7 @@ struct Executing {
     id: RequestId,
     round: u64,
     /// The last command of the state that it sees.
-    state: Number,
+    state: LogIndex,
     /// It was about to call another server, as no read does.
     calls: bool,
 }
@@ -76,7 +76,7 @@ struct Executing {
 struct Executed {
     id: RequestId,
     round: u64,
-    state: Number,
+    state: LogIndex,
     reply: Bytes,
 }
 
@@ -101,7 +101,7 @@ impl Reads {
     }
 
     /// The next one that may be answered when everything up to this number is issued.
-    fn next_answer(&mut self, committed: Number) -> Option<(RequestId, Bytes)> {
+    fn next_answer(&mut self, committed: LogIndex) -> Option<(RequestId, Bytes)> {
         let confirmed = self.confirmed;
         let read = self
             .executed

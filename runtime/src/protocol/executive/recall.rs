@@ -21,7 +21,7 @@ use super::command::{Ballot, Vote};
 use super::held::Held;
 use super::message::{Frontier, Message};
 use super::record::Record;
-use crate::protocol::{Number, Output, ReplicaId};
+use crate::protocol::{LogIndex, Output, ReplicaId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// What the other devices hold, as far as they have said.
@@ -47,18 +47,18 @@ pub struct Answered {
     /// The highest ballot that it promised or voted in.
     pub ballot: Ballot,
     /// The highest number that it voted for.
-    pub number: Number,
+    pub number: LogIndex,
 }
 
 impl Answered {
     /// Nothing.
     pub const NOTHING: Answered = Answered {
         ballot: Ballot::ZERO,
-        number: Number(0),
+        number: LogIndex(0),
     };
 
     /// Takes an answer in.
-    pub(super) fn with(self, ballot: Ballot, number: Number) -> Answered {
+    pub(super) fn with(self, ballot: Ballot, number: LogIndex) -> Answered {
         Answered {
             ballot: self.ballot.max(ballot),
             number: self.number.max(number),
@@ -100,7 +100,7 @@ impl Wire for Answered {
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
             ballot: Ballot::read(from)?,
-            number: Number(from.varint()?),
+            number: LogIndex(from.varint()?),
         })
     }
 }

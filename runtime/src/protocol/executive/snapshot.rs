@@ -19,7 +19,7 @@ use crate::clock::Time;
 use crate::protocol::journal::Journal;
 use crate::protocol::offered::Offered;
 use crate::protocol::sessions::Sessions;
-use crate::protocol::{Number, Output, ReplicaId, Token};
+use crate::protocol::{LogIndex, Output, ReplicaId, Token};
 use crate::wire::{Part, Reader, Wire, WireError, Writer};
 
 /// The part of a snapshot that is equal at all replicas.
@@ -47,7 +47,7 @@ const WITH_CONFIGURATION: CommandId = CommandId {
         round: 0,
         replica_id: ReplicaId(1),
     },
-    number: Number(0),
+    number: LogIndex(0),
 };
 
 /// What a device saves.
@@ -176,12 +176,12 @@ impl Snapshots {
     }
 
     /// The latest one, as peers get it.
-    pub(super) fn latest(&self) -> Option<(Number, Vec<Part>)> {
+    pub(super) fn latest(&self) -> Option<(LogIndex, Vec<Part>)> {
         self.offered.latest()
     }
 
     /// Keeps what all replicas share of a snapshot for peers: its first two parts.
-    pub(super) fn keep(&mut self, number: Number, parts: &[Part], now: Time) {
+    pub(super) fn keep(&mut self, number: LogIndex, parts: &[Part], now: Time) {
         self.offered.keep(number, parts, now);
     }
 }
@@ -235,7 +235,7 @@ impl Executive {
     }
 
     /// Whether it can use another device's snapshot of this command: to catch up, or to compact.
-    pub(super) fn can_use_snapshot(&self, number: Number) -> bool {
+    pub(super) fn can_use_snapshot(&self, number: LogIndex) -> bool {
         let compacts = self.snapshots.borrows && number > self.snapshots.offered.number();
         number > self.log.last().number || compacts
     }
@@ -253,7 +253,7 @@ impl Executive {
     /// The driver has taken a snapshot.
     pub(super) fn handle_snapshot_taken(
         &mut self,
-        number: Number,
+        number: LogIndex,
         state: Part,
         out: &mut Vec<Output>,
     ) {

@@ -8,7 +8,7 @@ use super::Executive;
 use super::message::Message;
 use super::snapshot::Shared;
 use crate::protocol::offered::SNAPSHOT_BYTES_MAX;
-use crate::protocol::{Bytes, Number, Output, ReplicaId};
+use crate::protocol::{Bytes, LogIndex, Output, ReplicaId};
 use crate::wire::checksum_from;
 
 /// After so many questions without an answer, a transfer is begun anew.
@@ -24,7 +24,7 @@ pub(super) struct Incoming {
     from: ReplicaId,
     /// Who is asked for the next one.
     asked: ReplicaId,
-    number: Number,
+    number: LogIndex,
     total: u64,
     bytes: Vec<u8>,
     /// Of the bytes.
@@ -37,7 +37,7 @@ impl Executive {
     pub(super) fn send_snapshot(
         &mut self,
         to: ReplicaId,
-        (number, offset, sum): (Number, u64, u32),
+        (number, offset, sum): (LogIndex, u64, u32),
         out: &mut Vec<Output>,
     ) {
         let (offered, max) = (&mut self.snapshots.offered, self.config.piece_bytes);
@@ -88,7 +88,7 @@ impl Executive {
     pub(super) fn handle_snapshot(
         &mut self,
         from: ReplicaId,
-        number: Number,
+        number: LogIndex,
         offset: u64,
         total: u64,
         piece: &Bytes,

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::clock::Time;
-use crate::protocol::{Number, ReplicaId, Request, RequestId, Step};
+use crate::protocol::{LogIndex, ReplicaId, Request, RequestId, Step};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// A Lamport timestamp. Stamps rise along the history, also from one epoch to the next.
@@ -51,7 +51,7 @@ pub struct Batch {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Draw {
     /// The command, and the place of the method's request in it.
-    pub execution: (Number, u64),
+    pub execution: (LogIndex, u64),
     /// What it learnt, and which calls it made since its last draw.
     pub step: Step,
 }
@@ -84,7 +84,7 @@ impl Batch {
 
 impl Draw {
     /// The draw that abandons an execution. No other has an empty step.
-    pub(super) fn abandonment(execution: (Number, u64)) -> Self {
+    pub(super) fn abandonment(execution: (LogIndex, u64)) -> Self {
         Self {
             execution,
             step: Step::default(),
@@ -101,7 +101,7 @@ impl Draw {
     }
 }
 
-impl Wire for Number {
+impl Wire for LogIndex {
     const BYTES_MIN: usize = 1;
     fn write(&self, to: &mut Writer) {
         to.varint(self.0);
@@ -126,10 +126,10 @@ impl Wire for Time {
 impl Wire for Stamp {
     const BYTES_MIN: usize = 3;
     fn write(&self, to: &mut Writer) {
-        (Number(self.time), self.replica_id).write(to);
+        (LogIndex(self.time), self.replica_id).write(to);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let (Number(time), replica_id) = from.value()?;
+        let (LogIndex(time), replica_id) = from.value()?;
         Ok(Self { time, replica_id })
     }
 }
@@ -189,8 +189,8 @@ impl Wire for Batch {
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let (rules, stamp) = match from.value()? {
-            Number(time) if time == u64::from(CURRENT_RULES) => (Rules::Current, from.value()?),
-            Number(time) => (
+            LogIndex(time) if time == u64::from(CURRENT_RULES) => (Rules::Current, from.value()?),
+            LogIndex(time) => (
                 Rules::Legacy,
                 Stamp {
                     time,

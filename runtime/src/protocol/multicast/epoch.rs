@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::group::{Group, Member, Proposal};
 use super::hashes::Mark;
 use crate::clock::Time;
-use crate::protocol::{Number, ReplicaId};
+use crate::protocol::{LogIndex, ReplicaId};
 
 /// A donor that is not heard gets so long, before another member takes its place.
 const SUSPICION: Duration = Duration::from_millis(250);
@@ -33,9 +33,9 @@ pub struct Heartbeat {
     /// The epoch whose messages it holds; 0 if there is none.
     pub holds: u64,
     /// The last command that it has delivered.
-    pub delivered: Number,
+    pub delivered: LogIndex,
     /// The same if it delivered all that it holds.
-    pub length: Number,
+    pub length: LogIndex,
     /// What it has executed.
     pub mark: Mark,
     /// Whether its storage is no copy.
@@ -47,7 +47,7 @@ pub struct Heartbeat {
     /// Whether its host is about to stop.
     pub stops: bool,
     /// The execution that it runs or will run next: a command, and the place of a request in it.
-    pub execution: (Number, u64),
+    pub execution: (LogIndex, u64),
     /// Whether it has suspended that execution in order to abandon it.
     pub is_suspended: bool,
     /// The devices that it hears.
@@ -73,7 +73,7 @@ pub(super) struct Epochs {
     /// Those that stay out until then.
     barred: BTreeMap<ReplicaId, Time>,
     /// What was delivered and executed here at the last heartbeats, the oldest first.
-    recent: VecDeque<(Number, Number)>,
+    recent: VecDeque<(LogIndex, LogIndex)>,
 }
 
 impl Epochs {

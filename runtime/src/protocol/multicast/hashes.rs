@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::protocol::{Number, ReplicaId};
+use crate::protocol::{LogIndex, ReplicaId};
 
 /// The checksums after so many commands are kept, for replicas that lag behind.
 const KEPT_MAX: usize = 1 << 14;
@@ -14,7 +14,7 @@ const KEPT_MAX: usize = 1 << 14;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Mark {
     /// The last command.
-    pub number: Number,
+    pub number: LogIndex,
     /// The checksum up to there.
     pub hash: u32,
 }
@@ -25,11 +25,11 @@ fields!(Mark, 5, { number, hash });
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Compared {
     /// The last command that it has said to have executed.
-    pub executed: Number,
+    pub executed: LogIndex,
     /// The last one after which it had the same checksum.
-    pub agreed: Number,
+    pub agreed: LogIndex,
     /// The first one since then after which it was seen to have another.
-    pub differs: Option<Number>,
+    pub differs: Option<LogIndex>,
     /// What it said of a command that is not executed here yet.
     ahead: Option<Mark>,
 }
@@ -37,7 +37,7 @@ pub(super) struct Compared {
 /// The own checksums, and how those of others compare.
 #[derive(Debug, Clone)]
 pub(super) struct Hashes {
-    latest: Number,
+    latest: LogIndex,
     /// The latest first.
     own: VecDeque<u32>,
     others: BTreeMap<ReplicaId, Compared>,

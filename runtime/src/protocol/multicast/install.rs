@@ -15,14 +15,14 @@ use super::message::{Install, Message};
 use super::store::{Record, up_to};
 use super::{Logical, Pending};
 use crate::clock::Time;
-use crate::protocol::{Number, Output, ReplicaId};
+use crate::protocol::{LogIndex, Output, ReplicaId};
 
 /// What the donor of the next epoch waits for.
 #[derive(Debug, Clone)]
 pub(super) struct Donation {
     epoch: u64,
     /// The last command that it had delivered.
-    after: Number,
+    after: LogIndex,
     /// The members that have not said that they have the cut.
     pub missing: BTreeSet<ReplicaId>,
 }

@@ -12,7 +12,7 @@ use super::Logical;
 use super::batch::{Batch, Draw, Rules, Stamp};
 use crate::clock::Time;
 use crate::protocol::executive::Config;
-use crate::protocol::{Number, Output, Refusal, Request};
+use crate::protocol::{LogIndex, Output, Refusal, Request};
 
 /// While so many own batches are undelivered, only a full one follows, up to the second number.
 const UNDER_WAY: usize = 2;
@@ -32,7 +32,7 @@ pub(super) struct Intake {
     bytes: usize,
     stamped: VecDeque<Arc<Batch>>,
     /// The last draw that was stamped: its execution, and which of its draws it is.
-    draw: Option<((Number, u64), Option<usize>)>,
+    draw: Option<((LogIndex, u64), Option<usize>)>,
     /// Reads for which no confirmation was asked yet.
     unasked: Vec<Request>,
     /// Those of the last round, and the last stamp that was held when it began.
@@ -152,7 +152,7 @@ impl Logical {
     }
 
     /// Whether a replica that has executed this command has too much to do.
-    pub(super) fn lags(&self, executed: Number) -> bool {
+    pub(super) fn lags(&self, executed: LogIndex) -> bool {
         let sizes = self.store.after(executed).map(|batch| batch.size());
         self.store.delivered().0.saturating_sub(executed.0) > UNEXECUTED_MAX
             || sizes.sum::<usize>() > UNEXECUTED_BYTES_MAX

@@ -13,7 +13,7 @@ use super::snapshot::Snapshot;
 use super::store::{Record, up_to};
 use crate::clock::Time;
 use crate::protocol::offered::{Piece, SNAPSHOT_BYTES_MAX};
-use crate::protocol::{Number, Output, ReplicaId};
+use crate::protocol::{LogIndex, Output, ReplicaId};
 use crate::wire::checksum_from;
 
 /// A question is repeated after so long, doubled up to so many times.
@@ -36,7 +36,7 @@ pub(super) struct Learner {
 #[derive(Debug, Clone)]
 struct Incoming {
     from: ReplicaId,
-    number: Number,
+    number: LogIndex,
     total: u64,
     bytes: Vec<u8>,
     sum: u32,
@@ -141,10 +141,10 @@ impl Logical {
     pub(super) fn handle_catch_up(
         &mut self,
         from: ReplicaId,
-        after: Number,
+        after: LogIndex,
         out: &mut Vec<Output>,
     ) {
-        let is_blank = after == Number(0)
+        let is_blank = after == LogIndex(0)
             && self
                 .offered
                 .latest()
@@ -161,7 +161,7 @@ impl Logical {
     pub(super) fn send_snapshot(
         &mut self,
         to: ReplicaId,
-        has: (Number, u64, u32),
+        has: (LogIndex, u64, u32),
         out: &mut Vec<Output>,
     ) {
         let piece = self
@@ -179,7 +179,7 @@ impl Logical {
     pub(super) fn handle_commands(
         &mut self,
         from: ReplicaId,
-        after: Number,
+        after: LogIndex,
         batches: Vec<Arc<Batch>>,
         out: &mut Vec<Output>,
     ) {

@@ -7,7 +7,7 @@ use super::epoch::Heartbeat;
 use super::hashes::Mark;
 use super::link::{Fragment, Nak};
 use super::order::Ack;
-use crate::protocol::Number;
+use crate::protocol::LogIndex;
 use crate::protocol::offered::Piece;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
@@ -25,13 +25,13 @@ pub enum Message {
     /// To the donor: the cut of this epoch is laid aside, on stable storage.
     Installed(u64),
     /// Send the commands after this one, or else a snapshot.
-    CatchUp(Number),
+    CatchUp(LogIndex),
     /// The commands after this one.
-    Commands(Number, Vec<Arc<Batch>>),
+    Commands(LogIndex, Vec<Arc<Batch>>),
     /// Send more of the snapshot with this number, or begin with a later one.
     MoreSnapshot {
         /// The number.
-        number: Number,
+        number: LogIndex,
         /// How many bytes of it the sender has.
         offset: u64,
         /// Their checksum.
@@ -65,7 +65,7 @@ pub struct Install {
     /// That epoch.
     pub epoch: u64,
     /// The last command that the donor had delivered; up to there the receiver catches up first.
-    pub after: Number,
+    pub after: LogIndex,
     /// How many batches follow it.
     pub count: u64,
     /// How many of them come before these.

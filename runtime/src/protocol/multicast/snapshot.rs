@@ -13,7 +13,7 @@ use crate::clock::Time;
 use crate::protocol::journal::Journal;
 use crate::protocol::recovered::{Damaged, Recovered};
 use crate::protocol::sessions::Sessions;
-use crate::protocol::{Number, Output, Token};
+use crate::protocol::{LogIndex, Output, Token};
 use crate::wire::{Part, Reader, Wire, WireError, Writer};
 
 /// What the executed commands have left, besides the state of the service.
@@ -51,7 +51,7 @@ pub struct Snapshot {
 }
 
 /// The records behind a saved snapshot, and the serial number of the last one that they replace.
-type Rest = (Vec<Record>, Number);
+type Rest = (Vec<Record>, LogIndex);
 
 impl Snapshot {
     /// What [`Protocol::snapshot`](crate::protocol::Protocol::snapshot) gave.
@@ -69,7 +69,7 @@ impl Snapshot {
     pub fn founds(mut self, generation: u64) -> Vec<Part> {
         self.executed.sessions.end_all(generation);
         self.executed.journal.begin_session();
-        self.parts(&(vec![Record::Adopted(1)], Number(0)))
+        self.parts(&(vec![Record::Adopted(1)], LogIndex(0)))
     }
 
     /// The snapshot with which these bytes begin, and what follows. The state is not copied.
@@ -114,7 +114,7 @@ impl Logical {
         }
         for bytes in &recovered.records {
             let damaged = |error| Damaged::new("a record", error);
-            let (record, serial) = <(Record, Number)>::from_bytes(bytes).map_err(damaged)?;
+            let (record, serial) = <(Record, LogIndex)>::from_bytes(bytes).map_err(damaged)?;
             if serial > self.serial.next() {
                 return Err(damaged(WireError::BadValue("serial number")));
             }
@@ -164,7 +164,7 @@ impl Logical {
     /// The driver has taken a snapshot.
     pub(super) fn handle_snapshot_taken(
         &mut self,
-        number: Number,
+        number: LogIndex,
         state: Part,
         out: &mut Vec<Output>,
     ) {

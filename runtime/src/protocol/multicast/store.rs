@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::batch::{Batch, Stamp};
-use crate::protocol::Number;
+use crate::protocol::LogIndex;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// One change. On stable storage its serial number follows it.
@@ -46,7 +46,7 @@ pub(super) struct Store {
     /// The epoch whose messages it holds; 0 if there is none.
     pub epoch: u64,
     /// The last command that is in a snapshot alone.
-    base: Number,
+    base: LogIndex,
     history: VecDeque<Arc<Batch>>,
     /// Size of `history`.
     history_bytes: usize,
@@ -66,7 +66,7 @@ impl Store {
     pub(super) fn new() -> Self {
         Self {
             epoch: 0,
-            base: Number(0),
+            base: LogIndex(0),
             history: VecDeque::new(),
             history_bytes: 0,
             last: Stamp::ZERO,
@@ -132,28 +132,28 @@ impl Store {
     }
 
     /// The number of the last command.
-    pub(super) fn delivered(&self) -> Number {
-        Number(self.base.0 + self.history.len() as u64)
+    pub(super) fn delivered(&self) -> LogIndex {
+        LogIndex(self.base.0 + self.history.len() as u64)
     }
 
     /// The same if all that is held were delivered.
-    pub(super) fn length(&self) -> Number {
-        Number(self.delivered().0 + self.held.len() as u64)
+    pub(super) fn length(&self) -> LogIndex {
+        LogIndex(self.delivered().0 + self.held.len() as u64)
     }
 
     /// Whether all commands after this one are here.
-    pub(super) fn reaches_back_to(&self, number: Number) -> bool {
+    pub(super) fn reaches_back_to(&self, number: LogIndex) -> bool {
         number >= self.base
     }
 
     /// Those of them that are.
-    pub(super) fn after(&self, number: Number) -> impl DoubleEndedIterator<Item = &Arc<Batch>> {
+    pub(super) fn after(&self, number: LogIndex) -> impl DoubleEndedIterator<Item = &Arc<Batch>> {
         let first = usize::try_from(number.0.saturating_sub(self.base.0)).unwrap_or(usize::MAX);
         self.history.range(first.min(self.history.len())..)
     }
 
     /// The history is that of a snapshot from now on.
-    pub(super) fn skip_to(&mut self, number: Number, last: Stamp) {
+    pub(super) fn skip_to(&mut self, number: LogIndex, last: Stamp) {
         assert!(
             number >= self.delivered(),
             "a snapshot never takes a device back"
@@ -165,7 +165,7 @@ impl Store {
     }
 
     /// Forgets the commands up to this one, but for the last so many bytes of them.
-    pub(super) fn compact(&mut self, number: Number, keep_bytes: usize) {
+    pub(super) fn compact(&mut self, number: LogIndex, keep_bytes: usize) {
         assert!(
             number <= self.delivered(),
             "a snapshot holds delivered commands only"
@@ -178,7 +178,7 @@ impl Store {
     }
 
     /// The records that give this state again, after a snapshot of that command.
-    pub(super) fn records_after(&self, number: Number) -> Vec<Record> {
+    pub(super) fn records_after(&self, number: LogIndex) -> Vec<Record> {
         assert!(
             self.reaches_back_to(number),
             "nothing is missing behind a snapshot"

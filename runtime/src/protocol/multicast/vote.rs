@@ -15,7 +15,7 @@ use super::snapshot::Executed;
 use crate::protocol::executive::{Config, Random};
 use crate::protocol::sessions::{Answer, Eviction, Known};
 use crate::protocol::{
-    Bytes, Execution, Mode, Number, Output, Refusal, Request, RequestId, Stamped, Step, Ticket,
+    Bytes, Execution, LogIndex, Mode, Output, Refusal, Request, RequestId, Stamped, Step, Ticket,
     Verdict,
 };
 use crate::wire::checksum_from;
@@ -31,7 +31,7 @@ pub(super) struct Vote {
     /// The current execution is stopped until it is abandoned or resumed.
     pub is_suspended: bool,
     /// The executions that are abandoned and not yet passed.
-    abandoned: BTreeSet<(Number, u64)>,
+    abandoned: BTreeSet<(LogIndex, u64)>,
     pub executed: Executed,
     pub hashes: Hashes,
     /// The requests for which somebody waits here.
@@ -42,11 +42,11 @@ pub(super) struct Vote {
     /// The checksum with those.
     hash: u32,
     /// The draws that count, of the executions that have not ended.
-    draws: BTreeMap<(Number, u64), Vec<Step>>,
+    draws: BTreeMap<(LogIndex, u64), Vec<Step>>,
     /// What the running method has drawn here, while no draw is ordered in its place.
     pub drawn: Option<Draw>,
     /// Confirmed reads, each with the command that is to be executed before it.
-    pub reads: VecDeque<(Number, Request)>,
+    pub reads: VecDeque<(LogIndex, Request)>,
     /// Size of their calls.
     pub read_bytes: usize,
     running: Option<Running>,
@@ -163,17 +163,17 @@ impl Vote {
     }
 
     /// The last command that is executed.
-    pub(super) fn number(&self) -> Number {
+    pub(super) fn number(&self) -> LogIndex {
         self.executed.mark.number
     }
 
     /// The last one that was delivered.
-    pub(super) fn delivered(&self) -> Number {
-        Number(self.number().0 + self.commands.len() as u64)
+    pub(super) fn delivered(&self) -> LogIndex {
+        LogIndex(self.number().0 + self.commands.len() as u64)
     }
 
     /// The execution that runs, or is the next.
-    pub(super) fn execution(&self) -> (Number, u64) {
+    pub(super) fn execution(&self) -> (LogIndex, u64) {
         (self.number().next(), self.place as u64)
     }
 

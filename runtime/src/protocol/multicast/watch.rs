@@ -11,7 +11,7 @@ use super::epoch::{Heartbeat, PATIENCE};
 use super::group::Member;
 use super::install::Donation;
 use super::message::Message;
-use crate::protocol::{Bytes, Number, Output, ReplicaId};
+use crate::protocol::{Bytes, LogIndex, Output, ReplicaId};
 
 /// No more calls are named when results differ.
 const SUSPECTED_CALLS_MAX: usize = 4096;
@@ -20,7 +20,7 @@ const SUSPECTED_CALLS_MAX: usize = 4096;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Awaited {
     /// The members, and what they have executed.
-    members: Vec<(ReplicaId, Number)>,
+    members: Vec<(ReplicaId, LogIndex)>,
     progress: [u64; 3],
 }
 
@@ -111,7 +111,7 @@ impl Logical {
     }
 
     /// The members that have too much to execute, and what they have executed.
-    pub(super) fn lagging(&self) -> impl Iterator<Item = (ReplicaId, Number)> {
+    pub(super) fn lagging(&self) -> impl Iterator<Item = (ReplicaId, LogIndex)> {
         let executed = |replica_id| match replica_id == self.me.replica_id {
             true => (replica_id, self.vote.number()),
             false => (replica_id, self.vote.hashes.of(replica_id).executed),
@@ -125,7 +125,7 @@ impl Logical {
     }
 
     fn bar_the_slow(&mut self) {
-        let unknown = |replica_id| (replica_id, Number(0));
+        let unknown = |replica_id| (replica_id, LogIndex(0));
         let latest = self.epochs.group.latest().number;
         let awaited = match (&self.member, &self.donation) {
             (Some(member), _) => Awaited {

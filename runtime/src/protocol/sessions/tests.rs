@@ -24,27 +24,42 @@ fn id(session: u128, sequence: u64) -> RequestId {
 #[test]
 fn a_repetition_gets_the_first_answer_until_it_is_acknowledged() {
     let mut table = Sessions::default();
-    table.enter(Number(1), &entry(7, 1, 0), at_most(10), Eviction::Sessions);
+    table.enter(
+        LogIndex(1),
+        &entry(7, 1, 0),
+        at_most(10),
+        Eviction::Sessions,
+    );
     let answer = Known::Answered(Bytes::from(1u64.to_le_bytes()));
     assert_eq!(table.lookup(id(7, 1), 0), answer);
     assert_eq!(table.lookup(id(7, 2), 0), Known::New { executed: 1 });
-    table.enter(Number(2), &entry(7, 2, 1), at_most(10), Eviction::Sessions);
+    table.enter(
+        LogIndex(2),
+        &entry(7, 2, 1),
+        at_most(10),
+        Eviction::Sessions,
+    );
     assert_eq!(table.lookup(id(7, 1), 0), Known::Trimmed);
 }
 
 #[test]
 fn a_request_that_was_given_up_is_never_run_later() {
     let mut table = Sessions::default();
-    table.enter(Number(1), &entry(7, 3, 2), at_most(10), Eviction::Sessions);
+    table.enter(
+        LogIndex(1),
+        &entry(7, 3, 2),
+        at_most(10),
+        Eviction::Sessions,
+    );
     assert_eq!(table.lookup(id(7, 2), 0), Known::Trimmed);
 }
 
 #[test]
 fn a_forgotten_session_cannot_be_opened_again() {
     let mut table = Sessions::default();
-    table.enter(Number(1), &entry(5, 1, 0), at_most(2), Eviction::Sessions);
-    table.enter(Number(2), &entry(7, 1, 0), at_most(2), Eviction::Sessions);
-    table.enter(Number(3), &entry(9, 1, 0), at_most(2), Eviction::Sessions);
+    table.enter(LogIndex(1), &entry(5, 1, 0), at_most(2), Eviction::Sessions);
+    table.enter(LogIndex(2), &entry(7, 1, 0), at_most(2), Eviction::Sessions);
+    table.enter(LogIndex(3), &entry(9, 1, 0), at_most(2), Eviction::Sessions);
     assert_eq!(table.sessions.len(), 2);
     assert_eq!(table.lookup(id(5, 1), 0), Known::UnknownSession);
     assert_eq!(table.lookup(id(8, 1), 0), Known::New { executed: 0 });
@@ -57,7 +72,12 @@ fn what_is_done_with_is_told_from_what_is_new() {
     assert_eq!(table.lookup(id(7, 0), 0), Known::Trimmed);
     assert_eq!(table.lookup(id(7, 3), 3), Known::Trimmed);
     assert_eq!(table.lookup(id(7, 4), 3), new(0));
-    table.enter(Number(1), &entry(7, 4, 2), at_most(10), Eviction::Sessions);
+    table.enter(
+        LogIndex(1),
+        &entry(7, 4, 2),
+        at_most(10),
+        Eviction::Sessions,
+    );
     for sequence in [1, 2, 3] {
         assert_eq!(table.lookup(id(7, sequence), 0), Known::Trimmed);
     }
@@ -67,7 +87,12 @@ fn what_is_done_with_is_told_from_what_is_new() {
     assert_eq!(table.lookup(id(7, 5), 4), new(4));
     // What is entered again changes nothing.
     let before = table.clone();
-    table.enter(Number(1), &entry(7, 4, 2), at_most(10), Eviction::Sessions);
+    table.enter(
+        LogIndex(1),
+        &entry(7, 4, 2),
+        at_most(10),
+        Eviction::Sessions,
+    );
     assert_eq!(table, before);
 }
 
@@ -77,7 +102,7 @@ fn what_is_done_with_is_told_from_what_is_new() {
 fn sessions_are_forgotten_in_the_order_of_their_last_use() {
     let mut table = Sessions::default();
     for session in 1..=16 {
-        let number = Number(session as u64);
+        let number = LogIndex(session as u64);
         table.enter(
             number,
             &entry(session, 1, 0),
@@ -85,10 +110,15 @@ fn sessions_are_forgotten_in_the_order_of_their_last_use() {
             Eviction::Sessions,
         );
     }
-    table.enter(Number(17), &entry(1, 2, 0), at_most(16), Eviction::Sessions);
+    table.enter(
+        LogIndex(17),
+        &entry(1, 2, 0),
+        at_most(16),
+        Eviction::Sessions,
+    );
     assert_eq!(table.sessions.len(), 16);
     table.enter(
-        Number(18),
+        LogIndex(18),
         &entry(17, 1, 0),
         at_most(16),
         Eviction::Sessions,
@@ -111,7 +141,7 @@ fn answers_take_no_more_than_they_may_but_for_those_of_the_latest_session() {
     let mut table = Sessions::default();
     let mut sessions = |number, session, sequence| {
         table.enter(
-            Number(number),
+            LogIndex(number),
             &entry(session, sequence, 0),
             limits,
             Eviction::Sessions,
@@ -123,15 +153,15 @@ fn answers_take_no_more_than_they_may_but_for_those_of_the_latest_session() {
     assert_eq!(sessions(3, 7, 1), (2, 16));
     assert_eq!(sessions(4, 7, 2), (1, 16));
     assert_eq!(sessions(5, 7, 3), (1, 24));
-    table.enter(Number(6), &entry(7, 4, 2), limits, Eviction::Sessions);
+    table.enter(LogIndex(6), &entry(7, 4, 2), limits, Eviction::Sessions);
     assert_eq!(table.bytes, 16);
 }
 
 #[test]
 fn the_table_survives_its_encoding() {
     let mut table = Sessions::default();
-    table.enter(Number(1), &entry(5, 1, 0), at_most(1), Eviction::Sessions);
-    table.enter(Number(2), &entry(7, 1, 0), at_most(1), Eviction::Sessions);
+    table.enter(LogIndex(1), &entry(5, 1, 0), at_most(1), Eviction::Sessions);
+    table.enter(LogIndex(2), &entry(7, 1, 0), at_most(1), Eviction::Sessions);
     assert_eq!(Sessions::from_bytes(&table.to_bytes()), Ok(table));
     let empty = Sessions::default();
     // An empty table of release 0.2.0.
@@ -151,7 +181,7 @@ fn table_of(sessions: &[u128], limits: SessionLimits) -> Sessions {
     let mut table = Sessions::default();
     for (number, session) in (1..).zip(sessions) {
         table.enter(
-            Number(number),
+            LogIndex(number),
             &entry(*session, 1, 0),
             limits,
             Eviction::Replies,

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use super::Property;
 use crate::history::{History, Observation};
-use cmsl_runtime::protocol::Number;
+use cmsl_runtime::protocol::LogIndex;
 use cmsl_runtime::protocol::executive::{Ballot, Command, Message};
 
 /// The property, with what was proposed.
 #[derive(Default)]
 pub struct Ballots {
-    proposed: BTreeMap<(Ballot, Number), Arc<Command>>,
+    proposed: BTreeMap<(Ballot, LogIndex), Arc<Command>>,
 }
 
 impl Property for Ballots {

@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Property;
 use crate::history::{History, Observation};
 use cmsl_runtime::protocol::executive::{Ballot, CommandId, Message};
-use cmsl_runtime::protocol::{Number, ReplicaId};
+use cmsl_runtime::protocol::{LogIndex, ReplicaId};
 
 /// The property, with the devices that voted for each command that is not issued, in each ballot.
 #[derive(Default)]
 pub struct Chosen {
     votes: BTreeMap<(CommandId, Ballot), BTreeSet<ReplicaId>>,
     /// Everything up to here was issued.
-    committed: Number,
+    committed: LogIndex,
 }
 
 impl Property for Chosen {

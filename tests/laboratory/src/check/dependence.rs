@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::Property;
 use crate::history::{History, Observation};
 use cmsl_runtime::protocol::executive::CommandId;
-use cmsl_runtime::protocol::{Number, ReplicaId};
+use cmsl_runtime::protocol::{LogIndex, ReplicaId};
 
 /// The property, with the last command that each device issued.
 #[derive(Default)]
@@ -44,7 +44,7 @@ impl Property for Dependence {
             Observation::Installed { replica_id, number } => {
                 let id = match history.committed.get(number) {
                     Some(command) => command.id,
-                    None if *number == Number(0) => CommandId::NULL,
+                    None if *number == LogIndex(0) => CommandId::NULL,
                     None => {
                         return Err(format!(
                             "device {replica_id} installed {number}, which nobody issued"

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use super::Property;
 use crate::history::{History, Observation};
-use cmsl_runtime::protocol::Number;
+use cmsl_runtime::protocol::LogIndex;
 
 /// The property, with the first hash seen at each number.
 #[derive(Default)]
 pub struct Hashes {
-    hashes: BTreeMap<Number, [u8; 32]>,
+    hashes: BTreeMap<LogIndex, [u8; 32]>,
 }
 
 impl Property for Hashes {

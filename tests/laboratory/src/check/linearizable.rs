@@ -13,7 +13,7 @@ use super::Property;
 use crate::bank::{ACCOUNTS, Answer, Call};
 use crate::history::{History, Observation};
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::protocol::{Number, RequestId};
+use cmsl_runtime::protocol::{LogIndex, RequestId};
 use cmsl_runtime::wire::Wire;
 
 /// The property; judged at the end.
@@ -41,14 +41,14 @@ struct Witness {
     /// The accounts before everything, and after each place.
     states: Vec<[i64; ACCOUNTS]>,
     /// The last place of each command.
-    ends: BTreeMap<Number, usize>,
+    ends: BTreeMap<LogIndex, usize>,
 }
 
 /// Replays the issued sequence.
 fn replay(history: &History) -> Result<Witness, String> {
     let mut accounts = [0i64; ACCOUNTS];
     let (mut places, mut states) = (BTreeMap::new(), vec![accounts]);
-    let mut ends = BTreeMap::from([(Number(0), 0)]);
+    let mut ends = BTreeMap::from([(LogIndex(0), 0)]);
     let commands = history.committed.values();
     let done = commands.flat_map(|command| command.done().map(|done| (command.number(), done)));
     for (number, (entry, reply, _)) in done {

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 
 use super::Property;
 use crate::history::{History, Observation};
-use cmsl_runtime::protocol::{Bytes, Number, RequestId};
+use cmsl_runtime::protocol::{Bytes, LogIndex, RequestId};
 
 /// The property, with where each request was issued.
 #[derive(Default)]
 pub struct Once {
-    committed: BTreeMap<RequestId, (Number, Bytes)>,
+    committed: BTreeMap<RequestId, (LogIndex, Bytes)>,
     /// Up to where the issued sequence was looked at.
-    seen: Number,
+    seen: LogIndex,
     /// The last request of each session.
     last: BTreeMap<u128, u64>,
     answered: BTreeMap<RequestId, Bytes>,

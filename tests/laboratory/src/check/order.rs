@@ -3,7 +3,7 @@
 
 use super::Property;
 use crate::history::{History, Observation};
-use cmsl_runtime::protocol::Number;
+use cmsl_runtime::protocol::LogIndex;
 use cmsl_runtime::protocol::executive::Message;
 
 /// The property.
@@ -24,7 +24,7 @@ impl Property for Order {
         else {
             return Ok(());
         };
-        let before = Number(id.number.0 - 1);
+        let before = LogIndex(id.number.0 - 1);
         let knows =
             before <= *committed || disk.vote(before).is_some_and(|(voted, _)| voted >= *ballot);
         if knows {

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use super::Property;
 use crate::history::{History, Observation};
 use cmsl_runtime::protocol::executive::{Ballot, CommandId, Message};
-use cmsl_runtime::protocol::{Number, ReplicaId};
+use cmsl_runtime::protocol::{LogIndex, ReplicaId};
 
 /// The property, with what each device promised and voted in messages.
 #[derive(Default)]
 pub struct Promises {
     promised: BTreeMap<ReplicaId, Ballot>,
-    voted: BTreeMap<(ReplicaId, Number), (Ballot, CommandId)>,
+    voted: BTreeMap<(ReplicaId, LogIndex), (Ballot, CommandId)>,
 }
 
 impl Property for Promises {
@@ -54,7 +54,7 @@ impl Property for Promises {
                 *promised = *ballot;
                 for ((_, number), cast) in self
                     .voted
-                    .range((*from, Number(0))..=(*from, Number(u64::MAX)))
+                    .range((*from, LogIndex(0))..=(*from, LogIndex(u64::MAX)))
                 {
                     let told = votes.iter().find(|vote| vote.command.number() == *number);
                     if let Some(told) = told

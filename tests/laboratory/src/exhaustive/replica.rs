@@ -10,7 +10,7 @@ use cmsl_runtime::protocol::executive::{
     Ballot, Command, CommandId, Config, Configuration, Executive, Frontier, Message,
 };
 use cmsl_runtime::protocol::{
-    Bytes, Input, Number, Output, Protocol, ReplicaId, Request, RequestId, Role,
+    Bytes, Input, LogIndex, Output, Protocol, ReplicaId, Request, RequestId, Role,
 };
 use cmsl_runtime::wire::Wire;
 
@@ -68,7 +68,7 @@ pub struct Node {
 #[derive(Debug, Clone, Default)]
 struct Judged {
     promised: Option<Ballot>,
-    votes: BTreeMap<Number, (Ballot, CommandId)>,
+    votes: BTreeMap<LogIndex, (Ballot, CommandId)>,
     committed: Vec<Command>,
     has_led: bool,
     proposed_again: usize,
@@ -180,9 +180,9 @@ impl Node {
         self.replica.perform_all(out, NOW, self.index as u64)
     }
 
-    fn last_committed(&self) -> Number {
+    fn last_committed(&self) -> LogIndex {
         let replica_id = self.replica.replica_id.as_ref();
-        replica_id.map_or(Number(0), |replica_id| replica_id.last_committed())
+        replica_id.map_or(LogIndex(0), |replica_id| replica_id.last_committed())
     }
 
     fn role(&self) -> Option<Role> {
@@ -238,7 +238,7 @@ impl Node {
             Message::BallotInfo { ballot, .. } => self.promise(*ballot),
             Message::Voted { ballot, id } => {
                 self.promise(*ballot);
-                let before = Number(id.number.0 - 1);
+                let before = LogIndex(id.number.0 - 1);
                 let vote = self.judged.votes.get(&before);
                 let knows = before <= self.last_committed()
                     || vote.is_some_and(|(voted, _)| voted >= ballot);
@@ -262,7 +262,7 @@ impl Node {
         self.judged.promised = self.judged.promised.max(Some(ballot));
     }
 
-    fn commit(&mut self, number: Number) {
+    fn commit(&mut self, number: LogIndex) {
         let replica_id = self.replica.replica_id.as_ref();
         let Some(command) = replica_id
             .and_then(|replica_id| replica_id.committed(number))
@@ -318,7 +318,7 @@ impl Node {
     }
 
     /// What a heartbeat would tell the others of a newly issued command.
-    fn tell_frontier(&mut self, before: Number, sent: &mut Vec<Envelope>) {
+    fn tell_frontier(&mut self, before: LogIndex, sent: &mut Vec<Envelope>) {
         let number = self.last_committed();
         let replica_id = self.replica.replica_id.as_ref();
         let command = replica_id.and_then(|replica_id| replica_id.committed(number));

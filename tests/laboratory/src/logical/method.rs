@@ -11,7 +11,7 @@ use std::time::Duration;
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::object::{Environment, Execution, Service};
 use cmsl_runtime::protocol::executive::{Ballot, Command, CommandId, Entry, What};
-use cmsl_runtime::protocol::{Bytes, Input, Number, RequestId, Step, Ticket};
+use cmsl_runtime::protocol::{Bytes, Input, LogIndex, RequestId, Step, Ticket};
 use cmsl_runtime::wire::{Reader, Wire, Writer};
 
 use super::{Cluster, Event, Local, replica_id};
@@ -35,7 +35,7 @@ pub(super) struct Methods {
     /// The executions up to this one are of no use.
     pub cancelled: Option<Ticket>,
     /// The last command that is executed.
-    pub number: Number,
+    pub number: LogIndex,
     busy_until: Time,
     payout: Option<Payout>,
     /// The executions of the command at hand, with their times.
@@ -208,7 +208,7 @@ impl Cluster {
         self.step(index, executed(ticket, execution));
     }
 
-    fn settled(&mut self, index: usize, number: Number, hash: [u8; 32]) {
+    fn settled(&mut self, index: usize, number: LogIndex, hash: [u8; 32]) {
         let (host, checkers) = (&mut self.hosts[index], &mut self.checkers);
         let (entries, times): (Vec<Entry>, Vec<Time>) = host.methods.entries.drain(..).unzip();
         checkers.judge(
@@ -222,7 +222,7 @@ impl Cluster {
             ballot: Ballot::ZERO,
             number,
         };
-        let precedent = id(Number(number.0 - 1));
+        let precedent = id(LogIndex(number.0 - 1));
         let before = checkers.history.committed.get(&precedent.number);
         let time = times.last().copied().or(before.map(|command| command.time));
         let command = Arc::new(Command {

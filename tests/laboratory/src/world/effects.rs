@@ -304,7 +304,7 @@ impl World {
     }
 
     /// A device issued a command.
-    pub(super) fn note_committed(&mut self, index: usize, number: Number) {
+    pub(super) fn note_committed(&mut self, index: usize, number: LogIndex) {
         let replica_id = self
             .hosts
             .get(index)

@@ -14,7 +14,7 @@ fn ballot(round: u64, replica_id: u16) -> Ballot {
 }
 
 fn asks(ballot: Ballot) -> Message {
-    let first = Number(1);
+    let first = LogIndex(1);
     Message::NextBallot { ballot, first }
 }
 
@@ -47,7 +47,7 @@ fn knowing_two() -> Bench {
     let commands = vec![command(1), command(2)];
     let frontier = up_to(2);
     bench.says(1, &Message::Commands { commands, frontier });
-    assert_eq!(bench.replica_id.last_committed(), Number(2));
+    assert_eq!(bench.replica_id.last_committed(), LogIndex(2));
     bench
 }
 
@@ -141,8 +141,8 @@ fn what_comes_far_too_early_is_not_kept() {
     for number in [2 + EARLY_MAX, 3 + EARLY_MAX] {
         assert_eq!(said(&mut bench, 1, &proposes(ballot, number)), []);
     }
-    let kept: Vec<Number> = bench.replica_id.early.keys().copied().collect();
-    assert_eq!(kept, [Number(2 + EARLY_MAX)]);
+    let kept: Vec<LogIndex> = bench.replica_id.early.keys().copied().collect();
+    assert_eq!(kept, [LogIndex(2 + EARLY_MAX)]);
 }
 
 #[test]
@@ -152,8 +152,8 @@ fn early_proposals_are_bounded_in_bytes() {
     for number in [6, 4, 7, 5] {
         assert_eq!(said(&mut bench, 1, &proposes(ballot(1, 1), number)), []);
     }
-    let kept: Vec<Number> = bench.replica_id.early.keys().copied().collect();
-    assert_eq!(kept, [Number(4), Number(5)]);
+    let kept: Vec<LogIndex> = bench.replica_id.early.keys().copied().collect();
+    assert_eq!(kept, [LogIndex(4), LogIndex(5)]);
 }
 
 /// What waits is forgotten once it is issued, or its ballot is over.
@@ -196,7 +196,7 @@ fn a_promise_tells_what_was_committed_and_voted_for() {
         2,
         &Message::NextBallot {
             ballot: ballot(2, 2),
-            first: Number(2),
+            first: LogIndex(2),
         },
     );
     let [

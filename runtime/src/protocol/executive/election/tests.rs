@@ -16,7 +16,7 @@ fn heartbeat(stands: Stands, leader_age: Option<u64>) -> Heartbeat {
         hears: 0b111,
         leader_age: leader_age.map(Duration::from_millis),
         frontier: frontier(),
-        voted: Number(0),
+        voted: LogIndex(0),
         votes: true,
         timing: Timing::default(),
         advice: Advice::None,
@@ -141,7 +141,7 @@ fn who_tries_is_not_disturbed() {
 #[test]
 fn the_owner_of_a_ballot_is_alive_for_a_while_after_it_was_heard() {
     let mut bench = led();
-    let first = crate::protocol::Number(1);
+    let first = crate::protocol::LogIndex(1);
     let ballot = leader();
     bench.says(1, &Message::NextBallot { ballot, first });
     let heard = bench.now;

@@ -6,7 +6,7 @@ use crate::protocol::executive::bench::{
     self, Bench, bytes, command, id, proposals, read, refused, reply, ticket, up_to,
 };
 use crate::protocol::executive::{Command, CommandId, Message};
-use crate::protocol::{Input, Number, Protocol, ReplicaId};
+use crate::protocol::{Input, LogIndex, Protocol, ReplicaId};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -203,7 +203,7 @@ fn a_deposed_leader_breaks_off_what_it_executes() {
     let ticket = ticket(&bench.ask(id(2)));
     bench.ask(id(3));
     let ballot = bench.ballot().above(ReplicaId(2));
-    let first = Number(1);
+    let first = LogIndex(1);
     let out = bench.says(2, &Message::NextBallot { ballot, first });
     assert!(out.contains(&Output::Cancel { ticket }));
     let undone = out.iter().filter(|output| **output == Output::Undo);
@@ -325,7 +325,7 @@ fn the_window_is_kept() {
             ballot: bench.ballot(),
             id: CommandId {
                 ballot: bench.ballot(),
-                number: Number(1),
+                number: LogIndex(1),
             },
         };
         assert_eq!(executes(&bench.says(1, &first)), [3]);

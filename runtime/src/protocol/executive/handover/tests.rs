@@ -72,7 +72,7 @@ fn who_is_asked_by_the_leader_leads() {
         word.promised = word.promised.above(ReplicaId(1));
         word.stands = Stands::Leads;
         bench.says(1, &Message::Heartbeat(word.clone()));
-        let (ballot, first) = (word.promised, crate::protocol::Number(1));
+        let (ballot, first) = (word.promised, crate::protocol::LogIndex(1));
         bench.says(1, &Message::NextBallot { ballot, first });
         word.advice = Advice::Lead;
         bench.says(from, &Message::Heartbeat(word));

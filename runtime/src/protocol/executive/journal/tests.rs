@@ -4,7 +4,7 @@
 use super::*;
 use crate::protocol::executive::bench::{Bench, bytes, executes, id, messages, proposals, ticket};
 use crate::protocol::executive::{CommandId, Message};
-use crate::protocol::{Execution, Input, Number, Protocol, Verdict};
+use crate::protocol::{Execution, Input, LogIndex, Protocol, Verdict};
 use crate::wire::Wire;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -90,7 +90,7 @@ fn voted(bench: &mut Bench, number: u64) -> Vec<Output> {
     let ballot = bench.ballot();
     let id = CommandId {
         ballot,
-        number: Number(number),
+        number: LogIndex(number),
     };
     bench.says(1, &Message::Voted { ballot, id })
 }

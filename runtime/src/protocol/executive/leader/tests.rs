@@ -15,7 +15,7 @@ fn proposing() -> Bench {
     let first = leader(&bench).proposals[0].command.id;
     let ballot = bench.ballot();
     bench.says(1, &Message::Voted { ballot, id: first });
-    assert_eq!(bench.replica_id.last_committed(), Number(1));
+    assert_eq!(bench.replica_id.last_committed(), LogIndex(1));
     assert_eq!(leader(&bench).proposals.len(), 3);
     bench
 }
@@ -57,7 +57,7 @@ fn votes_for_something_else_do_not_count() {
     let ballot = bench.ballot();
     let next = leader(&bench).proposals[0].command.id;
     let beyond = CommandId {
-        number: Number(u64::MAX),
+        number: LogIndex(u64::MAX),
         ..next
     };
     let other = CommandId {
@@ -79,7 +79,7 @@ fn votes_for_something_else_do_not_count() {
             .iter()
             .any(|out| matches!(out, Output::Reply { .. }))
     );
-    assert_eq!(bench.replica_id.last_committed(), Number(2));
+    assert_eq!(bench.replica_id.last_committed(), LogIndex(2));
 }
 
 /// What others issue is taken by its leader only if it is what it proposes itself.

@@ -48,12 +48,12 @@ fn what_it_voted_for_need_not_be_sent_again() {
     let frontier = up_to(2);
     let out = bench.says(2, &Message::Success { frontier });
     assert_eq!(asks(out), [] as [u64; 0]);
-    assert_eq!(bench.replica_id.last_committed(), Number(2));
-    let left: Vec<Number> = bench.replica_id.prev_vote.keys().copied().collect();
-    assert_eq!(left, [Number(3)]);
+    assert_eq!(bench.replica_id.last_committed(), LogIndex(2));
+    let left: Vec<LogIndex> = bench.replica_id.prev_vote.keys().copied().collect();
+    assert_eq!(left, [LogIndex(3)]);
     let out = bench.says(2, &Message::Success { frontier: up_to(3) });
     assert_eq!(asks(out), [] as [u64; 0]);
-    assert_eq!(bench.replica_id.last_committed(), Number(3));
+    assert_eq!(bench.replica_id.last_committed(), LogIndex(3));
 }
 
 #[test]
@@ -72,11 +72,11 @@ fn votes_for_others_are_not_what_is_committed() {
         frontier: frontier(),
     };
     bench.says(2, &learnt);
-    assert_eq!(bench.replica_id.last_committed(), Number(1));
+    assert_eq!(bench.replica_id.last_committed(), LogIndex(1));
     let frontier = up_to(2);
     let out = bench.says(2, &Message::Success { frontier });
     assert_eq!(asks(out), [2]);
-    assert_eq!(bench.replica_id.last_committed(), Number(1));
+    assert_eq!(bench.replica_id.last_committed(), LogIndex(1));
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn what_is_missing_is_asked_for_as_long_as_something_comes() {
     assert_eq!(asks(bench.says(1, &tells(&[], 3))), [] as [u64; 0]);
     assert_eq!(asks(bench.says(1, &tells(&[1], 3))), [2]);
     assert_eq!(asks(bench.says(1, &tells(&[2, 3], 3))), [] as [u64; 0]);
-    assert_eq!(bench.replica_id.last_committed(), Number(3));
+    assert_eq!(bench.replica_id.last_committed(), LogIndex(3));
     assert_eq!(asks(bench.says(2, &tells(&[1], 2))), [] as [u64; 0]);
 }
 

@@ -127,7 +127,7 @@ fn strangers_are_told_what_is_committed_and_get_no_promise() {
         [7]
     );
     let ballot = Ballot::ZERO.above(ReplicaId(7));
-    let first = Number(1);
+    let first = LogIndex(1);
     let told = bench.says(7, &Message::NextBallot { ballot, first });
     assert_eq!(
         receivers(&told, |message| matches!(message, Message::Commands { .. })),

@@ -29,7 +29,7 @@ fn a_read_is_taken_back_and_answered_when_a_quorum_confirms() {
     assert_eq!(rounds(asked), [1, 1]);
     assert_eq!(bench.confirmed(1, 1), [reply(read(1), "answer")]);
     assert_eq!(bench.confirmed(2, 1), []);
-    assert_eq!(bench.replica_id.last_committed(), Number(0));
+    assert_eq!(bench.replica_id.last_committed(), LogIndex(0));
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn a_deposed_leader_refuses_the_reads_that_wait() {
     let higher = bench.ballot().above(ReplicaId(2));
     let next = Message::NextBallot {
         ballot: higher,
-        first: Number(1),
+        first: LogIndex(1),
     };
     let out = bench.says(2, &next);
     let refusals = out.iter().filter_map(|output| match output {
@@ -166,7 +166,7 @@ fn who_promised_a_higher_ballot_does_not_confirm() {
         2,
         &Message::NextBallot {
             ballot,
-            first: Number(1),
+            first: LogIndex(1),
         },
     );
     let out = bench.says(2, &Message::Confirm { ballot, round });

@@ -34,7 +34,7 @@ fn recalled(round: u64, replica_id: u16, vote: u64) -> Message {
 fn next_ballot() -> Message {
     Message::NextBallot {
         ballot: ballot(9, 1),
-        first: Number(1),
+        first: LogIndex(1),
     }
 }
 
@@ -48,7 +48,10 @@ fn it_votes_when_all_others_have_said_what_they_hold() {
     assert_eq!(out, [Output::Votes { again: true }]);
     // The highest promise, and the vote of the latest ballot.
     assert_eq!(bench.replica_id.holds().ballot, ballot(5, 1));
-    assert_eq!(bench.replica_id.prev_vote[&Number(1)].ballot, ballot(2, 2));
+    assert_eq!(
+        bench.replica_id.prev_vote[&LogIndex(1)].ballot,
+        ballot(2, 2)
+    );
     assert!(!bench.says(1, &next_ballot()).is_empty());
 }
 
@@ -89,7 +92,7 @@ fn an_answer_that_it_does_not_know_takes_its_vote_away() {
     let answered = |number| {
         Message::Answered(Answered {
             ballot: ballot(9, 1),
-            number: Number(number),
+            number: LogIndex(number),
         })
     };
     bench.says(1, &next_ballot());

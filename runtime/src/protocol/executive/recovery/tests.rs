@@ -6,7 +6,7 @@ use crate::protocol::executive::Configuration;
 use crate::protocol::executive::bench::{Bench, command};
 use crate::protocol::journal::Journal;
 use crate::protocol::sessions::Sessions;
-use crate::protocol::{Input, Number, Protocol, ReplicaId, Role};
+use crate::protocol::{Input, LogIndex, Protocol, ReplicaId, Role};
 use crate::wire::Part;
 use std::time::Duration;
 
@@ -103,7 +103,7 @@ fn old_records_do_no_harm() {
         Record::Learnt(command(2)),
     ];
     let replica_id = recovers(Some(saved(ballot(2, 0), ballot(6, 1))), &old).unwrap();
-    assert_eq!(replica_id.last_committed(), Number(2));
+    assert_eq!(replica_id.last_committed(), LogIndex(2));
     let votes: Vec<&Vote> = replica_id.prev_vote.values().collect();
     assert_eq!(votes, [&vote(2, 3)]);
     let later = [
@@ -122,23 +122,23 @@ fn what_is_marked_as_committed_is_that_of_the_votes() {
     let votes = [1, 2, 3].map(|number| Record::Voted(vote(1, number)));
     let records = |mark| [&votes[..], &[Record::Committed(mark)]].concat();
     let replica_id = recovers(None, &records(command(2).id)).unwrap();
-    assert_eq!(replica_id.last_committed(), Number(2));
-    let left: Vec<Number> = replica_id.prev_vote.keys().copied().collect();
-    assert_eq!(left, [Number(3)]);
+    assert_eq!(replica_id.last_committed(), LogIndex(2));
+    let left: Vec<LogIndex> = replica_id.prev_vote.keys().copied().collect();
+    assert_eq!(left, [LogIndex(3)]);
     let mut other = command(2).id;
     other.ballot = other.ballot.above(ReplicaId(2));
     for unknown in [other, command(4).id] {
         let replica_id = recovers(None, &records(unknown)).unwrap();
-        assert_eq!(replica_id.last_committed(), Number(0));
+        assert_eq!(replica_id.last_committed(), LogIndex(0));
     }
     // What does not follow is left out.
     let mut stranger = Command::clone(&command(2));
     stranger.precedent = other;
-    stranger.precedent.number = Number(1);
+    stranger.precedent.number = LogIndex(1);
     for stranger in [command(3), Arc::new(stranger)] {
         let records = [command(1), stranger].map(Record::Learnt);
         let replica_id = recovers(None, &records).unwrap();
-        assert_eq!(replica_id.last_committed(), Number(1));
+        assert_eq!(replica_id.last_committed(), LogIndex(1));
     }
 }
 

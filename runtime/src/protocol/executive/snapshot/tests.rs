@@ -14,7 +14,7 @@ fn shared(number: u64) -> Shared {
     Shared {
         last: CommandId {
             ballot: Ballot::ZERO.above(ReplicaId(1)),
-            number: Number(number),
+            number: LogIndex(number),
         },
         time: Time::from_nanos(7),
         sessions: Sessions::default(),
@@ -32,7 +32,7 @@ fn encoded(shared: &Shared) -> Vec<u8> {
 fn piece(number: u64, from: usize, to: usize) -> Message {
     let all = encoded(&shared(number));
     Message::Snapshot {
-        number: Number(number),
+        number: LogIndex(number),
         offset: from as u64,
         total: all.len() as u64,
         piece: Bytes::from(&all[from..to.min(all.len())]),
@@ -71,11 +71,11 @@ fn pieces_are_put_together_in_their_order() {
     assert_eq!(asked(bench.says(1, &piece(5, 10, 20))), [(5, 20)]);
     let out = bench.says(1, &piece(5, 20, usize::MAX));
     let installed = Output::Install {
-        number: Number(5),
+        number: LogIndex(5),
         state: b"the state".to_vec().into(),
     };
     assert!(out.contains(&installed), "{out:?}");
-    assert_eq!(bench.replica_id.last_committed(), Number(5));
+    assert_eq!(bench.replica_id.last_committed(), LogIndex(5));
     // All of it again changes nothing.
     assert_eq!(bench.says(1, &piece(5, 0, usize::MAX)), []);
 }
@@ -86,7 +86,7 @@ fn pieces_are_put_together_in_their_order() {
 fn a_piece_that_does_not_follow_is_left_alone() {
     let total = encoded(&shared(5)).len() as u64;
     let longer = Message::Snapshot {
-        number: Number(5),
+        number: LogIndex(5),
         offset: 10,
         total: total + 1,
         piece: bytes("piece"),
@@ -119,14 +119,14 @@ fn another_snapshot_begins_anew() {
             [(number, 12)]
         );
         assert!(installs(&bench.says(from, &piece(number, 12, usize::MAX))));
-        assert_eq!(bench.replica_id.last_committed(), Number(number));
+        assert_eq!(bench.replica_id.last_committed(), LogIndex(number));
     }
 }
 
 #[test]
 fn a_transfer_of_what_is_known_or_too_large_ends() {
     let too_large = Message::Snapshot {
-        number: Number(6),
+        number: LogIndex(6),
         offset: 0,
         total: SNAPSHOT_BYTES_MAX + 1,
         piece: bytes("piece"),
@@ -137,7 +137,7 @@ fn a_transfer_of_what_is_known_or_too_large_ends() {
         assert!(bench.replica_id.snapshots.incoming.is_none());
     }
     let largest = Message::Snapshot {
-        number: Number(6),
+        number: LogIndex(6),
         offset: 0,
         total: SNAPSHOT_BYTES_MAX,
         piece: bytes("piece"),
@@ -155,7 +155,7 @@ fn what_follows_a_snapshot_is_asked_for_when_that_is_there() {
     assert_eq!(bench.says(2, &Message::Success { frontier }), []);
     assert!(installs(&bench.says(1, &piece(5, 10, usize::MAX))));
     let out = bench.says(2, &Message::Success { frontier });
-    let first = Number(6);
+    let first = LogIndex(6);
     assert_eq!(messages(out, |_| true), [Message::CatchUp { first }]);
 }
 
@@ -183,7 +183,7 @@ fn a_transfer_without_answers_is_begun_anew() {
             matches!(message, Message::CatchUp { .. })
         });
         if !catch_up.is_empty() {
-            let first = Number(1);
+            let first = LogIndex(1);
             assert_eq!(catch_up, [Message::CatchUp { first }]);
             break;
         }
@@ -232,7 +232,7 @@ fn another_replica_is_asked_for_the_rest() {
         let Some((to, more)) = question(out) else {
             continue;
         };
-        let (number, offset) = (Number(5), 10);
+        let (number, offset) = (LogIndex(5), 10);
         assert_eq!(
             more,
             Message::MoreSnapshot {
@@ -256,9 +256,9 @@ fn other_bytes_before_a_piece_begin_it_anew() {
     bench.replica_id.config.piece_bytes = 10;
     let now = bench.now;
     let parts = shared(5).parts();
-    bench.replica_id.snapshots.keep(Number(5), &parts, now);
+    bench.replica_id.snapshots.keep(LogIndex(5), &parts, now);
     let more = Message::MoreSnapshot {
-        number: Number(5),
+        number: LogIndex(5),
         offset: 10,
         sum: 1,
     };
@@ -273,11 +273,14 @@ fn a_snapshot_is_kept_while_it_is_copied() {
     let now = bench.now;
     let snapshots = |bench: &mut Bench, number| {
         let (now, parts) = (bench.now, shared(number).parts());
-        bench.replica_id.snapshots.keep(Number(number), &parts, now);
+        bench
+            .replica_id
+            .snapshots
+            .keep(LogIndex(number), &parts, now);
     };
     snapshots(&mut bench, 5);
     let more = Message::MoreSnapshot {
-        number: Number(5),
+        number: LogIndex(5),
         offset: 10,
         sum: checksum(&[&encoded(&shared(5))[..10]]),
     };
@@ -302,9 +305,9 @@ fn a_snapshot_is_told_from_where_it_is_asked_for() {
     let own = Part::from(b"what is no part of it".to_vec());
     let saved: Vec<Part> = shared(5).parts().into_iter().chain([own]).collect();
     let now = bench.now;
-    bench.replica_id.snapshots.keep(Number(5), &saved, now);
+    bench.replica_id.snapshots.keep(LogIndex(5), &saved, now);
     let mut told = |number, offset| {
-        let number = Number(number);
+        let number = LogIndex(number);
         let before = usize::try_from(offset).unwrap_or(total).min(total);
         let more = Message::MoreSnapshot {
             number,
@@ -350,7 +353,7 @@ fn a_snapshot_is_taken_when_enough_was_committed() {
         snapshots(&bench.says(1, &Message::Commands { commands, frontier }))
     };
     let taken = |bench: &mut Bench, number, bytes| {
-        let (number, state) = (Number(number), vec![0; bytes].into());
+        let (number, state) = (LogIndex(number), vec![0; bytes].into());
         snapshots(&bench.step(Input::SnapshotTaken { number, state }))
     };
     assert_eq!(committed(&mut bench, 1), (vec![], vec![]));
@@ -360,7 +363,7 @@ fn a_snapshot_is_taken_when_enough_was_committed() {
     assert_eq!(committed(&mut bench, 4), (vec![], vec![]));
     assert_eq!(taken(&mut bench, 3, 0), (vec![], vec![]));
     assert_eq!(taken(&mut bench, 2, 200), (vec![], vec![2]));
-    assert_eq!(bench.replica_id.log.base(), Number(2));
+    assert_eq!(bench.replica_id.log.base(), LogIndex(2));
     // It has more than 200 bytes, as four commands have.
     assert_eq!(committed(&mut bench, 5), (vec![], vec![]));
     assert_eq!(committed(&mut bench, 6), (vec![6], vec![]));
@@ -382,10 +385,10 @@ fn answers_come_with_a_snapshot() {
         },
     };
     let limits = Bench::new(1).replica_id.config.sessions;
-    shared.sessions.committed(Number(5), &entry, limits);
+    shared.sessions.committed(LogIndex(5), &entry, limits);
     let all = Bytes::from(encoded(&shared));
     let whole = Message::Snapshot {
-        number: Number(5),
+        number: LogIndex(5),
         offset: 0,
         total: all.len() as u64,
         piece: all,
@@ -413,6 +416,6 @@ fn a_replica_that_cannot_take_a_snapshot_compacts_with_that_of_the_leader() {
         (snapshots(&out), installs(&out)),
         ((vec![], vec![2]), false)
     );
-    let kept = [2, 3].map(|number| bench.replica_id.committed(Number(number)).is_some());
+    let kept = [2, 3].map(|number| bench.replica_id.committed(LogIndex(number)).is_some());
     assert_eq!(kept, [false, true]);
 }

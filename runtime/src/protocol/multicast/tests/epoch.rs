@@ -3,7 +3,7 @@
 use super::at;
 use crate::protocol::multicast::epoch::Epochs;
 use crate::protocol::multicast::{Group, Heartbeat, Mark, Member, Proposal};
-use crate::protocol::{Number, ReplicaId};
+use crate::protocol::{LogIndex, ReplicaId};
 use crate::wire::Wire;
 
 fn member(replica_id: u16) -> Member {
@@ -31,17 +31,17 @@ fn healthy(replica_id: u16) -> Heartbeat {
         group: first(),
         build: 7,
         holds: 1,
-        delivered: Number(5),
-        length: Number(5),
+        delivered: LogIndex(5),
+        length: LogIndex(5),
         mark: Mark {
-            number: Number(5),
+            number: LogIndex(5),
             hash: 0,
         },
         is_trusted: true,
         can_execute: true,
         is_slow: false,
         stops: false,
-        execution: (Number(1), 0),
+        execution: (LogIndex(1), 0),
         is_suspended: false,
         hears: [0, 1, 2].map(ReplicaId).into(),
     }
@@ -54,7 +54,7 @@ fn restarted(replica_id: u16, length: u64) -> Heartbeat {
     };
     Heartbeat {
         member,
-        length: Number(length),
+        length: LogIndex(length),
         ..healthy(replica_id)
     }
 }
@@ -109,7 +109,7 @@ fn a_loss_counts_only_for_the_present_group_and_until_a_member_has_its_storage_b
     let empty = Heartbeat {
         group: lost,
         holds: 0,
-        delivered: Number(0),
+        delivered: LogIndex(0),
         ..restarted(1, 0)
     };
     assert_eq!(proposed(&own, &[empty], 0), Some(vec![0]));
@@ -134,7 +134,7 @@ fn a_spare_enters_if_it_is_level_of_the_same_build_and_hears_all() {
         proposed(&healthy(0), &[healthy(1), spare], 0)
     };
     assert_eq!(with(|_| ()), Some(vec![0, 1, 2]));
-    assert_eq!(with(|spare| spare.mark.number = Number(4)), None);
+    assert_eq!(with(|spare| spare.mark.number = LogIndex(4)), None);
     assert_eq!(with(|spare| spare.build = 8), None);
     assert_eq!(with(|spare| spare.hears = vec![ReplicaId(0)]), None);
 }

@@ -7,7 +7,7 @@ use crate::protocol::multicast::snapshot::Executed;
 use crate::protocol::multicast::vote::Vote;
 use crate::protocol::multicast::{Batch, Draw, Mark, Rules};
 use crate::protocol::{
-    Bytes, Execution, Mode, Number, Output, Refusal, ReplicaId, Request, RequestId, Step, Ticket,
+    Bytes, Execution, LogIndex, Mode, Output, Refusal, ReplicaId, Request, RequestId, Step, Ticket,
     Verdict,
 };
 use std::sync::Arc;
@@ -32,7 +32,7 @@ fn step(index: u8, value: u8) -> Step {
 /// Delivers these requests, and a draw of the first execution.
 fn deliver(vote: &mut Vote, sequences: &[u64], step: Option<Step>) -> Vec<Output> {
     let draw = step.map(|step| Draw {
-        execution: (Number(1), 0),
+        execution: (LogIndex(1), 0),
         step,
     });
     deliver_as(vote, Rules::Current, sequences, draw)
@@ -100,7 +100,9 @@ fn a_copy_is_not_executed_and_a_request_before_its_turn_is_passed_over() {
             id: id(3),
             why: Refusal::Busy,
         },
-        Output::Committed { number: Number(1) },
+        Output::Committed {
+            number: LogIndex(1),
+        },
     ];
     assert_eq!(end_first(&mut vote), expected);
 }
@@ -143,7 +145,7 @@ fn what_another_build_has_stamped_waits() {
 #[test]
 fn a_difference_is_a_doubt_until_a_majority_agrees() {
     let mark = |hash| Mark {
-        number: Number(1),
+        number: LogIndex(1),
         hash,
     };
     let doubts =
@@ -188,7 +190,7 @@ fn a_legacy_method_that_draws_more_than_it_did_stops_the_replay() {
     let mut vote = Vote::new(BUILD, Executed::default());
     deliver_as(&mut vote, Rules::Legacy, &[1], None);
     let later = Draw {
-        execution: (Number(2), 0),
+        execution: (LogIndex(2), 0),
         step: step(0, 1),
     };
     deliver_as(&mut vote, Rules::Legacy, &[2], None);
@@ -197,14 +199,14 @@ fn a_legacy_method_that_draws_more_than_it_did_stops_the_replay() {
     vote.draw(Ticket(1), step(0, 2), &mut out);
     vote.run(&mut out);
     assert_eq!(out, [Output::Cancel { ticket: Ticket(1) }, Output::Undo]);
-    assert_eq!((vote.drawn.is_some(), vote.number()), (false, Number(0)));
+    assert_eq!((vote.drawn.is_some(), vote.number()), (false, LogIndex(0)));
 }
 
 #[test]
 fn an_abandoned_method_is_cancelled_and_then_passed_over() {
     let mut vote = Vote::new(BUILD, Executed::default());
     assert_eq!(begun(&deliver(&mut vote, &[1], None)), Some(Mode::Foreign));
-    let abandonment = Some(Draw::abandonment((Number(1), 0)));
+    let abandonment = Some(Draw::abandonment((LogIndex(1), 0)));
     let out = deliver_as(&mut vote, Rules::Current, &[], abandonment.clone());
     assert_eq!(
         out[..2],

@@ -88,7 +88,7 @@ fn place_of(
 mod tests {
     use super::*;
     use crate::bank::ACCOUNTS;
-    use cmsl_runtime::protocol::{Bytes, Number};
+    use cmsl_runtime::protocol::{Bytes, LogIndex};
     use std::collections::BTreeMap;
     use std::time::Duration;
 
@@ -110,7 +110,7 @@ mod tests {
                 at(times.1),
                 Bytes::from(Answer::Balance(balance).to_bytes()),
             )),
-            committed: Number(committed),
+            committed: LogIndex(committed),
             given_up: false,
         }
     }
@@ -138,7 +138,7 @@ mod tests {
         let witness = Witness {
             places: ids.into_iter().zip(1..).collect(),
             states: states.to_vec(),
-            ends: BTreeMap::from([(Number(0), 0), (Number(1), 1), (Number(2), 2)]),
+            ends: BTreeMap::from([(LogIndex(0), 0), (LogIndex(1), 1), (LogIndex(2), 2)]),
         };
         reads_have_places(&history, &witness)
     }

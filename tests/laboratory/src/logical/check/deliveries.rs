@@ -5,20 +5,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cmsl_runtime::protocol::multicast::{Batch, Logical};
-use cmsl_runtime::protocol::{Number, ReplicaId};
+use cmsl_runtime::protocol::{LogIndex, ReplicaId};
 
 /// The property, with the batch that was first delivered under each number.
 #[derive(Default)]
 pub struct Deliveries {
     batches: Vec<Arc<Batch>>,
     /// Up to where each replica was looked at since it opened.
-    seen: BTreeMap<ReplicaId, Number>,
+    seen: BTreeMap<ReplicaId, LogIndex>,
 }
 
 impl Deliveries {
     /// The last command that anybody has delivered.
-    pub fn last(&self) -> Number {
-        Number(self.batches.len() as u64)
+    pub fn last(&self) -> LogIndex {
+        LogIndex(self.batches.len() as u64)
     }
 
     pub(super) fn closed(&mut self, replica_id: ReplicaId) {
@@ -30,7 +30,7 @@ impl Deliveries {
         &self,
         replica_id: ReplicaId,
         logical: &Logical,
-    ) -> Vec<(Number, Arc<Batch>)> {
+    ) -> Vec<(LogIndex, Arc<Batch>)> {
         let seen = self.seen.get(&replica_id).copied().unwrap_or_default();
         let news = logical.history().take_while(|(number, _)| *number > seen);
         let mut news: Vec<_> = news
@@ -43,7 +43,7 @@ impl Deliveries {
     pub(super) fn delivered(
         &mut self,
         replica_id: ReplicaId,
-        number: Number,
+        number: LogIndex,
         batch: &Arc<Batch>,
     ) -> Result<(), String> {
         self.seen.insert(replica_id, number);
@@ -64,7 +64,7 @@ impl Deliveries {
     }
 
     /// A host with this build has executed a command.
-    pub fn executed(&self, number: Number, build: u64) -> Result<(), String> {
+    pub fn executed(&self, number: LogIndex, build: u64) -> Result<(), String> {
         match self.batches.get(number.0 as usize - 1) {
             Some(batch) if batch.build == build => Ok(()),
             _ => Err(format!(
