@@ -160,7 +160,7 @@ pub enum Mode {
 
 /// Identifies one write; they grow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct Token(pub u64);
+pub struct WriteSequence(pub u64);
 
 /// The number of a command in the issued sequence; 0 is the null command, before everything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -210,7 +210,7 @@ pub enum Input<'a> {
     /// Everything that was to be persisted up to this token is on stable storage.
     Durable {
         /// The highest such token.
-        token: Token,
+        write_sequence: WriteSequence,
     },
     /// An [`Output::TakeSnapshot`] was performed.
     SnapshotTaken {
@@ -348,7 +348,7 @@ pub enum Output {
     /// Append records to stable storage, in order, as one write; then [`Input::Durable`].
     Persist {
         /// What `Durable` will name.
-        token: Token,
+        write_sequence: WriteSequence,
         /// The records.
         records: Vec<Bytes>,
     },
@@ -359,7 +359,7 @@ pub enum Output {
         /// What [`Input::Durable`] will name: what follows may not be durable before the snapshot.
         /// None if nothing depends on the snapshot: it may be written while records follow, or not
         /// at all.
-        token: Option<Token>,
+        write_sequence: Option<WriteSequence>,
         /// Number of the last command in it, for a file name or a listing.
         number: LogIndex,
         /// Everything: service state, request table, ballots, votes and what was issued since. In

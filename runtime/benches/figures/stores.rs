@@ -70,9 +70,9 @@ fn round(folder: &Path, replicas: u64, is_shared: bool) -> Result<f64, String> {
         .collect();
     let (stores, record) = (stores?, Arc::from(vec![7; RECORD_BYTES]));
     let start = Instant::now();
-    for token in 1..=ROUNDS {
+    for write_sequence in 1..=ROUNDS {
         for store in &stores {
-            commit.append(*store, token, vec![Arc::clone(&record)]);
+            commit.append(*store, write_sequence, vec![Arc::clone(&record)]);
         }
         wait(&rounds, stores.len())?;
     }

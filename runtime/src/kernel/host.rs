@@ -267,11 +267,12 @@ impl Host {
             } => self.with_replica(server, now, effects, |replica, around| {
                 replica.step(Input::Journal { ticket, step }, around)
             }),
-            Event::Durable { server, token } => {
-                self.with_replica(server, now, effects, |replica, around| {
-                    replica.step(Input::Durable { token }, around)
-                })
-            }
+            Event::Durable {
+                server,
+                write_sequence,
+            } => self.with_replica(server, now, effects, |replica, around| {
+                replica.step(Input::Durable { write_sequence }, around)
+            }),
             Event::Opened {
                 server,
                 stored,

@@ -98,7 +98,7 @@ enum Inner {
     SnapshotTaken(LogIndex, Part),
     SnapshotSkipped,
     WantSnapshot,
-    Durable(protocol::Token),
+    Durable(protocol::WriteSequence),
     MayLead(MayLead),
     Construct,
 }
@@ -257,9 +257,9 @@ impl Replica {
         around: &mut Surroundings<'_>,
     ) -> Result<(), String> {
         let mut inner = VecDeque::new();
-        if let Input::Durable { token } = input {
+        if let Input::Durable { write_sequence } = input {
             self.syncs += 1;
-            self.watched.is_durable(token, around);
+            self.watched.is_durable(write_sequence, around);
         }
         if let Input::Journal { step, .. } = &input {
             self.watched.calls(step);
@@ -284,7 +284,7 @@ impl Replica {
                 Inner::SnapshotTaken(number, state) => Input::SnapshotTaken { number, state },
                 Inner::SnapshotSkipped => Input::SnapshotSkipped,
                 Inner::WantSnapshot => Input::WantSnapshot,
-                Inner::Durable(token) => Input::Durable { token },
+                Inner::Durable(write_sequence) => Input::Durable { write_sequence },
                 Inner::MayLead(may_lead) => Input::MayLead(may_lead),
                 Inner::Construct => {
                     self.constructing = true;

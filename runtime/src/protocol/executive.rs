@@ -421,7 +421,7 @@ impl Protocol for Executive {
                 self.note_step_of_read(ticket);
                 self.handle_journal(ticket, step, out);
             }
-            Input::Durable { token } => self.stable.durable(token, self.now),
+            Input::Durable { write_sequence } => self.stable.durable(write_sequence, self.now),
             Input::SnapshotTaken { number, state } => {
                 self.handle_snapshot_taken(number, state, out)
             }

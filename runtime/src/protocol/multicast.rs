@@ -332,7 +332,7 @@ impl Protocol for Logical {
                 self.vote.end(ticket, execution, &self.config.limits, out)
             }
             Input::Journal { ticket, step } => self.vote.draw(ticket, step, out),
-            Input::Durable { token } => self.stable.durable(token, self.now),
+            Input::Durable { write_sequence } => self.stable.durable(write_sequence, self.now),
             Input::SnapshotTaken { number, state } => {
                 self.handle_snapshot_taken(number, state, out)
             }

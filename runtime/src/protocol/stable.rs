@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::clock::Time;
-use crate::protocol::{Bytes, Output, Token};
+use crate::protocol::{Bytes, Output, WriteSequence};
 use crate::wire::Wire;
 
 /// The queue to stable storage.
@@ -19,12 +19,12 @@ pub struct Stable<Held> {
     /// Something of this step must be written now.
     urgent: bool,
     /// The last token given out.
-    last: Token,
+    last: WriteSequence,
     /// The last durable one.
-    durable: Token,
-    held: VecDeque<(Token, Held)>,
+    durable: WriteSequence,
+    held: VecDeque<(WriteSequence, Held)>,
     /// When each write that is not durable began.
-    begun: VecDeque<(Token, Time)>,
+    begun: VecDeque<(WriteSequence, Time)>,
     /// How long writes lately took.
     took: Duration,
 }
@@ -34,8 +34,8 @@ impl<Held> Default for Stable<Held> {
         Self {
             records: Vec::new(),
             urgent: false,
-            last: Token(0),
-            durable: Token(0),
+            last: WriteSequence(0),
+            durable: WriteSequence(0),
             held: VecDeque::new(),
             begun: VecDeque::new(),
             took: Duration::ZERO,
@@ -63,17 +63,17 @@ impl<Held> Stable<Held> {
 
     /// Holds something until everything written up to and including this step is durable.
     pub fn hold(&mut self, held: Held) {
-        let token = if self.urgent {
-            Token(self.last.0 + 1)
+        let write_sequence = if self.urgent {
+            WriteSequence(self.last.0 + 1)
         } else {
             self.last
         };
-        self.held.push_back((token, held));
+        self.held.push_back((write_sequence, held));
     }
 
     /// A token for a write that does not go through the records.
-    pub fn token(&mut self, now: Time) -> Token {
-        self.last = Token(self.last.0 + 1);
+    pub fn write_sequence(&mut self, now: Time) -> WriteSequence {
+        self.last = WriteSequence(self.last.0 + 1);
         self.begun.push_back((self.last, now));
         self.last
     }
@@ -89,17 +89,26 @@ impl<Held> Stable<Held> {
     pub fn end_step(&mut self, now: Time, out: &mut Vec<Output>) {
         if self.urgent {
             self.urgent = false;
-            let token = self.token(now);
+            let write_sequence = self.write_sequence(now);
             let records = std::mem::take(&mut self.records);
-            out.push(Output::Persist { token, records });
+            out.push(Output::Persist {
+                write_sequence,
+                records,
+            });
         }
     }
 
     /// Notes what is durable.
-    pub fn durable(&mut self, token: Token, now: Time) {
-        assert!(token <= self.last, "only what was written can be durable");
-        self.durable = self.durable.max(token);
-        while let Some((_, begun)) = self.begun.pop_front_if(|(written, _)| *written <= token) {
+    pub fn durable(&mut self, write_sequence: WriteSequence, now: Time) {
+        assert!(
+            write_sequence <= self.last,
+            "only what was written can be durable"
+        );
+        self.durable = self.durable.max(write_sequence);
+        while let Some((_, begun)) = self
+            .begun
+            .pop_front_if(|(written, _)| *written <= write_sequence)
+        {
             self.took = (self.took + now.since(begun)) / 2;
         }
     }
@@ -117,16 +126,16 @@ impl<Held> Stable<Held> {
 
     /// Begins the tokens anew, if nothing waits for one.
     #[cfg(feature = "sim")]
-    pub fn forget_tokens(&mut self) {
+    pub fn forget_write_sequences(&mut self) {
         if self.held.is_empty() && self.durable == self.last {
-            (self.last, self.durable) = (Token(0), Token(0));
+            (self.last, self.durable) = (WriteSequence(0), WriteSequence(0));
         }
     }
 
     /// The next thing that need not wait any longer.
     pub fn release(&mut self) -> Option<Held> {
-        let (token, _) = self.held.front()?;
-        if *token > self.durable {
+        let (write_sequence, _) = self.held.front()?;
+        if *write_sequence > self.durable {
             return None;
         }
         self.held.pop_front().map(|(_, held)| held)
@@ -147,7 +156,7 @@ mod tests {
         stable.end_step(Time::ZERO, &mut out);
         assert_eq!(out.len(), 1);
         assert_eq!(stable.release(), None);
-        stable.durable(Token(1), Time::ZERO);
+        stable.durable(WriteSequence(1), Time::ZERO);
         assert_eq!(stable.release(), Some("promise"));
         assert_eq!(stable.release(), None);
     }
@@ -173,7 +182,7 @@ mod tests {
         stable.write(&7_u8);
         stable.end_step(at(0), &mut out);
         assert_eq!(stable.takes(at(700)), Duration::from_millis(700));
-        stable.durable(Token(1), at(800));
+        stable.durable(WriteSequence(1), at(800));
         assert_eq!(stable.takes(at(900)), Duration::from_millis(400));
     }
 }

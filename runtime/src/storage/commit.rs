@@ -64,11 +64,11 @@ enum Request {
         store: Box<dyn Store>,
     },
     Append {
-        token: u64,
+        write_sequence: u64,
         records: Vec<Arc<[u8]>>,
     },
     Snapshot {
-        token: Option<u64>,
+        write_sequence: Option<u64>,
         parts: Vec<Part>,
         purpose: Purpose,
     },
@@ -81,9 +81,9 @@ enum Request {
 }
 
 impl Request {
-    fn snapshot(token: Option<u64>, parts: Vec<Part>, purpose: Purpose) -> Self {
+    fn snapshot(write_sequence: Option<u64>, parts: Vec<Part>, purpose: Purpose) -> Self {
         Self::Snapshot {
-            token,
+            write_sequence,
             parts,
             purpose,
         }
@@ -129,21 +129,27 @@ impl GroupCommit {
     }
 
     /// Appends records, and tells the token when they are durable. A store's tokens grow.
-    pub fn append(&self, store: StoreId, token: u64, records: Vec<Arc<[u8]>>) {
-        self.shared.push(store, Request::Append { token, records });
+    pub fn append(&self, store: StoreId, write_sequence: u64, records: Vec<Arc<[u8]>>) {
+        self.shared.push(
+            store,
+            Request::Append {
+                write_sequence,
+                records,
+            },
+        );
     }
 
     /// Replaces what the store holds by a snapshot, whose parts follow one another. With a token,
     /// what comes later waits until it is durable, and then the token is told.
-    pub fn save_snapshot(&self, store: StoreId, token: Option<u64>, parts: Vec<Part>) {
-        let request = Request::snapshot(token, parts, Purpose::Routine);
+    pub fn save_snapshot(&self, store: StoreId, write_sequence: Option<u64>, parts: Vec<Part>) {
+        let request = Request::snapshot(write_sequence, parts, Purpose::Routine);
         self.shared.push(store, request);
     }
 
     /// Like [`GroupCommit::save_snapshot`], but the snapshot is also written if an earlier one is
     /// still in progress.
-    pub fn compact(&self, store: StoreId, token: Option<u64>, parts: Vec<Part>) {
-        let request = Request::snapshot(token, parts, Purpose::Compaction);
+    pub fn compact(&self, store: StoreId, write_sequence: Option<u64>, parts: Vec<Part>) {
+        let request = Request::snapshot(write_sequence, parts, Purpose::Compaction);
         self.shared.push(store, request);
     }
 
@@ -226,7 +232,7 @@ struct Writer<F> {
 /// What a round did to a store.
 #[derive(Default)]
 struct Touched {
-    token: u64,
+    write_sequence: u64,
     /// What must still become durable.
     records: Records,
 }
@@ -285,9 +291,12 @@ impl<F: FnMut(Completed)> Writer<F> {
                     closed();
                     result
                 }
-                Request::Append { token, records } => self.store(id, |store| {
+                Request::Append {
+                    write_sequence,
+                    records,
+                } => self.store(id, |store| {
                     let touched = touched.entry(id).or_default();
-                    touched.token = token;
+                    touched.write_sequence = write_sequence;
                     records.into_iter().try_for_each(|record| {
                         let number = store.next();
                         store.append(&record)?;
@@ -296,11 +305,11 @@ impl<F: FnMut(Completed)> Writer<F> {
                     })
                 }),
                 Request::Snapshot {
-                    token,
+                    write_sequence,
                     parts,
                     purpose,
                 } => {
-                    let begun = self.begin_snapshot(id, (token, purpose), parts);
+                    let begun = self.begin_snapshot(id, (write_sequence, purpose), parts);
                     begun.map(|is_durable| {
                         if is_durable && let Some(touched) = touched.get_mut(&id) {
                             touched.records.clear();
@@ -356,8 +365,8 @@ impl<F: FnMut(Completed)> Writer<F> {
                 _ => self.sync(*id, touched),
             };
             match result {
-                Ok(()) if touched.token == 0 => {}
-                Ok(()) => completed.durable.push((*id, touched.token)),
+                Ok(()) if touched.write_sequence == 0 => {}
+                Ok(()) => completed.durable.push((*id, touched.write_sequence)),
                 Err(error) => self.fail(*id, error, completed),
             }
         }
@@ -380,7 +389,7 @@ impl<F: FnMut(Completed)> Writer<F> {
     ) -> Result<(), StorageError> {
         self.store(id, |store| store.sync())?;
         if let Some(touched) = touched {
-            completed.durable.push((id, touched.token));
+            completed.durable.push((id, touched.write_sequence));
         }
         match (self.stores.remove(&id), &mut self.shared_log) {
             (Some((replica, _)), Some(shared)) => shared.forget(replica),

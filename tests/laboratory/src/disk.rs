@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::scenario::Unsynced;
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::{Ballot, CommandId, Random, Record, Recovered};
-use cmsl_runtime::protocol::{Bytes, LogIndex, Token};
+use cmsl_runtime::protocol::{Bytes, LogIndex, WriteSequence};
 use cmsl_runtime::wire::{Part, Wire};
 
 /// A snapshot on which nothing depends is there so long after the records before it.
@@ -30,7 +30,7 @@ pub struct Disk {
 
 #[derive(Debug, Clone)]
 struct Write {
-    token: Option<Token>,
+    write_sequence: Option<WriteSequence>,
     content: Content,
     done_at: Time,
 }
@@ -43,16 +43,25 @@ enum Content {
 
 impl Disk {
     /// Starts to write records.
-    pub fn append(&mut self, token: Token, records: Vec<Bytes>, done_at: Time) {
-        self.write(Some(token), Content::Records(records), done_at);
+    pub fn append(&mut self, write_sequence: WriteSequence, records: Vec<Bytes>, done_at: Time) {
+        self.write(Some(write_sequence), Content::Records(records), done_at);
     }
 
     /// Starts to write a snapshot that replaces everything before.
-    pub fn save(&mut self, token: Option<Token>, snapshot: &[Part], done_at: Time) {
-        self.write(token, Content::Snapshot(snapshot.concat().into()), done_at);
+    pub fn save(
+        &mut self,
+        write_sequence: Option<WriteSequence>,
+        snapshot: &[Part],
+        done_at: Time,
+    ) {
+        self.write(
+            write_sequence,
+            Content::Snapshot(snapshot.concat().into()),
+            done_at,
+        );
     }
 
-    fn write(&mut self, token: Option<Token>, content: Content, done_at: Time) {
+    fn write(&mut self, write_sequence: Option<WriteSequence>, content: Content, done_at: Time) {
         // Writes become durable in order.
         let after = self
             .pending
@@ -60,7 +69,7 @@ impl Disk {
             .map_or(Time::ZERO, |write| write.done_at);
         let done_at = done_at.max(after);
         self.pending.push_back(Write {
-            token,
+            write_sequence,
             content,
             done_at,
         });
@@ -75,7 +84,7 @@ impl Disk {
     }
 
     /// Makes durable what is done by now; the token up to which that is.
-    pub fn sync(&mut self, now: Time) -> Option<Token> {
+    pub fn sync(&mut self, now: Time) -> Option<WriteSequence> {
         let mut last = None;
         while self
             .pending
@@ -83,10 +92,10 @@ impl Disk {
             .is_some_and(|write| write.done_at <= now)
         {
             let write = self.pending.pop_front()?;
-            last = last.max(write.token);
+            last = last.max(write.write_sequence);
             match write.content {
                 // It takes as long again, beside what follows.
-                Content::Snapshot(snapshot) if write.token.is_none() => {
+                Content::Snapshot(snapshot) if write.write_sequence.is_none() => {
                     let again = write.done_at + SNAPSHOT;
                     self.beside = Some((snapshot, self.records.len(), again));
                 }

@@ -125,15 +125,24 @@ impl<S: Service + Default> Replica<S> {
         let mut queue = VecDeque::from(out);
         while let Some(output) = queue.pop_front() {
             let input = match output {
-                Output::Persist { token, records } => {
-                    self.disk.append(token, records, now);
-                    self.disk.sync(now).map(|token| Input::Durable { token })
+                Output::Persist {
+                    write_sequence,
+                    records,
+                } => {
+                    self.disk.append(write_sequence, records, now);
+                    self.disk
+                        .sync(now)
+                        .map(|write_sequence| Input::Durable { write_sequence })
                 }
                 Output::SaveSnapshot {
-                    token, snapshot, ..
+                    write_sequence,
+                    snapshot,
+                    ..
                 } => {
-                    self.disk.save(token, &snapshot, now);
-                    self.disk.sync(now).map(|token| Input::Durable { token })
+                    self.disk.save(write_sequence, &snapshot, now);
+                    self.disk
+                        .sync(now)
+                        .map(|write_sequence| Input::Durable { write_sequence })
                 }
                 other => {
                     if let Output::Committed { .. } = &other {

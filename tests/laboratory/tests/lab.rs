@@ -9,7 +9,7 @@ use std::time::Duration;
 use cmsl_laboratory::group::{Group, Wired};
 use cmsl_runtime::object::{Damaged, Environment, Execution, Service, Verdict};
 use cmsl_runtime::protocol::executive::{Ballot, Command, Config, Message, Record};
-use cmsl_runtime::protocol::{Bytes, Input, LogIndex, MayLead, ReplicaId, Token};
+use cmsl_runtime::protocol::{Bytes, Input, LogIndex, MayLead, ReplicaId, WriteSequence};
 use cmsl_runtime::wire::Wire;
 
 /// Amounts of goods in the warehouses A, B and C.
@@ -38,7 +38,7 @@ impl Lab {
     pub fn write(&mut self, name: &str, record: &Record) {
         let (index, now) = (self.index(name), self.group.now);
         let disk = &mut self.group.replicas[index].disk;
-        disk.append(Token(0), vec![Bytes::from(record.to_bytes())], now);
+        disk.append(WriteSequence(0), vec![Bytes::from(record.to_bytes())], now);
         disk.sync(now);
     }
 

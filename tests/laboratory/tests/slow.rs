@@ -119,9 +119,14 @@ impl World {
         for output in out {
             match output {
                 Output::Send { to, message } => self.send(index, usize::from(to.0), message),
-                Output::Persist { token, records } => {
+                Output::Persist {
+                    write_sequence,
+                    records,
+                } => {
                     let done = self.write(index);
-                    self.replicas[index].disk.append(token, records, done);
+                    self.replicas[index]
+                        .disk
+                        .append(write_sequence, records, done);
                 }
                 Output::Wake { at } => {
                     self.wakes[index] = at;
@@ -218,8 +223,8 @@ impl World {
                     self.step(to, Input::Message { from, message });
                 }
                 Event::Synced(index) => {
-                    if let Some(token) = self.replicas[index].disk.sync(self.now) {
-                        self.step(index, Input::Durable { token });
+                    if let Some(write_sequence) = self.replicas[index].disk.sync(self.now) {
+                        self.step(index, Input::Durable { write_sequence });
                     }
                 }
                 Event::Wake(index) if self.wakes[index] <= self.now => {

@@ -6,7 +6,7 @@ use crate::identity::{HostId, ServerId, Standing};
 use crate::kernel::host::{Effect, Event, Peer, Stored};
 use crate::kernel::replica::Aside;
 use crate::message::{BETWEEN_KERNELS, Sender, ToPeer};
-use crate::protocol::{Bytes, Token};
+use crate::protocol::{Bytes, WriteSequence};
 use crate::storage::{
     self, Completed, Folder, GroupCommit, Kept, LOG_PREFIX, StorageError, StoreId,
 };
@@ -72,20 +72,20 @@ impl Driver {
                 Effect::DropPeer(host) => self.drop_connection(core.peers.get(&host)),
                 Effect::Persist {
                     server,
-                    token,
+                    write_sequence,
                     records,
-                } => self.persist(core, server, token, records),
+                } => self.persist(core, server, write_sequence, records),
                 Effect::SaveSnapshot {
                     server,
-                    token,
+                    write_sequence,
                     snapshot,
                     ..
-                } => self.save_snapshot(core, server, token, snapshot),
+                } => self.save_snapshot(core, server, write_sequence, snapshot),
                 Effect::Compact {
                     server,
-                    token,
+                    write_sequence,
                     snapshot,
-                } => self.compact(core, server, token, snapshot),
+                } => self.compact(core, server, write_sequence, snapshot),
                 Effect::Compacted { to, skipped } => self.answer_compaction(to, skipped),
                 Effect::Open(server) => self.open_beside(core, server),
                 Effect::Remove(server) => self.remove(core, server),
@@ -112,16 +112,32 @@ impl Driver {
         }
     }
 
-    fn persist(&self, core: &mut Core, server: ServerId, token: Token, records: Vec<Bytes>) {
+    fn persist(
+        &self,
+        core: &mut Core,
+        server: ServerId,
+        write_sequence: WriteSequence,
+        records: Vec<Bytes>,
+    ) {
         core.unmeasured_bytes += records.iter().map(|record| record.len()).sum::<usize>();
         if let Some((commit, store)) = self.store_of(core, server) {
-            commit.append(store, token.0, records);
+            commit.append(store, write_sequence.0, records);
         }
     }
 
-    fn save_snapshot(&self, core: &Core, server: ServerId, token: Option<Token>, parts: Vec<Part>) {
+    fn save_snapshot(
+        &self,
+        core: &Core,
+        server: ServerId,
+        write_sequence: Option<WriteSequence>,
+        parts: Vec<Part>,
+    ) {
         if let Some((commit, store)) = self.store_of(core, server) {
-            commit.save_snapshot(store, token.map(|token| token.0), parts);
+            commit.save_snapshot(
+                store,
+                write_sequence.map(|write_sequence| write_sequence.0),
+                parts,
+            );
         }
     }
 
@@ -356,16 +372,19 @@ impl Driver {
         if !completed.without_room.is_empty() {
             self.lacks_room(&completed.without_room);
         }
-        let (durable, is_measurement_due): (Vec<(ServerId, Token)>, bool) = {
+        let (durable, is_measurement_due): (Vec<(ServerId, WriteSequence)>, bool) = {
             let mut core = self.core();
             let is_due = core.unmeasured_bytes >= UNMEASURED_BYTES_MAX;
             if is_due {
                 core.unmeasured_bytes = 0;
             }
             let find = |store: StoreId| core.stores.iter().find(|(_, known)| **known == store);
-            let durable = completed.durable.iter().filter_map(|(store, token)| {
-                find(*store).map(|(server, _)| (*server, Token(*token)))
-            });
+            let durable = completed
+                .durable
+                .iter()
+                .filter_map(|(store, write_sequence)| {
+                    find(*store).map(|(server, _)| (*server, WriteSequence(*write_sequence)))
+                });
             (durable.collect(), is_due)
         };
         // Before the replies leave, so that the next calls meet the new measurement.
@@ -373,8 +392,15 @@ impl Driver {
             self.measure_disk();
         }
         self.dispatch(move |host, now, effects| {
-            for (server, token) in durable {
-                host.handle(Event::Durable { server, token }, now, effects);
+            for (server, write_sequence) in durable {
+                host.handle(
+                    Event::Durable {
+                        server,
+                        write_sequence,
+                    },
+                    now,
+                    effects,
+                );
             }
         });
     }

@@ -6,7 +6,7 @@ use crate::identity::ServerId;
 use crate::kernel::host::Event;
 use crate::kernel::replica::ClientId;
 use crate::message::ToClient;
-use crate::protocol::Token;
+use crate::protocol::WriteSequence;
 use crate::status::{DiskSpace, size_text};
 use crate::storage::StoreId;
 use crate::thread;
@@ -103,12 +103,16 @@ impl Driver {
         &self,
         core: &mut Core,
         server: ServerId,
-        token: Option<Token>,
+        write_sequence: Option<WriteSequence>,
         snapshot: Vec<Part>,
     ) {
         core.without_room.remove(&server);
         if let Some((commit, store)) = self.store_of(core, server) {
-            commit.compact(store, token.map(|token| token.0), snapshot);
+            commit.compact(
+                store,
+                write_sequence.map(|write_sequence| write_sequence.0),
+                snapshot,
+            );
             commit.after_compactions(|| ());
         }
     }

@@ -6,7 +6,7 @@ use crate::kernel::job::{Finished, Job};
 use crate::kernel::log::Level;
 use crate::kernel::replica::{Aside, ClientId, Done, HashJob, Hashed};
 use crate::message::ToClient;
-use crate::protocol::{Bytes, LogIndex, Step, Ticket, Token};
+use crate::protocol::{Bytes, LogIndex, Step, Ticket, WriteSequence};
 use crate::status::{DiskSpace, HostStatus};
 use crate::transport::{Listed, Rights};
 use crate::wire::Part;
@@ -74,7 +74,7 @@ pub enum Event<'a> {
         /// Whose.
         server: ServerId,
         /// Up to this one.
-        token: Token,
+        write_sequence: WriteSequence,
     },
     /// A store is open.
     Opened {
@@ -137,7 +137,7 @@ pub enum Effect {
         /// Whose.
         server: ServerId,
         /// What `Durable` will name.
-        token: Token,
+        write_sequence: WriteSequence,
         /// The records.
         records: Vec<Bytes>,
     },
@@ -146,7 +146,7 @@ pub enum Effect {
         /// Whose.
         server: ServerId,
         /// What `Durable` will name; none if nothing that follows depends on the snapshot.
-        token: Option<Token>,
+        write_sequence: Option<WriteSequence>,
         /// Number of the last command in it.
         number: LogIndex,
         /// The snapshot, in parts that follow one another.
@@ -158,7 +158,7 @@ pub enum Effect {
         /// The replica's server.
         server: ServerId,
         /// The token for [`Event::Durable`], if anything depends on the snapshot.
-        token: Option<Token>,
+        write_sequence: Option<WriteSequence>,
         /// The snapshot, in consecutive parts.
         snapshot: Vec<Part>,
     },

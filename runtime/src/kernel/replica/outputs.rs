@@ -104,41 +104,44 @@ impl Replica {
     ) {
         let server = self.entry.id;
         match output {
-            Output::Persist { token, .. } if self.volatile => {
-                inner.push_back(Inner::Durable(token));
+            Output::Persist { write_sequence, .. } if self.volatile => {
+                inner.push_back(Inner::Durable(write_sequence));
             }
-            Output::SaveSnapshot { token, .. } if self.volatile => {
-                inner.extend(token.map(Inner::Durable));
+            Output::SaveSnapshot { write_sequence, .. } if self.volatile => {
+                inner.extend(write_sequence.map(Inner::Durable));
             }
-            Output::Persist { token, records } => {
+            Output::Persist {
+                write_sequence,
+                records,
+            } => {
                 let bytes = records.iter().map(|record| record.len()).sum();
-                self.watched.writes(token, bytes, around.now);
+                self.watched.writes(write_sequence, bytes, around.now);
                 around.effects.push(Effect::Persist {
                     server,
-                    token,
+                    write_sequence,
                     records,
                 });
             }
             Output::SaveSnapshot {
-                token,
+                write_sequence,
                 number,
                 snapshot,
             } if self.space.is_compacted_by(number) => {
                 self.space.end_compaction();
                 around.effects.push(Effect::Compact {
                     server,
-                    token,
+                    write_sequence,
                     snapshot,
                 });
             }
             Output::SaveSnapshot {
-                token,
+                write_sequence,
                 number,
                 snapshot,
             } => {
                 around.effects.push(Effect::SaveSnapshot {
                     server,
-                    token,
+                    write_sequence,
                     number,
                     snapshot,
                 });

@@ -7,7 +7,7 @@ use crate::clock::Time;
 use crate::identity::{HostId, RequestId, ServerId};
 use crate::kernel::host::Effect;
 use crate::kernel::log::{Level, Rfc3339};
-use crate::protocol::{Bytes, Role, Step, Token};
+use crate::protocol::{Bytes, Role, Step, WriteSequence};
 use crate::status::{ReplicaStatus, Running};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -20,7 +20,7 @@ pub(super) struct Watched {
     /// The servers that it has called last.
     calls: Vec<ServerId>,
     /// Writes that are not durable yet, with their start times and sizes.
-    writes: VecDeque<(Token, Time, usize)>,
+    writes: VecDeque<(WriteSequence, Time, usize)>,
     /// Total size of those writes.
     write_bytes: usize,
 }
@@ -44,13 +44,13 @@ impl Watched {
     }
 
     /// Something is on its way to the disk.
-    pub(super) fn writes(&mut self, token: Token, bytes: usize, now: Time) {
-        self.writes.push_back((token, now, bytes));
+    pub(super) fn writes(&mut self, write_sequence: WriteSequence, bytes: usize, now: Time) {
+        self.writes.push_back((write_sequence, now, bytes));
         self.write_bytes += bytes;
     }
 
     /// That is durable, and what was written before.
-    pub(super) fn is_durable(&mut self, durable: Token, around: &mut Surroundings<'_>) {
+    pub(super) fn is_durable(&mut self, durable: WriteSequence, around: &mut Surroundings<'_>) {
         while let Some((_, since, bytes)) = self.writes.pop_front_if(|write| write.0 <= durable) {
             self.write_bytes -= bytes;
             let took = around.now.since(since);

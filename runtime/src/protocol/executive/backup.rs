@@ -132,8 +132,8 @@ mod tests {
             out.clear();
             replica_id.step(Input::Tick, at, &mut out);
             for output in std::mem::take(&mut out) {
-                if let Output::Persist { token, .. } = output {
-                    replica_id.step(Input::Durable { token }, at, &mut out);
+                if let Output::Persist { write_sequence, .. } = output {
+                    replica_id.step(Input::Durable { write_sequence }, at, &mut out);
                 }
             }
         }

@@ -142,16 +142,16 @@ impl Bench {
         let (mut all, mut out) = (Vec::new(), Vec::new());
         self.replica_id.step(input, self.now, &mut out);
         while !out.is_empty() {
-            let tokens: Vec<_> = out
+            let write_sequences: Vec<_> = out
                 .iter()
                 .filter_map(|output| match output {
-                    Output::Persist { token, .. } => Some(*token),
+                    Output::Persist { write_sequence, .. } => Some(*write_sequence),
                     _ => None,
                 })
                 .collect();
             all.append(&mut out);
-            for token in tokens {
-                let durable = Input::Durable { token };
+            for write_sequence in write_sequences {
+                let durable = Input::Durable { write_sequence };
                 self.replica_id.step(durable, self.now, &mut out);
             }
         }

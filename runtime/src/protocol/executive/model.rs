@@ -30,7 +30,7 @@ impl Executive {
     pub fn forget_incidentals(&mut self, out: &mut Vec<Output>) {
         self.stable.flush_lazy();
         self.stable.end_step(self.now, out);
-        self.stable.forget_tokens();
+        self.stable.forget_write_sequences();
         let highest_seen = self.election.highest_seen();
         self.election = Election::new(&self.config);
         self.election.saw(highest_seen);

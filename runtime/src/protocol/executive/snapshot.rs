@@ -19,7 +19,7 @@ use crate::clock::Time;
 use crate::protocol::journal::Journal;
 use crate::protocol::offered::Offered;
 use crate::protocol::sessions::Sessions;
-use crate::protocol::{LogIndex, Output, ReplicaId, Token};
+use crate::protocol::{LogIndex, Output, ReplicaId, WriteSequence};
 use crate::wire::{Part, Reader, Wire, WireError, Writer};
 
 /// The part of a snapshot that is equal at all replicas.
@@ -277,7 +277,12 @@ impl Executive {
     }
 
     /// Makes a snapshot, with everything else that is stable, the beginning of stable storage.
-    fn save(&mut self, shared: Shared, token: Option<Token>, out: &mut Vec<Output>) {
+    fn save(
+        &mut self,
+        shared: Shared,
+        write_sequence: Option<WriteSequence>,
+        out: &mut Vec<Output>,
+    ) {
         let number = shared.last.number;
         self.check(
             number <= self.log.last().number,
@@ -295,7 +300,7 @@ impl Executive {
         self.snapshots.borrows = false;
         self.snapshots.keep(number, &snapshot, self.now);
         out.push(Output::SaveSnapshot {
-            token,
+            write_sequence,
             number,
             snapshot,
         });
@@ -326,8 +331,8 @@ impl Executive {
         // Nothing of this step may count as covered by the snapshot's token.
         self.stable.end_step(self.now, out);
         self.stable.covered_by_snapshot();
-        let token = self.stable.token(self.now);
-        self.save(shared, Some(token), out);
+        let write_sequence = self.stable.write_sequence(self.now);
+        self.save(shared, Some(write_sequence), out);
         self.may_ask_again();
         self.vote_for_early(out);
     }

@@ -13,7 +13,7 @@ use crate::clock::Time;
 use crate::protocol::journal::Journal;
 use crate::protocol::recovered::{Damaged, Recovered};
 use crate::protocol::sessions::Sessions;
-use crate::protocol::{LogIndex, Output, Token};
+use crate::protocol::{LogIndex, Output, WriteSequence};
 use crate::wire::{Part, Reader, Wire, WireError, Writer};
 
 /// What the executed commands have left, besides the state of the service.
@@ -189,19 +189,25 @@ impl Logical {
     fn save_first(&mut self, snapshot: &Snapshot, out: &mut Vec<Output>) {
         self.stable.end_step(self.now, out);
         self.stable.covered_by_snapshot();
-        let token = (self.config.storage != Storage::Volatile).then(|| self.stable.token(self.now));
-        self.save(snapshot, token, out);
+        let write_sequence = (self.config.storage != Storage::Volatile)
+            .then(|| self.stable.write_sequence(self.now));
+        self.save(snapshot, write_sequence, out);
         self.saving = snapshot.executed.mark.number;
         self.stable.hold(Pending::Saved(self.saving));
     }
 
-    fn save(&mut self, snapshot: &Snapshot, token: Option<Token>, out: &mut Vec<Output>) {
+    fn save(
+        &mut self,
+        snapshot: &Snapshot,
+        write_sequence: Option<WriteSequence>,
+        out: &mut Vec<Output>,
+    ) {
         let number = snapshot.executed.mark.number;
         let snapshot = snapshot.parts(&(self.store.records_after(number), self.serial));
         self.offered.keep(number, &snapshot, self.now);
         if self.config.storage != Storage::Volatile {
             out.push(Output::SaveSnapshot {
-                token,
+                write_sequence,
                 number,
                 snapshot,
             });

@@ -5,7 +5,7 @@ mod damage;
 use crate::clock::Time;
 use crate::identity::ServerId;
 use crate::protocol::executive::Random;
-use crate::protocol::{Bytes, Token};
+use crate::protocol::{Bytes, WriteSequence};
 use crate::storage::disk::Simulated;
 use crate::storage::{Log, Owner, Recovered, Snapshot, StorageError, Store};
 use crate::wire::Part;
@@ -39,7 +39,7 @@ struct Drive {
 }
 
 struct Write {
-    token: Option<Token>,
+    write_sequence: Option<WriteSequence>,
     content: Content,
     done: Time,
 }
@@ -69,7 +69,7 @@ impl Drive {
         }
         if let Content::Snapshot(parts) = &write.content {
             let mut snapshot = log.begin_snapshot()?;
-            if write.token.is_none() {
+            if write.write_sequence.is_none() {
                 self.snapshot = Some((snapshot, parts.clone()));
                 return Ok(());
             }
@@ -126,7 +126,7 @@ impl Drives {
     pub(super) fn write(
         &mut self,
         server: ServerId,
-        token: Option<Token>,
+        write_sequence: Option<WriteSequence>,
         content: Content,
         done: Time,
     ) -> Option<Time> {
@@ -137,7 +137,7 @@ impl Drives {
             .back()
             .map_or(done, |last| last.done.max(done));
         drive.waiting.push_back(Write {
-            token,
+            write_sequence,
             content,
             done,
         });
@@ -152,14 +152,14 @@ impl Drives {
         &mut self,
         server: ServerId,
         now: Time,
-    ) -> Result<Option<Token>, StorageError> {
+    ) -> Result<Option<WriteSequence>, StorageError> {
         let Some(drive) = self.drives.get_mut(&server) else {
             return Ok(None);
         };
         let mut last = None;
         while let Some(write) = drive.waiting.pop_front_if(|write| write.done <= now) {
             drive.write(&write)?;
-            last = last.max(write.token);
+            last = last.max(write.write_sequence);
         }
         Ok(last)
     }

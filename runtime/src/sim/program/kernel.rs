@@ -15,7 +15,7 @@ use crate::kernel::job::Job;
 use crate::kernel::replica::{Aside, ClientId};
 use crate::message::{Sender, ToPeer};
 use crate::program::Program;
-use crate::protocol::Token;
+use crate::protocol::WriteSequence;
 use crate::protocol::executive::Random;
 use crate::storage::{Recovered, StorageError};
 use crate::transport::Rights;
@@ -220,8 +220,14 @@ impl SimulatedHost {
                 tell(core, KernelEvent::Tick);
             }
             ForKernel::Disk(server) => {
-                if let Some(token) = self.drives.sync(server, now).map_err(Stop::Disk)? {
-                    tell(core, KernelEvent::Durable { server, token });
+                if let Some(write_sequence) = self.drives.sync(server, now).map_err(Stop::Disk)? {
+                    tell(
+                        core,
+                        KernelEvent::Durable {
+                            server,
+                            write_sequence,
+                        },
+                    );
                 }
             }
             ForKernel::Open(server) => {
@@ -455,25 +461,30 @@ impl SimulatedHost {
             Effect::DropPeer(_) => return Err(Stop::fault("another kernel's message was none")),
             Effect::Persist {
                 server,
-                token,
+                write_sequence,
                 records,
             } => {
                 let (took, records) = (self.write_time(inner), Content::Records(records));
-                self.write(server, (Some(token), records), took, inner);
+                self.write(server, (Some(write_sequence), records), took, inner);
             }
             Effect::SaveSnapshot {
                 server,
-                token,
+                write_sequence,
                 snapshot,
                 ..
             }
             | Effect::Compact {
                 server,
-                token,
+                write_sequence,
                 snapshot,
             } => {
                 let took = self.write_time(inner) * 4;
-                self.write(server, (token, Content::Snapshot(snapshot)), took, inner);
+                self.write(
+                    server,
+                    (write_sequence, Content::Snapshot(snapshot)),
+                    took,
+                    inner,
+                );
             }
             Effect::Open(server) => {
                 inner.for_kernel(now + OPENING, place, ForKernel::Open(server));
@@ -500,12 +511,12 @@ impl SimulatedHost {
     fn write(
         &mut self,
         server: ServerId,
-        (token, content): (Option<Token>, Content),
+        (write_sequence, content): (Option<WriteSequence>, Content),
         took: Duration,
         inner: &mut Inner,
     ) {
         let done = inner.now + took;
-        if let Some(done) = self.drives.write(server, token, content, done) {
+        if let Some(done) = self.drives.write(server, write_sequence, content, done) {
             inner.for_kernel(done, (self.me, self.life), ForKernel::Disk(server));
         }
     }

@@ -43,7 +43,7 @@ pub(super) enum Written {
 pub(super) struct Saving {
     purpose: Purpose,
     /// What is to be told when it is durable, if something depends on it.
-    token: Option<u64>,
+    write_sequence: Option<u64>,
     /// The compaction that is written next. The store has reserved its place.
     compaction: Option<Vec<Part>>,
     /// What was asked of the store since and has to wait, in order.
@@ -64,8 +64,8 @@ impl Saving {
     /// Whether this has to wait for the snapshot.
     fn holds(&self, request: &Request) -> bool {
         let is_free = match request {
-            Request::Append { .. } => self.token.is_none(),
-            Request::Snapshot { token, .. } => token.is_none(),
+            Request::Append { .. } => self.write_sequence.is_none(),
+            Request::Snapshot { write_sequence, .. } => write_sequence.is_none(),
             Request::Saved(_) | Request::NoRoom(_) | Request::AfterCompactions(_) => true,
             Request::Add { .. } | Request::Remove(_) | Request::Share(_) => false,
         };
@@ -94,7 +94,7 @@ impl<F: FnMut(Completed)> Writer<F> {
     pub(super) fn begin_snapshot(
         &mut self,
         id: StoreId,
-        (token, purpose): (Option<u64>, Purpose),
+        (write_sequence, purpose): (Option<u64>, Purpose),
         parts: Vec<Part>,
     ) -> Result<bool, StorageError> {
         let Some((_, store)) = self.stores.get_mut(&id) else {
@@ -113,14 +113,14 @@ impl<F: FnMut(Completed)> Writer<F> {
             id,
             snapshot: begun,
             parts,
-            must_wait: token.is_some(),
+            must_wait: write_sequence.is_some(),
             is_removed: Arc::default(),
             shared: Arc::clone(&self.shared),
         };
         let saving = Saving {
             is_removed: Arc::clone(&job.is_removed),
             purpose,
-            token,
+            write_sequence,
             compaction: None,
             held: Vec::new(),
         };
@@ -145,7 +145,7 @@ impl<F: FnMut(Completed)> Writer<F> {
         let Some(mut saving) = self.saving.remove(&id) else {
             return Ok(());
         };
-        if written == Ok(Written::Nothing) && saving.token.take().is_some() {
+        if written == Ok(Written::Nothing) && saving.write_sequence.take().is_some() {
             // The store is being closed, and nothing that depends on the snapshot may be stored.
             saving
                 .held
@@ -159,7 +159,9 @@ impl<F: FnMut(Completed)> Writer<F> {
             next.push_front((id, Request::snapshot(None, parts, Purpose::Compaction)));
         }
         written?;
-        touched.token = touched.token.max(saving.token.unwrap_or(0));
+        touched.write_sequence = touched
+            .write_sequence
+            .max(saving.write_sequence.unwrap_or(0));
         Ok(())
     }
 }

@@ -58,8 +58,8 @@ fn requests_that_gather_during_a_sync_share_the_next_one() {
     let id = commit.add(2, Box::new(Gated { log, gate }));
     commit.append(id, 1, vec![record("first")]);
     // The thread takes the first request, perhaps together with some of these.
-    for token in 2..=50 {
-        commit.append(id, token, vec![record("more")]);
+    for write_sequence in 2..=50 {
+        commit.append(id, write_sequence, vec![record("more")]);
     }
     let mut last = 0;
     let mut count = 0;
@@ -67,11 +67,11 @@ fn requests_that_gather_during_a_sync_share_the_next_one() {
         open.send(()).unwrap();
         let round = rounds.recv_timeout(TIMEOUT).unwrap();
         assert_eq!(round.failed, []);
-        let [(store, token)] = round.durable[..] else {
+        let [(store, write_sequence)] = round.durable[..] else {
             panic!("{round:?}")
         };
-        assert!(store == id && token > last);
-        last = token;
+        assert!(store == id && write_sequence > last);
+        last = write_sequence;
         count += 1;
     }
     assert!(count <= 50 && commit.syncs() == count);
@@ -146,7 +146,7 @@ impl Snapshot for Waiting {
 /// snapshot, and else waits for it.
 #[test]
 fn a_snapshot_delays_only_what_depends_on_it() {
-    for token in [None, Some(2)] {
+    for write_sequence in [None, Some(2)] {
         let disks = [Simulated::new(), Simulated::new()];
         let (done, rounds) = channel();
         let (open, gate) = channel();
@@ -156,11 +156,11 @@ fn a_snapshot_delays_only_what_depends_on_it() {
         let slow = commit.add(2, Box::new(Patient { log, gate }));
         let other = commit.add(3, Box::new(open_log(&disks[1])));
         commit.append(slow, 1, vec![record("before")]);
-        commit.save_snapshot(slow, token, vec![part("a"), part("ll")]);
+        commit.save_snapshot(slow, write_sequence, vec![part("a"), part("ll")]);
         commit.append(slow, 3, vec![record("after")]);
         commit.append(other, 1, vec![record("other")]);
         let mut durable = BTreeMap::new();
-        let expected = if token.is_none() { 3 } else { 1 };
+        let expected = if write_sequence.is_none() { 3 } else { 1 };
         while durable != BTreeMap::from([(slow, expected), (other, 1)]) {
             durable.extend(rounds.recv_timeout(TIMEOUT).unwrap().durable);
         }
@@ -229,11 +229,11 @@ fn what_follows_the_end_of_a_store_is_not_written() {
     let commit = GroupCommit::start(move |completed| done.send(completed).unwrap()).unwrap();
     let (log, _) = Log::open(Box::new(disk.clone()), OWNER).unwrap();
     let id = commit.add(2, Box::new(log));
-    for token in 1..=3 {
-        commit.append(id, token, vec![record("before")]);
+    for write_sequence in 1..=3 {
+        commit.append(id, write_sequence, vec![record("before")]);
         let round = rounds.recv_timeout(TIMEOUT).unwrap();
-        assert_eq!(round.durable, [(id, token)]);
-        assert_eq!(commit.syncs(), token);
+        assert_eq!(round.durable, [(id, write_sequence)]);
+        assert_eq!(commit.syncs(), write_sequence);
     }
     commit.append(id, 4, vec![record("before")]);
     commit.remove(id, || ());
@@ -414,13 +414,19 @@ fn write_all(
                 .map(|more| Arc::from(format!("{life} {round} {more} {}", id.0).as_bytes()))
                 .collect();
             written.records.extend(records.iter().cloned());
-            let token = written.records.len() as u64;
-            requests.push((id, Request::Append { token, records }));
+            let write_sequence = written.records.len() as u64;
+            requests.push((
+                id,
+                Request::Append {
+                    write_sequence,
+                    records,
+                },
+            ));
             if dice.below(8) == 0 {
-                let parts = vec![token.to_le_bytes().to_vec().into()];
-                let token = (dice.below(2) == 0).then_some(token);
+                let parts = vec![write_sequence.to_le_bytes().to_vec().into()];
+                let write_sequence = (dice.below(2) == 0).then_some(write_sequence);
                 let purpose = [Purpose::Routine, Purpose::Compaction][dice.below(2)];
-                requests.push((id, Request::snapshot(token, parts, purpose)));
+                requests.push((id, Request::snapshot(write_sequence, parts, purpose)));
             }
         }
         let mut completed = writer.round(requests);
@@ -431,8 +437,8 @@ fn write_all(
             completed.durable.extend(more.durable);
             completed.failed.extend(more.failed);
         }
-        for (id, token) in completed.durable {
-            all[id.0 as usize].durable = token as usize;
+        for (id, write_sequence) in completed.durable {
+            all[id.0 as usize].durable = write_sequence as usize;
         }
         if dice.below(6) == 0 {
             writer.empty_shared();
@@ -491,10 +497,16 @@ fn what_several_stores_write_at_once_needs_one_sync() {
         writer.stores.insert(StoreId(id), (u128::from(id), store));
     }
     let syncs = disk.syncs();
-    for token in 1..=10 {
+    for write_sequence in 1..=10 {
         let append = |id| {
             let records = vec![record("x")];
-            (StoreId(id), Request::Append { token, records })
+            (
+                StoreId(id),
+                Request::Append {
+                    write_sequence,
+                    records,
+                },
+            )
         };
         let completed = writer.round((0..4).map(append).collect());
         assert_eq!(completed.durable.len(), 4);
@@ -543,7 +555,7 @@ impl Snapshot for CrampedSnapshot {
 /// Stores a record, a snapshot that lacks room and another record, and then does `next`. Returns
 /// what is on the disk, and the last token that was told.
 fn without_room(
-    token: Option<u64>,
+    write_sequence: Option<u64>,
     next: fn(&GroupCommit, StoreId, &AtomicBool),
 ) -> (Recovered, u64) {
     let (disk, has_room) = (Simulated::new(), Arc::new(AtomicBool::new(false)));
@@ -552,7 +564,7 @@ fn without_room(
     let open = || Log::open(Box::new(disk.clone()), OWNER).unwrap();
     let id = commit.add(2, Box::new(Cramped(open().0, Arc::clone(&has_room))));
     commit.append(id, 1, vec![record("before")]);
-    commit.save_snapshot(id, token, vec![part("all")]);
+    commit.save_snapshot(id, write_sequence, vec![part("all")]);
     commit.append(id, 3, vec![record("after")]);
     let mut all: Vec<Completed> = Vec::new();
     while all.last().is_none_or(|last| last.without_room != [(id, 3)]) {
@@ -563,7 +575,12 @@ fn without_room(
     all.extend(rounds);
     assert!(all.iter().all(|round| round.failed.is_empty()));
     let told = all.iter().flat_map(|round| &round.durable);
-    (open().1, told.map(|(_, token)| *token).max().unwrap())
+    (
+        open().1,
+        told.map(|(_, write_sequence)| *write_sequence)
+            .max()
+            .unwrap(),
+    )
 }
 
 fn close(commit: &GroupCommit, id: StoreId) {

@@ -94,9 +94,10 @@ impl Checkers {
                         self.sent(replica_id, packet);
                     }
                 }
-                Output::Persist { token, records } => {
-                    self.holds.written(replica_id, *token, records)
-                }
+                Output::Persist {
+                    write_sequence,
+                    records,
+                } => self.holds.written(replica_id, *write_sequence, records),
                 _ => {}
             }
         }

@@ -62,15 +62,26 @@ impl Cluster {
             Output::Directory(proposal) => {
                 self.send(index, self.hosts.len(), &Event::Proposal(proposal));
             }
-            Output::Persist { token, records } => {
-                let done = self.plan_sync(index);
-                self.hosts[index].replica.disk.append(token, records, done);
-            }
-            Output::SaveSnapshot {
-                token, snapshot, ..
+            Output::Persist {
+                write_sequence,
+                records,
             } => {
                 let done = self.plan_sync(index);
-                self.hosts[index].replica.disk.save(token, &snapshot, done);
+                self.hosts[index]
+                    .replica
+                    .disk
+                    .append(write_sequence, records, done);
+            }
+            Output::SaveSnapshot {
+                write_sequence,
+                snapshot,
+                ..
+            } => {
+                let done = self.plan_sync(index);
+                self.hosts[index]
+                    .replica
+                    .disk
+                    .save(write_sequence, &snapshot, done);
             }
             Output::Reply { id, reply } => self.answer(index, id, Ok(reply)),
             Output::Refused { id, why } => self.answer(index, id, Err(why)),
@@ -112,9 +123,11 @@ impl Cluster {
     }
 
     pub(super) fn sync(&mut self, index: usize) {
-        if let Some(token) = self.hosts[index].replica.disk.sync(self.now) {
-            self.checkers.holds.durable(replica_id(index), token);
-            self.drive(index, Input::Durable { token });
+        if let Some(write_sequence) = self.hosts[index].replica.disk.sync(self.now) {
+            self.checkers
+                .holds
+                .durable(replica_id(index), write_sequence);
+            self.drive(index, Input::Durable { write_sequence });
         }
     }
 }

@@ -8,19 +8,24 @@ impl World {
     pub(super) fn effect(&mut self, index: usize, output: Output) {
         match output {
             Output::Send { to, message } => self.send(index, to, message),
-            Output::Persist { token, records } => {
+            Output::Persist {
+                write_sequence,
+                records,
+            } => {
                 let done = self.sync_time(index);
                 if let Some(host) = self.hosts.get_mut(index) {
-                    host.replica.disk.append(token, records, done);
+                    host.replica.disk.append(write_sequence, records, done);
                 }
                 self.disk_event(index);
             }
             Output::SaveSnapshot {
-                token, snapshot, ..
+                write_sequence,
+                snapshot,
+                ..
             } => {
                 let done = self.sync_time(index);
                 if let Some(host) = self.hosts.get_mut(index) {
-                    host.replica.disk.save(token, &snapshot, done);
+                    host.replica.disk.save(write_sequence, &snapshot, done);
                 }
                 self.disk_event(index);
             }
@@ -235,12 +240,12 @@ impl World {
 
     pub(super) fn sync(&mut self, index: usize) {
         let now = self.now;
-        let token = self
+        let write_sequence = self
             .hosts
             .get_mut(index)
             .and_then(|host| host.replica.disk.sync(now));
-        if let Some(token) = token {
-            self.drive(index, Input::Durable { token });
+        if let Some(write_sequence) = write_sequence {
+            self.drive(index, Input::Durable { write_sequence });
         }
         self.disk_event(index);
     }

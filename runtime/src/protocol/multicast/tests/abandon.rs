@@ -108,7 +108,9 @@ impl Pair {
         match output {
             Output::Send { message, .. } => self.send(replica_id, &message),
             Output::Multicast { packets, .. } => self.send(replica_id, &packets.concat()),
-            Output::Persist { token, .. } => self.step(replica_id, Input::Durable { token }),
+            Output::Persist { write_sequence, .. } => {
+                self.step(replica_id, Input::Durable { write_sequence })
+            }
             Output::Execute {
                 ticket, stamped, ..
             } => self.begun[replica_id].push((ticket, stamped.unwrap().mode)),

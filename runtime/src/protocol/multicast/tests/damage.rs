@@ -85,9 +85,12 @@ impl Three {
             Output::Multicast { to, packets } => to
                 .into_iter()
                 .for_each(|to| self.arrive(replica_id, to, &packets.concat())),
-            Output::Persist { token, records } => {
+            Output::Persist {
+                write_sequence,
+                records,
+            } => {
                 self.records[usize::from(replica_id)].extend(records);
-                self.step(replica_id, Input::Durable { token });
+                self.step(replica_id, Input::Durable { write_sequence });
             }
             Output::Directory(proposal) => {
                 if let Some(group) = self.group.after(&proposal) {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use cmsl_runtime::protocol::multicast::{Ack, Batch, Epoch, Record, Storage, Traffic};
-use cmsl_runtime::protocol::{Bytes, ReplicaId, Token};
+use cmsl_runtime::protocol::{Bytes, ReplicaId, WriteSequence};
 use cmsl_runtime::wire::{Reader, Wire};
 
 /// The property.
@@ -18,7 +18,7 @@ pub struct Holds {
     /// The last one of each member in each epoch.
     acks: BTreeMap<(u64, ReplicaId), Ack>,
     /// The batches on their way to each disk, and those that have got there.
-    writing: BTreeMap<ReplicaId, VecDeque<(Token, u64)>>,
+    writing: BTreeMap<ReplicaId, VecDeque<(WriteSequence, u64)>>,
     stored: BTreeSet<(ReplicaId, u64)>,
 }
 
@@ -39,21 +39,27 @@ impl Holds {
         }
     }
 
-    pub(super) fn written(&mut self, replica_id: ReplicaId, token: Token, records: &[Bytes]) {
+    pub(super) fn written(
+        &mut self,
+        replica_id: ReplicaId,
+        write_sequence: WriteSequence,
+        records: &[Bytes],
+    ) {
         for record in records {
             if let Ok(Record::Held(batch) | Record::Cut(batch)) = Reader::new(record).value() {
                 self.writing
                     .entry(replica_id)
                     .or_default()
-                    .push_back((token, batch.seed));
+                    .push_back((write_sequence, batch.seed));
             }
         }
     }
 
     /// The writes of a device up to this one are on its disk.
-    pub fn durable(&mut self, replica_id: ReplicaId, token: Token) {
+    pub fn durable(&mut self, replica_id: ReplicaId, write_sequence: WriteSequence) {
         let writing = self.writing.entry(replica_id).or_default();
-        while let Some((_, batch)) = writing.pop_front_if(|(written, _)| *written <= token) {
+        while let Some((_, batch)) = writing.pop_front_if(|(written, _)| *written <= write_sequence)
+        {
             self.stored.insert((replica_id, batch));
         }
     }
