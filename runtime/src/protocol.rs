@@ -23,7 +23,7 @@
 //!    [`Input::Journal`], with the ticket of its execution, and waits for [`Output::Journaled`];
 //!    the calls leave after that. One such input is outstanding at most. After [`Output::Cancel`]
 //!    the method must end soon and call nothing more; what it gives is not used. A method that all
-//!    replicas execute hands in each draw instead, and goes on with that of [`Output::Drawn`].
+//!    replicas execute hands in each draw instead, and goes on with that of [`Output::ValueRecorded`].
 //! 7. Call `step` with [`Input::Tick`] once at the start, and then at the time of the latest
 //!    [`Output::Wake`] (each replaces the one before).
 //! 8. Messages and records are opaque bytes. Messages may be lost, doubled, reordered; not altered.
@@ -109,7 +109,7 @@ pub struct Step {
     pub calls: Vec<(u64, u64)>,
     /// What the execution has drawn since its last step, for the method that is executed again.
     /// Where all replicas execute it is one draw, behind a varint that counts those before it.
-    pub draws: Bytes,
+    pub recorded_values: Bytes,
 }
 
 impl Step {
@@ -129,7 +129,7 @@ pub struct Journaled {
     pub last: Arc<BTreeMap<u64, u64>>,
     /// The draws of an earlier execution of the same request, which this one repeats; empty for the
     /// first.
-    pub draws: Vec<Bytes>,
+    pub recorded_values: Vec<Bytes>,
 }
 
 /// What the replica that stamped a request has fixed for all that execute it.
@@ -384,7 +384,7 @@ pub enum Output {
         stamped: Option<Stamped>,
     },
     /// The next draw that counts, whether or not the method has come to it or has begun.
-    Drawn {
+    ValueRecorded {
         /// Which execution.
         ticket: Ticket,
         /// The step that some replica has handed in.

@@ -93,7 +93,7 @@ fn command(number: u64) -> Arc<Command> {
         step: Step {
             session: 5,
             calls: vec![(9, 1), (10, 200)],
-            draws: Bytes::from(&b"draws"[..]),
+            recorded_values: Bytes::from(&b"draws"[..]),
         },
     };
     Arc::new(Command {

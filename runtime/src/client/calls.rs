@@ -59,12 +59,12 @@ impl Client {
 
     /// Has the directory place the servers; hosts that are just starting get some time.
     fn place(&mut self, spec: &ServerSpec) -> Result<Vec<ServerId>, CallError> {
-        let mut deadline = self.drawn_now()? + TIMEOUT;
+        let mut deadline = self.recorded_now()? + TIMEOUT;
         // A program may have started before its cluster. A method has not, and must repeat itself.
         let mut awaits_directory = self.chain.is_empty();
         let owner = (spec.name.is_none() && self.chain.is_empty()).then(|| self.session.id());
         loop {
-            let patient = self.drawn_now()? < deadline;
+            let patient = self.recorded_now()? < deadline;
             let call = DirectoryCall::Create {
                 spec: spec.clone(),
                 patient,

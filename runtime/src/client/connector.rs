@@ -143,9 +143,9 @@ impl Connector {
 
     /// Whether the method has ended without asking for all that its journal holds.
     #[must_use]
-    pub fn has_unused_draws(&self) -> bool {
+    pub fn has_unused_values(&self) -> bool {
         let nested = self.nested.as_deref().map(lock);
-        nested.is_some_and(|nested| nested.as_ref().is_some_and(Nested::has_unused_draws))
+        nested.is_some_and(|nested| nested.as_ref().is_some_and(Nested::has_unused_values))
     }
 
     /// Whether the method may be executed again, and takes its draws from the journal then.

@@ -5,9 +5,9 @@
 //! takes its draws from those steps, and so comes to the same calls under the same numbers.
 //! Invocations leave together: when the method waits for something, or ends.
 
-mod draw;
 mod numbers;
 mod ordered;
+mod recorded_value;
 mod replies;
 
 use super::session::{Kind, Numbered, Session};
@@ -17,9 +17,9 @@ use crate::identity::ServerId;
 use crate::message::ServerRequest;
 use crate::protocol::{Journaled, Step};
 use crate::wire::{Reader, Wire, checksum};
-use draw::Draw;
 use numbers::{Number, Numbers};
 use ordered::Ordered;
+use recorded_value::RecordedValue;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,9 +31,9 @@ const UNSENT_MAX: usize = 256;
 const UNSENT_BYTES_MAX: usize = 256 << 10;
 /// The draws of one method may have so many bytes: they are part of the replicated state until it
 /// ends.
-const DRAWS_BYTES_MAX: usize = 32 << 20;
+const RECORDED_BYTES_MAX: usize = 32 << 20;
 /// One draw is no larger, so that a step fits a message.
-const DRAW_BYTES_MAX: usize = 8 << 20;
+const VALUE_BYTES_MAX: usize = 8 << 20;
 /// Draws of this size do not wait for the next call.
 const STEP_BYTES: usize = 1 << 20;
 /// How long a look after requests that nobody waits for takes.
@@ -68,8 +68,8 @@ impl Nested {
     }
 
     /// Whether the journal has draws that the method has not asked for.
-    pub(super) fn has_unused_draws(&self) -> bool {
-        !self.replay.is_empty() || self.has_ordered_draw()
+    pub(super) fn has_unused_values(&self) -> bool {
+        !self.replay.is_empty() || self.has_ordered_value()
     }
 
     pub(super) fn has_diverged(&self) -> bool {
@@ -80,11 +80,11 @@ impl Nested {
 /// What one execution has called and learnt.
 pub struct Nested {
     numbers: Numbers,
-    replay: VecDeque<Draw>,
+    replay: VecDeque<RecordedValue>,
     /// What was drawn since the last step.
-    fresh: Vec<Draw>,
+    fresh: Vec<RecordedValue>,
     fresh_bytes: usize,
-    draws_bytes: usize,
+    recorded_bytes: usize,
     calls: Vec<Call>,
     /// The first of them that has not left.
     unsent: usize,
@@ -129,11 +129,11 @@ impl Nested {
     ) -> Result<Nested, String> {
         let told = journaled.unwrap_or_default();
         let mut replay = VecDeque::new();
-        for draws in &told.draws {
-            let mut reader = Reader::new(draws);
+        for recorded_values in &told.recorded_values {
+            let mut reader = Reader::new(recorded_values);
             while reader.remaining() > 0 {
-                let draw = Draw::read(&mut reader);
-                replay.push_back(draw.map_err(|error| format!("the journal: {error}"))?);
+                let recorded_value = RecordedValue::read(&mut reader);
+                replay.push_back(recorded_value.map_err(|error| format!("the journal: {error}"))?);
             }
         }
         Ok(Nested {
@@ -141,7 +141,11 @@ impl Nested {
             replay,
             fresh: Vec::new(),
             fresh_bytes: 0,
-            draws_bytes: told.draws.iter().map(|draws| draws.len()).sum(),
+            recorded_bytes: told
+                .recorded_values
+                .iter()
+                .map(|recorded_values| recorded_values.len())
+                .sum(),
             calls: Vec::new(),
 
             unsent: 0,
@@ -168,7 +172,9 @@ impl Nested {
     /// If the execution before drew something else here.
     pub fn repeated<T: Wire>(&mut self) -> Result<Option<T>, CallError> {
         match self.known()? {
-            Some(Draw::Value(bytes)) => T::from_bytes(&bytes).map(Some).map_err(|_| diverged()),
+            Some(RecordedValue::Value(bytes)) => {
+                T::from_bytes(&bytes).map(Some).map_err(|_| diverged())
+            }
             Some(_) => Err(diverged()),
             None => Ok(None),
         }
@@ -180,25 +186,25 @@ impl Nested {
     /// If it is too large.
     pub fn keep<T: Wire>(&mut self, value: T) -> Result<T, CallError> {
         let bytes = value.to_bytes();
-        if bytes.len() > DRAW_BYTES_MAX {
+        if bytes.len() > VALUE_BYTES_MAX {
             let why = format!(
                 "a method that calls servers may learn {} MiB at once, not more",
-                DRAW_BYTES_MAX >> 20
+                VALUE_BYTES_MAX >> 20
             );
             return Err(self.exhausted(why, bytes.len()));
         }
-        match self.agree(Draw::Value(bytes))? {
+        match self.agree(RecordedValue::Value(bytes))? {
             None => Ok(value),
-            Some(Draw::Value(bytes)) => T::from_bytes(&bytes).map_err(|_| diverged()),
+            Some(RecordedValue::Value(bytes)) => T::from_bytes(&bytes).map_err(|_| diverged()),
             Some(_) => Err(diverged()),
         }
     }
 
-    fn drew(&mut self, draw: Draw) {
-        let size = draw.size();
-        self.draws_bytes += size;
+    fn drew(&mut self, recorded_value: RecordedValue) {
+        let size = recorded_value.size();
+        self.recorded_bytes += size;
         self.fresh_bytes += size;
-        self.fresh.push(draw);
+        self.fresh.push(recorded_value);
     }
 
     /// Takes a call; it leaves later.
@@ -233,7 +239,7 @@ impl Nested {
     fn number(&mut self, server: u64, bytes: &[u8]) -> Result<Number, CallError> {
         let digest = checksum(&[bytes]);
         let number = match self.replay.pop_front() {
-            Some(Draw::Called {
+            Some(RecordedValue::Called {
                 server: known,
                 number: sequence,
                 digest: same,
@@ -246,7 +252,7 @@ impl Nested {
             Some(_) => return Err(diverged()),
             None => {
                 let (sequence, generation) = self.numbers.next(server);
-                self.drew(Draw::Called {
+                self.drew(RecordedValue::Called {
                     server,
                     number: sequence,
                     digest,
@@ -273,12 +279,12 @@ impl Nested {
     }
 
     fn check_size(&self) -> Result<(), CallError> {
-        if self.draws_bytes > DRAWS_BYTES_MAX {
+        if self.recorded_bytes > RECORDED_BYTES_MAX {
             let why = format!(
                 "a method that calls servers may learn {} MiB from them, not more",
-                DRAWS_BYTES_MAX >> 20
+                RECORDED_BYTES_MAX >> 20
             );
-            return Err(self.exhausted(why, self.draws_bytes));
+            return Err(self.exhausted(why, self.recorded_bytes));
         }
         Ok(())
     }
@@ -293,10 +299,15 @@ impl Nested {
     }
 
     fn fresh_calls(&self) -> Vec<(u64, u64)> {
-        let called = self.fresh.iter().filter_map(|draw| match draw {
-            Draw::Called { server, number, .. } => Some((*server, *number)),
-            Draw::Value(_) | Draw::Replied { .. } | Draw::Ready(_) => None,
-        });
+        let called = self
+            .fresh
+            .iter()
+            .filter_map(|recorded_value| match recorded_value {
+                RecordedValue::Called { server, number, .. } => Some((*server, *number)),
+                RecordedValue::Value(_)
+                | RecordedValue::Replied { .. }
+                | RecordedValue::Ready(_) => None,
+            });
         called.collect()
     }
 
@@ -313,12 +324,14 @@ impl Nested {
             return Ok(None);
         }
         self.fresh_bytes = 0;
-        let mut draws = crate::wire::Writer::new();
-        self.fresh.drain(..).for_each(|draw| draw.write(&mut draws));
+        let mut recorded_values = crate::wire::Writer::new();
+        self.fresh
+            .drain(..)
+            .for_each(|recorded_value| recorded_value.write(&mut recorded_values));
         Ok(Some(Step {
             session: self.numbers.session,
             calls,
-            draws: draws.into_bytes().into(),
+            recorded_values: recorded_values.into_bytes().into(),
         }))
     }
 
@@ -539,7 +552,7 @@ impl Client {
     }
 
     /// The time of now, as the method sees it.
-    pub(super) fn drawn_now(&mut self) -> Result<Time, CallError> {
+    pub(super) fn recorded_now(&mut self) -> Result<Time, CallError> {
         let nanos = self.drawn(|client| client.clock.now().nanos())?;
         Ok(Time::from_nanos(nanos))
     }

@@ -87,7 +87,7 @@ impl TestClusterBuilder {
     /// Hosts, networks and disks fail every few seconds, as in `cmsl sim`: never more at a time
     /// than the servers tolerate.
     pub fn random_faults(mut self) -> Self {
-        self.faults = Faults::Drawn;
+        self.faults = Faults::Random;
         self
     }
 
@@ -120,7 +120,7 @@ impl IntoFuture for TestClusterBuilder {
             beyond: false,
             at_most: Duration::MAX,
             arguments: Vec::new(),
-            draws: self.picture.is_some(),
+            recorded_values: self.picture.is_some(),
             outside: Recordings::new(),
             next: None,
         };

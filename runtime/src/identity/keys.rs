@@ -23,7 +23,7 @@ impl Secret {
     ///
     /// # Errors
     /// If the system gives no random bytes.
-    pub fn draw() -> Result<Self, NoRandomness> {
+    pub fn generate() -> Result<Self, NoRandomness> {
         let mut bytes = [0; BYTES];
         let filled = SystemRandom::new().fill(&mut bytes);
         filled.map(|()| Self(bytes)).map_err(|_| NoRandomness)
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn a_key_is_written_and_read() {
-        let secret = Secret::draw().unwrap();
+        let secret = Secret::generate().unwrap();
         assert_eq!(secret.reveal().parse(), Ok(secret.clone()));
         let public = secret.public();
         assert_eq!(public.to_string().parse(), Ok(public));
@@ -159,7 +159,7 @@ mod tests {
 
     #[test]
     fn a_secret_stays_out_of_logs() {
-        let secret = Secret::draw().unwrap();
+        let secret = Secret::generate().unwrap();
         assert!(!format!("{secret:?}").contains(&secret.reveal()[..4]));
     }
 }

@@ -357,7 +357,7 @@ fn first(arguments: &Arguments<'_>) -> Result<KernelOptions, String> {
 }
 
 fn new_key() -> Result<Secret, String> {
-    Secret::draw().map_err(|why| why.to_string())
+    Secret::generate().map_err(|why| why.to_string())
 }
 
 /// What this machine is called.

@@ -108,13 +108,13 @@ impl Founding {
         self.heard.remove(&host);
     }
 
-    /// What this host is to store now, if anything; then [`Founding::stored`]. `draw` gives the
+    /// What this host is to store now, if anything; then [`Founding::stored`]. `generate` gives the
     /// number of a new cluster.
-    pub fn store(&mut self, draw: impl FnOnce() -> u128) -> Option<Standing> {
+    pub fn store(&mut self, generate: impl FnOnce() -> u128) -> Option<Standing> {
         if self.storing.is_some() || self.excluded.is_some() {
             return None;
         }
-        self.storing = self.next(draw);
+        self.storing = self.next(generate);
         self.storing
     }
 
@@ -129,7 +129,7 @@ impl Founding {
         }
     }
 
-    fn next(&mut self, draw: impl FnOnce() -> u128) -> Option<Standing> {
+    fn next(&mut self, generate: impl FnOnce() -> u128) -> Option<Standing> {
         if self.cluster().is_some() {
             return None;
         }
@@ -161,7 +161,7 @@ impl Founding {
                 agreed.then_some(Standing::Member(cluster))
             }
             // 0 stands for no cluster.
-            Standing::New | Standing::Member(_) => Some(Standing::Founding(draw().max(1))),
+            Standing::New | Standing::Member(_) => Some(Standing::Founding(generate().max(1))),
         }
     }
 }

@@ -48,11 +48,11 @@ fn wish(arguments: &[String]) -> Result<Wish, String> {
     let mut options = Options {
         seed: 1,
         hosts: 4,
-        faults: Faults::Drawn,
+        faults: Faults::Random,
         beyond: false,
         at_most: Duration::from_secs(3600),
         arguments: Vec::new(),
-        draws: false,
+        recorded_values: false,
         outside: Recordings::new(),
         next: None,
     };
@@ -77,7 +77,7 @@ fn wish(arguments: &[String]) -> Result<Wish, String> {
             "--seconds" => options.at_most = Duration::from_secs(value.parse().map_err(wrong)?),
             "--faults" => {
                 options.faults = match value.as_str() {
-                    "all" => Faults::Drawn,
+                    "all" => Faults::Random,
                     "none" => Faults::None,
                     file => these(file)?,
                 }
@@ -101,7 +101,7 @@ fn wish(arguments: &[String]) -> Result<Wish, String> {
     {
         return Err(format!("--faults: there is no host{}", host.0 + 1));
     }
-    options.draws = picture.is_some();
+    options.recorded_values = picture.is_some();
     Ok(Wish {
         options,
         picture,

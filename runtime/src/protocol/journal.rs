@@ -19,7 +19,7 @@ pub(super) struct Journal {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Open {
     pub(super) request: Request,
-    pub(super) draws: Vec<Bytes>,
+    pub(super) recorded_values: Vec<Bytes>,
 }
 
 impl Journal {
@@ -62,7 +62,9 @@ impl Journal {
         Some(Box::new(Journaled {
             session: self.session,
             last: Arc::clone(&self.last),
-            draws: open.map(|open| open.draws.clone()).unwrap_or_default(),
+            recorded_values: open
+                .map(|open| open.recorded_values.clone())
+                .unwrap_or_default(),
         }))
     }
 }
@@ -81,7 +83,9 @@ impl Wire for Journal {
             to.varint(open.request.id.sequence);
             to.varint(open.request.acknowledged);
             to.bytes(&open.request.call);
-            to.sequence(&open.draws, |to, draws| to.bytes(draws));
+            to.sequence(&open.recorded_values, |to, recorded_values| {
+                to.bytes(recorded_values)
+            });
         });
     }
 
@@ -103,7 +107,7 @@ impl Wire for Journal {
                         acknowledged: from.varint()?,
                         call: Bytes::from(from.bytes()?),
                     },
-                    draws: from.sequence(1, |from| Ok(Bytes::from(from.bytes()?)))?,
+                    recorded_values: from.sequence(1, |from| Ok(Bytes::from(from.bytes()?)))?,
                 })
             })?,
         })

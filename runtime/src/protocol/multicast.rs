@@ -40,7 +40,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub use super::offered::Piece;
-pub use batch::{Batch, Draw, Rules, Stamp};
+pub use batch::{Batch, RecordedValue, Rules, Stamp};
 pub use config::{Config, Storage};
 pub use epoch::Heartbeat;
 pub use group::{Epoch, Group, Member, Proposal};
@@ -331,7 +331,7 @@ impl Protocol for Logical {
             Input::Executed { ticket, execution } => {
                 self.vote.end(ticket, execution, &self.config.limits, out)
             }
-            Input::Journal { ticket, step } => self.vote.draw(ticket, step, out),
+            Input::Journal { ticket, step } => self.vote.recorded_value(ticket, step, out),
             Input::Durable { write_sequence } => self.stable.durable(write_sequence, self.now),
             Input::SnapshotTaken { number, state } => {
                 self.handle_snapshot_taken(number, state, out)

@@ -75,7 +75,7 @@ pub struct Options {
     /// The program's own arguments.
     pub arguments: Vec<String>,
     /// Whether the report has a picture.
-    pub draws: bool,
+    pub recorded_values: bool,
     /// What stands for what is outside.
     pub outside: Recordings,
     /// A later text of the program: a host runs it once it was started again.
@@ -89,7 +89,7 @@ pub enum Faults {
     /// Nothing.
     None,
     /// What the seed draws.
-    Drawn,
+    Random,
     /// These.
     These(Vec<Strike>),
 }
@@ -148,7 +148,7 @@ impl Play {
     ) -> Self {
         let shared = Arc::new(Shared::new(options.seed, BEGIN));
         let names = Names::of(program);
-        shared.inner().record = Record::new(options.draws || steps.is_some(), names);
+        shared.inner().record = Record::new(options.recorded_values || steps.is_some(), names);
         shared.inner().sockets = Sockets::new(options.hosts, options.outside.clone());
         crate::world::enter(Arc::new(SimulatedWorld {
             shared: Arc::clone(&shared),
@@ -202,7 +202,7 @@ impl Play {
         Report {
             picture: self
                 .options
-                .draws
+                .recorded_values
                 .then(|| self.picture(to_the_end, found.clone())),
             status,
             stopped: stopped.filter(|_| found.is_none()),
@@ -257,7 +257,7 @@ impl Play {
                 return Err(format!("main has not ended after {at_most} s"));
             }
             if status.is_some() {
-                if self.ended.is_none() && self.options.draws {
+                if self.ended.is_none() && self.options.recorded_values {
                     self.ended = Some((self.shared.inner().record.clone(), now));
                 }
                 let until = *settled.get_or_insert_with(|| now + SETTLING);
@@ -472,6 +472,6 @@ impl Play {
             title: format!("{}, seed {seed}, {hosts} hosts", self.program.name),
             found,
         };
-        scene.draw()
+        scene.render()
     }
 }

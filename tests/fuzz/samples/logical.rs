@@ -26,7 +26,7 @@ fn batch() -> Arc<Batch> {
         now: Time::from_nanos(4),
         seed: 5,
         requests: vec![request],
-        draw: None,
+        recorded_value: None,
     })
 }
 

@@ -34,7 +34,7 @@ pub enum Answer {
     /// The balances of a transfer.
     Moved(i64, i64),
     /// What was drawn, and the new balance.
-    Drawn(i64, i64),
+    ValueRecorded(i64, i64),
     /// The precondition of a transfer did not hold.
     Insufficient,
     /// The method raised.
@@ -92,7 +92,7 @@ impl Wire for Answer {
                 to.i64(source);
                 to.i64(target);
             }
-            Answer::Drawn(amount, balance) => {
+            Answer::ValueRecorded(amount, balance) => {
                 to.u8(2);
                 to.i64(amount);
                 to.i64(balance);
@@ -115,7 +115,7 @@ impl Wire for Answer {
         Ok(match from.u8()? {
             0 => Answer::Balance(from.i64()?),
             1 => Answer::Moved(from.i64()?, from.i64()?),
-            2 => Answer::Drawn(from.i64()?, from.i64()?),
+            2 => Answer::ValueRecorded(from.i64()?, from.i64()?),
             3 => Answer::Insufficient,
             4 => Answer::Raised,
             5 => Answer::Paid(from.i64()?, from.i64()?),
@@ -222,7 +222,10 @@ impl Service for Bank {
             Call::Lottery(account) => {
                 let amount = (environment.seed % 1_000) as i64;
                 let balance = self.balance(account).wrapping_add(amount);
-                self.set(&[(account, balance)], Answer::Drawn(amount, balance))
+                self.set(
+                    &[(account, balance)],
+                    Answer::ValueRecorded(amount, balance),
+                )
             }
             // The host runs payouts, as they take time.
             Call::Fail(_) | Call::Payout(_) => self.unchanged(Answer::Raised, Verdict::Raised),

@@ -225,7 +225,7 @@ impl Client {
         if chance < self.reads_percent {
             (draw_read(random), Asked::AsRead)
         } else {
-            (draw(random), Asked::InSequence)
+            (generate(random), Asked::InSequence)
         }
     }
 
@@ -316,7 +316,7 @@ fn draw_read(random: &mut Random) -> Call {
     }
 }
 
-fn draw(random: &mut Random) -> Call {
+fn generate(random: &mut Random) -> Call {
     let mut account = || random.below(ACCOUNTS as u64) as u8;
     let (one, other) = (account(), account());
     match random.below(11) {

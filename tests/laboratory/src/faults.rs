@@ -90,7 +90,7 @@ pub struct Copies {
 impl Copies {
     /// Draws it for a seed.
     #[must_use]
-    pub fn draw(seed: u64) -> Copies {
+    pub fn generate(seed: u64) -> Copies {
         let mut chance = Random::new(!seed);
         let one_in = chance.one_in(4).then(|| 1 + chance.below(4));
         Copies { chance, one_in }
@@ -205,7 +205,7 @@ impl Swarm {
 
     /// Draws a mixture.
     #[must_use]
-    pub fn draw(random: &mut Random) -> Swarm {
+    pub fn generate(random: &mut Random) -> Swarm {
         let mut pick = |values: &[u64]| {
             values
                 .get(random.below(values.len() as u64) as usize)

@@ -195,7 +195,7 @@ fn effects(call: Call, answer: Option<Answer>) -> Option<Vec<(u8, Effect)>> {
             vec![(to, Went(after - amount, after))]
         }
         (Call::Lottery(to), None) => vec![(to, Came(0, DRAWN_MAX))],
-        (Call::Lottery(to), Some(Answer::Drawn(amount @ 0..=DRAWN_MAX, after))) => {
+        (Call::Lottery(to), Some(Answer::ValueRecorded(amount @ 0..=DRAWN_MAX, after))) => {
             vec![(to, Went(after - amount, after))]
         }
         (Call::Transfer(from, to, amount), None) => {

@@ -81,8 +81,12 @@ impl Payout {
                 told.session
             },
             last: told.last.get(&OUTSIDE).copied().unwrap_or(0),
-            steps: told.draws.len(),
-            replay: told.draws.iter().flat_map(|draws| read(draws)).collect(),
+            steps: told.recorded_values.len(),
+            replay: told
+                .recorded_values
+                .iter()
+                .flat_map(|recorded_values| read(recorded_values))
+                .collect(),
             drawn: Vec::new(),
             calls: Vec::new(),
             total: 0,
@@ -93,7 +97,7 @@ impl Payout {
         (payout, act)
     }
 
-    fn draw(&mut self, fresh: impl FnOnce() -> i64) -> i64 {
+    fn recorded_value(&mut self, fresh: impl FnOnce() -> i64) -> i64 {
         self.replay.pop_front().unwrap_or_else(|| {
             let value = fresh();
             self.drawn.push(value);
@@ -102,7 +106,7 @@ impl Payout {
     }
 
     fn next_call(&mut self, receipt: i64, random: &mut Random) -> Act {
-        let chance = self.draw(|| random.below(40) as i64);
+        let chance = self.recorded_value(|| random.below(40) as i64);
         let amount = chance + receipt % 7 + self.balance.rem_euclid(3);
         self.last += 1;
         self.calls.push((self.last, amount));
@@ -111,12 +115,14 @@ impl Payout {
             return self.journaled(random);
         }
         self.steps += 1;
-        let mut draws = Writer::new();
-        self.drawn.drain(..).for_each(|value| draws.i64(value));
+        let mut recorded_values = Writer::new();
+        self.drawn
+            .drain(..)
+            .for_each(|value| recorded_values.i64(value));
         Act::Journal(Step {
             session: self.session,
             calls: vec![(OUTSIDE, self.last)],
-            draws: Bytes::from(draws.into_bytes()),
+            recorded_values: Bytes::from(recorded_values.into_bytes()),
         })
     }
 
@@ -125,7 +131,7 @@ impl Payout {
         if self.replay.is_empty() {
             return Act::Call(self.post());
         }
-        let receipt = self.draw(|| 0);
+        let receipt = self.recorded_value(|| 0);
         self.after(receipt, random)
     }
 
@@ -147,7 +153,7 @@ impl Payout {
         if self.post().id != id || self.steps < self.calls.len() {
             return None;
         }
-        let receipt = self.draw(|| receipt);
+        let receipt = self.recorded_value(|| receipt);
         Some(self.after(receipt, random))
     }
 
@@ -160,7 +166,7 @@ impl Payout {
     }
 }
 
-fn read(draws: &[u8]) -> Vec<i64> {
-    let mut reader = Reader::new(draws);
+fn read(recorded_values: &[u8]) -> Vec<i64> {
+    let mut reader = Reader::new(recorded_values);
     std::iter::from_fn(|| reader.i64().ok()).collect()
 }

@@ -121,7 +121,7 @@ pub fn run(seed: u64, plan: &Plan) -> Report {
 /// Runs one seed before these judges, and gives what happened in it, too.
 #[must_use]
 pub fn record(seed: u64, plan: &Plan, judges: Vec<Box<dyn Property>>) -> (Report, History) {
-    let mut world = World::with(seed, plan, Swarm::draw);
+    let mut world = World::with(seed, plan, Swarm::generate);
     world.properties = judges;
     world.clients = (0..world.swarm.clients)
         .map(|index| Client::new(index, plan.replica_ids, &world.swarm, &mut world.random))
@@ -156,7 +156,7 @@ impl World {
             mend_at: Time::ZERO,
             clients: Vec::new(),
             faults: Counts::default(),
-            copies: Copies::draw(seed),
+            copies: Copies::generate(seed),
             members: members::Members::new(seed, plan),
             commands: 0,
             reads: 0,

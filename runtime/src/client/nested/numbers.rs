@@ -46,7 +46,7 @@ impl Numbers {
             caller => Caller::of(told.session) != caller || told.last.contains_key(&Step::ENDED),
         };
         let needs_new = told.session == 0 || has_ended || told.last.len() > SERVERS_MAX;
-        let (session, last) = if needs_new && told.draws.is_empty() {
+        let (session, last) = if needs_new && told.recorded_values.is_empty() {
             (fresh, Arc::default())
         } else {
             (told.session, Arc::clone(&told.last))

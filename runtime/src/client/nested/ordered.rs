@@ -4,7 +4,7 @@
 //! total order. So all make the same calls under the same numbers, and these need no step before
 //! they leave. A replica that finds the draw ordered already does not wait for its own.
 
-use super::{Draw, Nested, diverged};
+use super::{Nested, RecordedValue, diverged};
 use crate::client::CallError;
 use crate::protocol::Step;
 use crate::wire::{Reader, Wire, Writer};
@@ -32,7 +32,7 @@ impl Nested {
     }
 
     /// The next draw, if an earlier execution or another replica has fixed it.
-    pub(super) fn known(&mut self) -> Result<Option<Draw>, CallError> {
+    pub(super) fn known(&mut self) -> Result<Option<RecordedValue>, CallError> {
         let Some(ordered) = &mut self.ordered else {
             return Ok(self.replay.pop_front());
         };
@@ -40,7 +40,7 @@ impl Nested {
         let index = ordered.taken;
         let Some(Step {
             calls,
-            draws: bytes,
+            recorded_values: bytes,
             ..
         }) = self.gate.drawn(index)
         else {
@@ -57,7 +57,7 @@ impl Nested {
         });
         self.fresh.clear();
         self.fresh_bytes = 0;
-        self.draws_bytes += bytes.len();
+        self.recorded_bytes += bytes.len();
         let mut from = Reader::new(&bytes);
         from.varint()
             .and_then(|_| from.value())
@@ -66,20 +66,20 @@ impl Nested {
     }
 
     /// Takes what was learnt here. Gives the draw that counts instead, where that may be another.
-    pub(super) fn agree(&mut self, own: Draw) -> Result<Option<Draw>, CallError> {
+    pub(super) fn agree(&mut self, own: RecordedValue) -> Result<Option<RecordedValue>, CallError> {
         let Some(Ordered { taken, .. }) = self.ordered else {
             self.drew(own);
             return Ok(None);
         };
-        let mut draws = Writer::new();
-        draws.length(taken);
-        own.write(&mut draws);
+        let mut recorded_values = Writer::new();
+        recorded_values.length(taken);
+        own.write(&mut recorded_values);
         let mut calls = self.fresh_calls();
         calls.append(&mut self.numbers.renewals);
         let step = Step {
             session: self.numbers.session,
             calls,
-            draws: draws.into_bytes().into(),
+            recorded_values: recorded_values.into_bytes().into(),
         };
         self.gate.order(step, taken);
         self.known()?.map(Some).ok_or(CallError::Stopped)
@@ -92,20 +92,20 @@ impl Nested {
     }
 
     /// Whether the next draw is ordered.
-    pub(super) fn has_ordered_draw(&self) -> bool {
+    pub(super) fn has_ordered_value(&self) -> bool {
         self.ordered
             .is_some_and(|ordered| self.gate.drawn(ordered.taken).is_some())
     }
 
     /// Whether the draw for which it waits is ordered.
     pub(super) fn is_overtaken(&self) -> bool {
-        self.ordered.is_some_and(|ordered| ordered.waits) && self.has_ordered_draw()
+        self.ordered.is_some_and(|ordered| ordered.waits) && self.has_ordered_value()
     }
 
     /// The method ends. The numbers of its last calls are kept with a draw that says nothing.
     pub(super) fn end(&mut self) -> Result<(), CallError> {
         if self.ordered.is_some() && !self.fresh.is_empty() {
-            self.agree(Draw::Value(Vec::new()))?;
+            self.agree(RecordedValue::Value(Vec::new()))?;
         }
         Ok(())
     }

@@ -1,15 +1,15 @@
 //! Waiting for nested calls: which reply comes first and what it says are draws.
 
-use super::{Draw, STEP_BYTES, diverged, unknown};
+use super::{RecordedValue, STEP_BYTES, diverged, unknown};
 use crate::client::{CallError, Client, Reply, Ticket};
 use std::time::Duration;
 
 impl Client {
     /// The next draw: the one that is known, or else what `live` finds out, once that counts.
-    fn draw(
+    fn recorded_value(
         &mut self,
-        live: impl FnOnce(&mut Self) -> Result<Draw, CallError>,
-    ) -> Result<Draw, CallError> {
+        live: impl FnOnce(&mut Self) -> Result<RecordedValue, CallError>,
+    ) -> Result<RecordedValue, CallError> {
         if let Some(known) = unknown(self.nested.as_mut())?.known()? {
             return Ok(known);
         }
@@ -32,11 +32,11 @@ impl Client {
             return outcome.clone();
         }
         let sent = |client: &mut Self| client.nested.as_mut()?.call_of(ticket)?.1.sent;
-        let draw = self.draw(|client| {
+        let recorded_value = self.recorded_value(|client| {
             let sent = unknown(sent(client))?;
             match client.session_reply(sent) {
                 Err(CallError::Stopped) => Err(CallError::Stopped),
-                outcome => Ok(Draw::Replied {
+                outcome => Ok(RecordedValue::Replied {
                     call: index,
                     outcome,
                 }),
@@ -45,8 +45,8 @@ impl Client {
         if let Some(sent) = sent(self) {
             self.session.forget(sent);
         }
-        let outcome = match draw? {
-            Draw::Replied { call, outcome } if call == index => outcome,
+        let outcome = match recorded_value? {
+            RecordedValue::Replied { call, outcome } if call == index => outcome,
             _ => return Err(diverged()),
         };
         let nested = unknown(self.nested.as_mut())?;
@@ -63,7 +63,7 @@ impl Client {
         tickets: &[Ticket],
         timeout: Option<Duration>,
     ) -> Result<Option<usize>, CallError> {
-        let draw = self.draw(|client| {
+        let recorded_value = self.recorded_value(|client| {
             let nested = unknown(client.nested.as_mut())?;
             let mut sent = Vec::with_capacity(tickets.len());
             let mut known = None;
@@ -78,12 +78,12 @@ impl Client {
                 Some(place) => Some(place),
                 None => client.session_wait(&sent, timeout)?,
             };
-            Ok(Draw::Ready(
+            Ok(RecordedValue::Ready(
                 ready.and_then(|place| u32::try_from(place).ok()),
             ))
         })?;
-        match draw {
-            Draw::Ready(ready) => Ok(ready.and_then(|index| usize::try_from(index).ok())),
+        match recorded_value {
+            RecordedValue::Ready(ready) => Ok(ready.and_then(|index| usize::try_from(index).ok())),
             _ => Err(diverged()),
         }
     }

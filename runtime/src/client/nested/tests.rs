@@ -31,7 +31,10 @@ fn told(steps: &[&Step]) -> Journaled {
     Journaled {
         session: 7,
         last: Arc::new(calls.collect()),
-        draws: steps.iter().map(|step| Arc::clone(&step.draws)).collect(),
+        recorded_values: steps
+            .iter()
+            .map(|step| Arc::clone(&step.recorded_values))
+            .collect(),
     }
 }
 
@@ -134,7 +137,7 @@ fn a_callee_that_has_forgotten_the_session_gets_a_new_one_in_this_method_and_the
     assert_eq!(leaving(&mut again), expected);
 
     let mut next = begin(Some(Journaled {
-        draws: Vec::new(),
+        recorded_values: Vec::new(),
         ..journaled
     }));
     next.call(3, false, Vec::new()).unwrap();
@@ -146,7 +149,7 @@ fn a_journal_that_is_none_is_refused() {
     let damaged = Journaled {
         session: 7,
         last: Arc::default(),
-        draws: vec![vec![9, 9, 9].into()],
+        recorded_values: vec![vec![9, 9, 9].into()],
     };
     let gate = Arc::<Open>::default();
     assert!(Nested::begin(Some(damaged), 7, gate).is_err());
@@ -155,10 +158,10 @@ fn a_journal_that_is_none_is_refused() {
 #[test]
 fn a_method_that_learns_too_much_is_stopped() {
     let mut nested = begin(None);
-    let too_large = vec![0_u8; DRAW_BYTES_MAX];
+    let too_large = vec![0_u8; VALUE_BYTES_MAX];
     assert!(nested.keep(too_large).is_err());
-    let large = vec![0_u8; DRAW_BYTES_MAX - 8];
-    for _ in 0..=DRAWS_BYTES_MAX / DRAW_BYTES_MAX {
+    let large = vec![0_u8; VALUE_BYTES_MAX - 8];
+    for _ in 0..=RECORDED_BYTES_MAX / VALUE_BYTES_MAX {
         nested.keep(large.clone()).unwrap();
     }
     nested.call(3, false, Vec::new()).unwrap();
@@ -175,7 +178,7 @@ fn what_is_drawn_does_not_grow_beyond_a_message_before_it_is_in_the_journal() {
     assert_eq!(nested.step(), Ok(None));
     nested.keep(vec![0_u8; STEP_BYTES]).unwrap();
     let step = nested.step().unwrap().unwrap();
-    assert!(step.calls.is_empty() && step.draws.len() > STEP_BYTES);
+    assert!(step.calls.is_empty() && step.recorded_values.len() > STEP_BYTES);
     assert_eq!(nested.step(), Ok(None));
 }
 
@@ -184,14 +187,17 @@ fn a_server_that_called_very_many_begins_a_new_session() {
     let journaled = Journaled {
         session: 5,
         last: Arc::new((0..=SERVERS_MAX as u64).map(|server| (server, 9)).collect()),
-        draws: Vec::new(),
+        recorded_values: Vec::new(),
     };
     let mut nested = begin(Some(journaled.clone()));
     nested.call(3, false, Vec::new()).unwrap();
     let step = nested.step().unwrap().unwrap();
     assert_eq!((step.session, step.calls.as_slice()), (7, &[(3, 1)][..]));
-    let draws = vec![Arc::clone(&step.draws)];
-    let again = begin(Some(Journaled { draws, ..journaled }));
+    let recorded_values = vec![Arc::clone(&step.recorded_values)];
+    let again = begin(Some(Journaled {
+        recorded_values,
+        ..journaled
+    }));
     assert_eq!(
         again.numbers.session, 5,
         "what is repeated keeps its session"
@@ -207,10 +213,10 @@ fn a_legacy_session_is_renewed_between_methods_after_a_while() {
         first.call(3, false, b"one".to_vec()).unwrap();
         first.step().unwrap().unwrap()
     };
-    let started = |draws: &[&Step], after: u128| {
+    let started = |recorded_values: &[&Step], after: u128| {
         let journaled = Journaled {
             session: 1 << 64,
-            ..told(draws)
+            ..told(recorded_values)
         };
         let (fresh, gate) = ((1 + after) << 64, Arc::<Open>::default());
         Nested::begin(Some(journaled), fresh, gate)
@@ -229,7 +235,7 @@ fn a_legacy_session_is_renewed_between_methods_after_a_while() {
 #[test]
 fn at_all_replicas_a_call_that_is_refused_for_too_many_draws_never_leaves() {
     let mut nested = begin(None).at_all_replicas();
-    nested.draws_bytes = DRAWS_BYTES_MAX + 1;
+    nested.recorded_bytes = RECORDED_BYTES_MAX + 1;
     assert!(matches!(
         nested.call(2, false, Vec::new()),
         Err(CallError::ResourceExhausted(_))

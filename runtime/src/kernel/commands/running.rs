@@ -63,7 +63,7 @@ fn known(hosts: Vec<HostInfo>) -> Vec<Known> {
 /// One line that says what is wrong.
 pub fn invite(data: &Path, name: &str, replaces: Option<&str>) -> Result<String, String> {
     let (tenant, cluster) = member(data)?;
-    let secret = Secret::draw().map_err(|why| why.to_string())?;
+    let secret = Secret::generate().map_err(|why| why.to_string())?;
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     let until = since.unwrap_or_default() + ADMISSION;
     let (number, hosts) = ask(&tenant, |client| {
@@ -104,7 +104,7 @@ fn merged(mut known: Vec<Known>, now: Vec<Known>) -> Vec<Known> {
 /// One line that says what is wrong.
 pub fn admit(data: &Path, name: &str) -> Result<String, String> {
     let (tenant, cluster) = member(data)?;
-    let key = Secret::draw().map_err(|why| why.to_string())?;
+    let key = Secret::generate().map_err(|why| why.to_string())?;
     let hosts = ask(&tenant, |client| {
         client.admit(name, key.public())?;
         client.hosts()

@@ -74,7 +74,7 @@ impl Core {
         let stays = |host| self.host.peers().contains_key(&host);
         ports.sources().retain(stays);
         self.carriers.chooser.retain(stays);
-        self.carriers.sealer = Sealer::draw(self.host.sender().host).ok();
+        self.carriers.sealer = Sealer::generate(self.host.sender().host).ok();
         self.tell_key();
     }
 

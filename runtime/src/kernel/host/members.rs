@@ -300,7 +300,7 @@ impl Host {
             return Ok(());
         }
         // A session of its own, which opens like any other.
-        let session = Caller::Program.session(self.next_generation(), self.seeds.draw());
+        let session = Caller::Program.session(self.next_generation(), self.seeds.generate());
         let request = Request {
             id: RequestId {
                 session,

@@ -163,7 +163,7 @@ impl Host {
             me: ReplicaId(self.options.me.0),
             replica_ids: replica_ids(first),
             contacts: replica_ids(contacts),
-            seed: self.seeds.draw(),
+            seed: self.seeds.generate(),
             kept,
             configure: Arc::clone(&self.options.configure),
             logical: self.logical_options(&entry, class),

@@ -69,7 +69,7 @@ impl Job {
         connector.finish();
         let is_legacy = self.outcome == Outcome::AssumedUnchanged;
         if is_legacy
-            && (connector.has_diverged() || connector.has_unused_draws())
+            && (connector.has_diverged() || connector.has_unused_values())
             && !self.interrupt.is_raised()
         {
             self.outcome = Outcome::LeftOpen;

@@ -60,7 +60,7 @@ impl Replica {
                         ForHost::Differs(HostId(replica_id.0), number, self.names_of(&calls));
                     around.for_host.push((server, differs));
                 }
-                Output::Drawn { ticket, step } => self.drawn(ticket, step),
+                Output::ValueRecorded { ticket, step } => self.drawn(ticket, step),
                 Output::Journaled { ticket } => {
                     self.gate_of(ticket).into_iter().for_each(StepGate::open);
                 }

@@ -47,7 +47,7 @@ impl Execute {
     fn is_open(&self) -> bool {
         self.journaled
             .as_ref()
-            .is_some_and(|told| !told.draws.is_empty())
+            .is_some_and(|told| !told.recorded_values.is_empty())
     }
 }
 
@@ -80,7 +80,7 @@ impl Work {
             | Output::Multicast { .. }
             | Output::Directory(_)
             | Output::Differs { .. }
-            | Output::Drawn { .. }
+            | Output::ValueRecorded { .. }
             | Output::Persist { .. }
             | Output::SaveSnapshot { .. }
             | Output::Journaled { .. }
@@ -251,7 +251,7 @@ impl Replica {
                 now: now.nanos(),
                 timing,
                 program: self.entry.group.is_none().then_some(around.program),
-                seed: around.seeds.draw(),
+                seed: around.seeds.recorded_value(),
                 host: around.me,
                 server: self.entry.id,
                 connector: self.may_block.then(|| self.connector.clone()),

@@ -168,7 +168,9 @@ impl Entry {
     pub fn size(&self) -> usize {
         64 + match &self.what {
             What::Done { reply, delta } => reply.len() + delta.len(),
-            What::Journal { call, step } => call.len() + step.draws.len() + 16 * step.calls.len(),
+            What::Journal { call, step } => {
+                call.len() + step.recorded_values.len() + 16 * step.calls.len()
+            }
             What::Members(configuration) => 2 * configuration.replica_ids().len(),
         }
     }
@@ -192,14 +194,14 @@ impl Wire for Step {
             to.varint(*server);
             to.varint(*sequence);
         });
-        to.bytes(&self.draws);
+        to.bytes(&self.recorded_values);
     }
 
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Step {
             session: from.u128()?,
             calls: from.sequence(2, |from| Ok((from.varint()?, from.varint()?)))?,
-            draws: Bytes::from(from.bytes()?),
+            recorded_values: Bytes::from(from.bytes()?),
         })
     }
 }
@@ -370,7 +372,7 @@ mod tests {
             step: Step {
                 session: 1,
                 calls: vec![(1, 1), (2, 1), (3, 1)],
-                draws: bytes(7),
+                recorded_values: bytes(7),
             },
         });
         assert_eq!(journal.size(), 64 + 12 + 48);

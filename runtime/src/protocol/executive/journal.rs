@@ -50,9 +50,10 @@ impl Journal {
                 acknowledged: entry.acknowledged,
                 call: Bytes::clone(call),
             },
-            draws: Vec::new(),
+            recorded_values: Vec::new(),
         });
-        open.draws.push(Bytes::clone(&step.draws));
+        open.recorded_values
+            .push(Bytes::clone(&step.recorded_values));
     }
 }
 

@@ -6,7 +6,7 @@
 //! stamped when all members have suspended it. If one has ended it instead, the others resume.
 
 use super::Logical;
-use super::batch::Draw;
+use super::batch::RecordedValue;
 use super::epoch::Heartbeat;
 use crate::protocol::{Output, RequestId};
 
@@ -57,7 +57,7 @@ impl Logical {
             self.vote.is_suspended = false;
         } else if self.vote.is_suspended {
             if heard.clone().all(has_suspended) {
-                self.vote.drawn = Some(Draw::abandonment(execution));
+                self.vote.drawn = Some(RecordedValue::abandonment(execution));
             }
         } else if heard.clone().any(has_suspended)
             && self.vote.running_command().is_some()

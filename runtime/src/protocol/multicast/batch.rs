@@ -44,12 +44,12 @@ pub struct Batch {
     /// The requests, in order.
     pub requests: Vec<Request>,
     /// What the method that runs at the source has learnt.
-    pub draw: Option<Draw>,
+    pub recorded_value: Option<RecordedValue>,
 }
 
 /// Something that a method learnt at one replica. The first in the order counts at all.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Draw {
+pub struct RecordedValue {
     /// The command, and the place of the method's request in it.
     pub execution: (LogIndex, u64),
     /// What it learnt, and which calls it made since its last draw.
@@ -74,15 +74,14 @@ impl Batch {
     /// Bytes that it takes, about.
     pub(super) fn size(&self) -> usize {
         let calls = self.requests.iter().map(|request| request.call.len() + 32);
-        let draw = self
-            .draw
-            .iter()
-            .map(|draw| draw.step.draws.len() + 16 * draw.step.calls.len());
-        128 + calls.chain(draw).sum::<usize>()
+        let recorded_value = self.recorded_value.iter().map(|recorded_value| {
+            recorded_value.step.recorded_values.len() + 16 * recorded_value.step.calls.len()
+        });
+        128 + calls.chain(recorded_value).sum::<usize>()
     }
 }
 
-impl Draw {
+impl RecordedValue {
     /// The draw that abandons an execution. No other has an empty step.
     pub(super) fn abandonment(execution: (LogIndex, u64)) -> Self {
         Self {
@@ -92,11 +91,11 @@ impl Draw {
     }
 
     pub(super) fn is_abandonment(&self) -> bool {
-        self.step.draws.is_empty()
+        self.step.recorded_values.is_empty()
     }
     /// How many draws of the same execution come before it.
     pub(super) fn index(&self) -> Option<usize> {
-        let index = Reader::new(&self.step.draws).varint().ok()?;
+        let index = Reader::new(&self.step.recorded_values).varint().ok()?;
         usize::try_from(index).ok()
     }
 }
@@ -154,13 +153,13 @@ impl Wire for Request {
     }
 }
 
-impl Wire for Draw {
+impl Wire for RecordedValue {
     const BYTES_MIN: usize = 27;
     fn write(&self, to: &mut Writer) {
         self.execution.write(to);
         to.u128(self.step.session);
         self.step.calls.write(to);
-        to.bytes(&self.step.draws);
+        to.bytes(&self.step.recorded_values);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
@@ -168,7 +167,7 @@ impl Wire for Draw {
             step: Step {
                 session: from.u128()?,
                 calls: from.value()?,
-                draws: from.bytes()?.into(),
+                recorded_values: from.bytes()?.into(),
             },
         })
     }
@@ -185,7 +184,7 @@ impl Wire for Batch {
         self.now.write(to);
         self.seed.write(to);
         self.requests.write(to);
-        self.draw.write(to);
+        self.recorded_value.write(to);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let (rules, stamp) = match from.value()? {
@@ -205,7 +204,7 @@ impl Wire for Batch {
             now: from.value()?,
             seed: from.value()?,
             requests: from.value()?,
-            draw: from.value()?,
+            recorded_value: from.value()?,
         })
     }
 }

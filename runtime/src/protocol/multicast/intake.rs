@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::Logical;
-use super::batch::{Batch, Draw, Rules, Stamp};
+use super::batch::{Batch, RecordedValue, Rules, Stamp};
 use crate::clock::Time;
 use crate::protocol::executive::Config;
 use crate::protocol::{LogIndex, Output, Refusal, Request};
@@ -32,7 +32,7 @@ pub(super) struct Intake {
     bytes: usize,
     stamped: VecDeque<Arc<Batch>>,
     /// The last draw that was stamped: its execution, and which of its draws it is.
-    draw: Option<((LogIndex, u64), Option<usize>)>,
+    recorded_value: Option<((LogIndex, u64), Option<usize>)>,
     /// Reads for which no confirmation was asked yet.
     unasked: Vec<Request>,
     /// Those of the last round, and the last stamp that was held when it began.
@@ -55,7 +55,7 @@ impl Intake {
         }
         let asked = self.asked.take().into_iter().flat_map(|(_, reads)| reads);
         self.unasked.splice(..0, asked);
-        (self.epoch, self.draw) = (epoch, None);
+        (self.epoch, self.recorded_value) = (epoch, None);
     }
 
     /// The requests of the next batch, if it is time for one.
@@ -78,10 +78,10 @@ impl Intake {
     }
 
     /// The draw, unless it was stamped in this epoch.
-    fn draw(&mut self, drawn: Option<&Draw>) -> Option<Draw> {
-        let draw = drawn?;
-        let which = (draw.execution, draw.index());
-        (self.draw.replace(which) != Some(which)).then(|| draw.clone())
+    fn recorded_value(&mut self, drawn: Option<&RecordedValue>) -> Option<RecordedValue> {
+        let recorded_value = drawn?;
+        let which = (recorded_value.execution, recorded_value.index());
+        (self.recorded_value.replace(which) != Some(which)).then(|| recorded_value.clone())
     }
 }
 
@@ -168,13 +168,13 @@ impl Logical {
             self.intake.begin(member.epoch.number);
             return true;
         }
-        let draw = self.intake.draw(self.vote.drawn.as_ref());
+        let recorded_value = self.intake.recorded_value(self.vote.drawn.as_ref());
         let requests = if has_room && !member.link.is_full() {
             self.intake.requests(&self.config.limits)
         } else {
             Vec::new()
         };
-        if requests.is_empty() && draw.is_none() {
+        if requests.is_empty() && recorded_value.is_none() {
             return false;
         }
         let batch = Arc::new(Batch {
@@ -184,7 +184,7 @@ impl Logical {
             now: Time::from_nanos(self.now.nanos().saturating_add(self.clock_offset)),
             seed: self.random.bits(),
             requests,
-            draw,
+            recorded_value,
         });
         self.vote.first_own.get_or_insert(batch.stamp);
         member.send(&batch);

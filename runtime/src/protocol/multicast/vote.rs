@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::batch::{Batch, Draw, Rules, Stamp};
+use super::batch::{Batch, RecordedValue, Rules, Stamp};
 use super::hashes::Hashes;
 use super::snapshot::Executed;
 
@@ -42,9 +42,9 @@ pub(super) struct Vote {
     /// The checksum with those.
     hash: u32,
     /// The draws that count, of the executions that have not ended.
-    draws: BTreeMap<(LogIndex, u64), Vec<Step>>,
+    recorded_values: BTreeMap<(LogIndex, u64), Vec<Step>>,
     /// What the running method has drawn here, while no draw is ordered in its place.
-    pub drawn: Option<Draw>,
+    pub drawn: Option<RecordedValue>,
     /// Confirmed reads, each with the command that is to be executed before it.
     pub reads: VecDeque<(LogIndex, Request)>,
     /// Size of their calls.
@@ -79,7 +79,7 @@ impl Vote {
             waiting: BTreeSet::new(),
             commands: VecDeque::new(),
             place: 0,
-            draws: BTreeMap::new(),
+            recorded_values: BTreeMap::new(),
             drawn: None,
             reads: VecDeque::new(),
             read_bytes: 0,
@@ -181,11 +181,17 @@ impl Vote {
     pub(super) fn deliver(&mut self, batch: &Arc<Batch>, out: &mut Vec<Output>) {
         self.commands.push_back(Arc::clone(batch));
         let current = self.execution();
-        let Some(draw) = batch.draw.as_ref().filter(|draw| draw.execution >= current) else {
+        let Some(recorded_value) = batch
+            .recorded_value
+            .as_ref()
+            .filter(|recorded_value| recorded_value.execution >= current)
+        else {
             return;
         };
-        if draw.is_abandonment() {
-            if self.abandoned.insert(draw.execution) && draw.execution == current {
+        if recorded_value.is_abandonment() {
+            if self.abandoned.insert(recorded_value.execution)
+                && recorded_value.execution == current
+            {
                 if self.running_command().is_some() {
                     self.cancel(out);
                 }
@@ -193,29 +199,33 @@ impl Vote {
             }
             return;
         }
-        let steps = self.draws.entry(draw.execution).or_default();
-        if draw.index() != Some(steps.len()) {
+        let steps = self
+            .recorded_values
+            .entry(recorded_value.execution)
+            .or_default();
+        if recorded_value.index() != Some(steps.len()) {
             return;
         }
-        steps.push(draw.step.clone());
-        if draw.execution == current && matches!(self.running, Some(Running::Command(_))) {
+        steps.push(recorded_value.step.clone());
+        if recorded_value.execution == current && matches!(self.running, Some(Running::Command(_)))
+        {
             self.drawn = None;
-            let (ticket, step) = (self.ticket, draw.step.clone());
-            out.push(Output::Drawn { ticket, step });
+            let (ticket, step) = (self.ticket, recorded_value.step.clone());
+            out.push(Output::ValueRecorded { ticket, step });
         }
     }
 
     /// A method hands in what it has learnt.
-    pub(super) fn draw(&mut self, ticket: Ticket, step: Step, out: &mut Vec<Output>) {
+    pub(super) fn recorded_value(&mut self, ticket: Ticket, step: Step, out: &mut Vec<Output>) {
         let execution = self.execution();
         match self.running.as_mut().filter(|_| ticket == self.ticket) {
             Some(Running::Command(_)) => {
-                let ordered = self.draws.get(&execution).map_or(0, Vec::len);
+                let ordered = self.recorded_values.get(&execution).map_or(0, Vec::len);
                 // Otherwise the one that counts is on its way to the method.
-                self.drawn =
-                    Some(Draw { execution, step }).filter(|draw| draw.index() == Some(ordered));
+                self.drawn = Some(RecordedValue { execution, step })
+                    .filter(|recorded_value| recorded_value.index() == Some(ordered));
                 // A later method has drawn, so this one had ended without another draw.
-                let had_ended = self.draws.keys().next_back() > Some(&execution);
+                let had_ended = self.recorded_values.keys().next_back() > Some(&execution);
                 if self.drawn.is_some() && had_ended && self.replays_legacy() {
                     self.contradicted(ticket, out);
                 }
@@ -304,9 +314,14 @@ impl Vote {
         };
         self.execute(request, Some(stamped), out);
         self.running = Some(Running::Command(request.clone()));
-        for step in self.draws.get(&self.execution()).into_iter().flatten() {
+        for step in self
+            .recorded_values
+            .get(&self.execution())
+            .into_iter()
+            .flatten()
+        {
             let (ticket, step) = (self.ticket, step.clone());
-            out.push(Output::Drawn { ticket, step });
+            out.push(Output::ValueRecorded { ticket, step });
         }
     }
 
@@ -367,7 +382,10 @@ impl Vote {
             Some(Running::Command(Request {
                 id, acknowledged, ..
             })) => {
-                let steps = self.draws.remove(&self.execution()).unwrap_or_default();
+                let steps = self
+                    .recorded_values
+                    .remove(&self.execution())
+                    .unwrap_or_default();
                 let is_abandoned = self.abandoned.remove(&self.execution());
                 let eviction = if self.replays_legacy() {
                     Eviction::Sessions

@@ -115,7 +115,7 @@ const PASSING: usize = 14;
 
 impl Fault {
     /// Any fault that passes.
-    pub(super) fn draw(hosts: u16, random: &mut Random) -> Fault {
+    pub(super) fn generate(hosts: u16, random: &mut Random) -> Fault {
         let mut any = |below: u16| u16::try_from(random.below(u64::from(below))).unwrap_or(0);
         let host = any(hosts);
         let other = (host + 1 + any((hosts - 1).max(1))) % hosts;
@@ -318,7 +318,7 @@ mod tests {
         let mut random = Random::new(1);
         let mut kinds = std::collections::BTreeSet::new();
         for since in 0..500 {
-            let mut fault = Fault::draw(5, &mut random);
+            let mut fault = Fault::generate(5, &mut random);
             let ruins = |fault: Fault| fault.kind == Kind::LostDisk || fault.kind.damages();
             assert!(!ruins(fault));
             if random.one_in(3) {
@@ -338,7 +338,7 @@ mod tests {
     #[test]
     fn a_host_that_is_alone_is_not_parted_from_itself() {
         let mut random = Random::new(1);
-        let drawn: Vec<Fault> = (0..200).map(|_| Fault::draw(1, &mut random)).collect();
+        let drawn: Vec<Fault> = (0..200).map(|_| Fault::generate(1, &mut random)).collect();
         assert!(drawn.iter().any(|fault| fault.kind == Kind::Cut));
         for Fault { host, kind, .. } in drawn {
             assert!(host == HostId(0) && !matches!(kind, Kind::Apart(_)));

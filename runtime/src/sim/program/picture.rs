@@ -48,7 +48,7 @@ pub(super) struct Scene<'a> {
 
 impl Scene<'_> {
     /// The picture, as SVG.
-    pub(super) fn draw(&self) -> String {
+    pub(super) fn render(&self) -> String {
         let from = self.begin();
         let axis = Axis::new(self.moments(from), from, self.end);
         let mut svg = Svg::new(MARGIN + LANE * (f64::from(self.hosts) + 1.0));

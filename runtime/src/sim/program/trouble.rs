@@ -64,7 +64,7 @@ impl Play {
     pub(super) fn begin_trouble(&mut self) {
         match &self.options.faults {
             Faults::None => {}
-            Faults::Drawn => self.next_trouble(),
+            Faults::Random => self.next_trouble(),
             Faults::These(strikes) => {
                 let mut inner = self.shared.inner();
                 for strike in strikes {
@@ -82,7 +82,7 @@ impl Play {
 
     /// Draws a fault, and when the next one is drawn.
     pub(super) fn trouble(&mut self) -> Result<(), String> {
-        let mut fault = Fault::draw(self.options.hosts, &mut self.chance);
+        let mut fault = Fault::generate(self.options.hosts, &mut self.chance);
         let since = self.trouble.since(BEGIN);
         if self.shared.inner().status.is_none() {
             self.next_trouble();

@@ -51,7 +51,7 @@ fn met(accepts: Introduction, dials: impl Fn(&str) -> Introduction) -> Result<Pe
 
 #[test]
 fn encrypted_frames_come_back_in_order_even_when_the_socket_is_full() {
-    let (a, b) = (Secret::draw().unwrap(), Secret::draw().unwrap());
+    let (a, b) = (Secret::generate().unwrap(), Secret::generate().unwrap());
     let all = hosts(&[a.public(), b.public()]);
     for role in [Role::Kernel, Role::Client] {
         let dials = Identity {
@@ -89,7 +89,7 @@ fn relay(to: String) -> (String, Arc<Mutex<Vec<u8>>>) {
 
 #[test]
 fn whoever_stands_between_reads_nothing() {
-    let (a, b) = (Secret::draw().unwrap(), Secret::draw().unwrap());
+    let (a, b) = (Secret::generate().unwrap(), Secret::generate().unwrap());
     let all = hosts(&[a.public(), b.public()]);
     let text = b"flight LH 400 is at 31000 feet";
     let reads = |accepts: Introduction, dials: Introduction| {
@@ -116,11 +116,11 @@ fn whoever_stands_between_reads_nothing() {
 
 #[test]
 fn a_key_gives_the_rights_that_are_listed() {
-    let keys: Vec<Secret> = (0..4).map(|_| Secret::draw().unwrap()).collect();
+    let keys: Vec<Secret> = (0..4).map(|_| Secret::generate().unwrap()).collect();
     let [host, other, scope, unknown] = keys.as_slice() else {
         panic!("there are four");
     };
-    let invitation = Secret::draw().unwrap();
+    let invitation = Secret::generate().unwrap();
     let until = |until| Listed {
         programs: BTreeSet::from([scope.public()]),
         invited: [(invitation.digest(), (3, until))]
@@ -168,9 +168,9 @@ fn a_key_gives_the_rights_that_are_listed() {
 #[test]
 fn a_secret_is_shown_to_listed_hosts_alone() {
     let (own, host, stranger) = (
-        Secret::draw().unwrap(),
-        Secret::draw().unwrap(),
-        Secret::draw().unwrap(),
+        Secret::generate().unwrap(),
+        Secret::generate().unwrap(),
+        Secret::generate().unwrap(),
     );
     let runtime = runtime();
     let tcp = Tcp::new(runtime.handle().clone());
@@ -195,7 +195,7 @@ fn a_secret_is_shown_to_listed_hosts_alone() {
 
 #[test]
 fn plain_connections_are_refused_where_keys_count() {
-    let host = Secret::draw().unwrap();
+    let host = Secret::generate().unwrap();
     let plain = |_: &str| Introduction::from(program());
     let strict = end(identity(7, "b"), &host, hosts(&[host.public()]));
     let why = met(strict, plain).unwrap_err();
@@ -210,7 +210,7 @@ fn plain_connections_are_refused_where_keys_count() {
 
 #[test]
 fn a_host_without_a_key_says_so() {
-    let own = Secret::draw().unwrap();
+    let own = Secret::generate().unwrap();
     let accepts = Introduction::from(identity(7, "b"));
     let why = met(accepts, |_| end(program(), &own, Listed::default())).unwrap_err();
     assert!(why.contains("the host has no key"), "{why}");
@@ -219,7 +219,7 @@ fn a_host_without_a_key_says_so() {
 /// A host that was down while the others got keys does not know theirs.
 #[test]
 fn a_host_that_was_thought_to_have_no_key_is_found_to_have_one() {
-    let (own, host) = (Secret::draw().unwrap(), Secret::draw().unwrap());
+    let (own, host) = (Secret::generate().unwrap(), Secret::generate().unwrap());
     let runtime = runtime();
     let tcp = Tcp::new(runtime.handle().clone());
     let (server, accepted) = Recorder::new(false);

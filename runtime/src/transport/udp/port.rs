@@ -177,7 +177,7 @@ mod tests {
     fn many(from: HostId) -> Datagrams {
         let mut packets = vec![vec![7; 1400]; 60];
         packets.push(vec![7; 5]);
-        Sealer::draw(from)
+        Sealer::generate(from)
             .unwrap()
             .packets(ServerId(3), &packets)
             .unwrap()

@@ -52,8 +52,8 @@ impl Sealer {
     ///
     /// # Errors
     /// If the system gives no random bytes.
-    pub fn draw(me: HostId) -> Result<Self, NoRandomness> {
-        let secret = Secret::draw()?;
+    pub fn generate(me: HostId) -> Result<Self, NoRandomness> {
+        let secret = Secret::generate()?;
         Ok(Self {
             me,
             key: key_of(&secret),
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn packets_share_datagrams_and_are_never_cut() {
-        let mut sealer = Sealer::draw(HostId(1)).unwrap();
+        let mut sealer = Sealer::generate(HostId(1)).unwrap();
         let packets = [700, 700, 1, 1400, 900, 600, 20].map(|bytes| vec![7; bytes]);
         let mut sealed = sealer.packets(SERVER, &packets).unwrap();
         assert_eq!(sealed.bytes.len(), 4 * 1432 + 652);
@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn a_probe_is_as_large_as_any_datagram() {
-        let mut sealer = Sealer::draw(HostId(1)).unwrap();
+        let mut sealer = Sealer::generate(HostId(1)).unwrap();
         let probe = Probe {
             carrier: Carrier::Udp,
             round: 9,
@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_key_without_numbers_seals_nothing() {
-        let mut sealer = Sealer::draw(HostId(1)).unwrap();
+        let mut sealer = Sealer::generate(HostId(1)).unwrap();
         sealer.next = u32::MAX - 1;
         assert!(sealer.is_worn());
         let sealed = [(); 3].map(|()| sealer.packets(SERVER, &[vec![7]]).is_some());

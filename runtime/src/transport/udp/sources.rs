@@ -87,7 +87,7 @@ mod tests {
     }
 
     fn pair() -> (Sealer, Sources) {
-        let (sealer, mut sources) = (Sealer::draw(SENDER).unwrap(), Sources::default());
+        let (sealer, mut sources) = (Sealer::generate(SENDER).unwrap(), Sources::default());
         tell(&mut sources, sealer.notice());
         (sealer, sources)
     }
@@ -145,7 +145,7 @@ mod tests {
     #[test]
     fn only_the_latest_key_counts() {
         let (mut former, mut sources) = pair();
-        let mut later = Sealer::draw(SENDER).unwrap();
+        let mut later = Sealer::generate(SENDER).unwrap();
         assert!(!counts(&mut sources, &datagram(&mut later)));
         tell(&mut sources, later.notice());
         assert!(counts(&mut sources, &datagram(&mut later)));

@@ -90,7 +90,10 @@ impl Cluster {
                 self.events.push(host.wake, Event::At(index, Local::Wake));
             }
             Output::Votes { again: true } => host.storage = Storage::Whole,
-            Output::Drawn { ticket, step } => host.methods.ordered.push_back((ticket, step.draws)),
+            Output::ValueRecorded { ticket, step } => host
+                .methods
+                .ordered
+                .push_back((ticket, step.recorded_values)),
             Output::Cancel { ticket } => host.methods.cancelled = Some(ticket),
             Output::Differs {
                 replica_id,

@@ -49,8 +49,8 @@ struct Payout {
     account: u8,
     /// The last call, and how many draws came before it.
     post: Post,
-    draws: u8,
-    has_drawn: bool,
+    recorded_values: u8,
+    has_recorded_value: bool,
     total: i64,
 }
 
@@ -112,8 +112,8 @@ impl Cluster {
                         time,
                         account,
                         post,
-                        draws: 0,
-                        has_drawn: false,
+                        recorded_values: 0,
+                        has_recorded_value: false,
                         total: 0,
                     };
                     return self.call_outside(index, payout);
@@ -149,8 +149,8 @@ impl Cluster {
         // A draw that is ordered already may or may not reach the method before its own.
         let methods = &mut self.hosts[index].methods;
         let is_ordered = methods.ordered.iter().any(|(of, _)| *of == payout.ticket);
-        payout.has_drawn = is_ordered && !self.random.one_in(4);
-        if !methods.payout.insert(payout).has_drawn {
+        payout.has_recorded_value = is_ordered && !self.random.one_in(4);
+        if !methods.payout.insert(payout).has_recorded_value {
             self.take_time(index, CALL_MAX);
         }
     }
@@ -159,25 +159,25 @@ impl Cluster {
     fn go_on(&mut self, index: usize, mut payout: Payout) -> bool {
         let (host, ticket) = (&mut self.hosts[index], payout.ticket);
         host.methods.ordered.retain(|(of, _)| *of >= ticket);
-        if payout.draws == CALLS || host.methods.cancelled >= Some(ticket) {
+        if payout.recorded_values == CALLS || host.methods.cancelled >= Some(ticket) {
             let execution = host.replica.service.pay(payout.account, payout.total);
             self.end(index, (ticket, payout.post.request, payout.time), execution);
-        } else if !std::mem::replace(&mut payout.has_drawn, true) {
-            let mut draw = Writer::new();
-            draw.varint(payout.draws.into());
-            draw.varint(self.random.below(40));
+        } else if !std::mem::replace(&mut payout.has_recorded_value, true) {
+            let mut recorded_value = Writer::new();
+            recorded_value.varint(payout.recorded_values.into());
+            recorded_value.varint(self.random.below(40));
             let step = Step {
                 session: SESSION,
                 calls: vec![(OUTSIDE, payout.post.id.sequence)],
-                draws: draw.into_bytes().into(),
+                recorded_values: recorded_value.into_bytes().into(),
             };
             host.methods.payout = Some(payout);
             self.figures.count("draws", 1);
             self.step(index, Input::Journal { ticket, step });
-        } else if let Some((_, draw)) = host.methods.ordered.pop_front() {
-            payout.draws += 1;
-            payout.post.amount = draw[1].into();
-            if payout.draws < CALLS {
+        } else if let Some((_, recorded_value)) = host.methods.ordered.pop_front() {
+            payout.recorded_values += 1;
+            payout.post.amount = recorded_value[1].into();
+            if payout.recorded_values < CALLS {
                 self.call_outside(index, payout);
             } else {
                 host.methods.payout = Some(payout);

@@ -77,8 +77,8 @@ impl Setup {
         }
     }
 
-    fn draw(random: &mut Random) -> Setup {
-        let swarm = Swarm::draw(random);
+    fn generate(random: &mut Random) -> Setup {
+        let swarm = Swarm::generate(random);
         let mut pick = |values: &[usize]| values[random.below(values.len() as u64) as usize];
         let members = pick(&[1, 2, 2, 2, 3, 3, MEMBERS_MAX]);
         // A spare must be able to copy commands faster than the clients make them.
@@ -128,7 +128,7 @@ impl fmt::Display for Figures {
 #[must_use]
 pub fn run(seed: u64) -> Report {
     let mut random = Random::new(seed);
-    let mut cluster = Cluster::new(Setup::draw(&mut random), random.bits());
+    let mut cluster = Cluster::new(Setup::generate(&mut random), random.bits());
     let played = catch_unwind(AssertUnwindSafe(|| {
         cluster.suffer();
         cluster.recover();

@@ -34,7 +34,7 @@ impl Members {
     }
 
     /// Draws another group of an odd size: one device, two, or all of them are others.
-    fn draw(&mut self, replica_ids: usize) {
+    fn generate(&mut self, replica_ids: usize) {
         let size = if self.chance.one_in(4) {
             replica_ids
         } else {
@@ -55,7 +55,7 @@ impl World {
         if self.plan.changing.is_none() || !self.members.chance.one_in(CHANGED_ONE_IN) {
             return;
         }
-        self.members.draw(self.plan.replica_ids);
+        self.members.generate(self.plan.replica_ids);
         for host in 0..self.hosts.len() {
             self.tell_members(host);
         }

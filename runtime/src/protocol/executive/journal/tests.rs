@@ -9,11 +9,11 @@ use crate::wire::Wire;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-fn step(session: u128, calls: &[(u64, u64)], draws: &str) -> Step {
+fn step(session: u128, calls: &[(u64, u64)], recorded_values: &str) -> Step {
     Step {
         session,
         calls: calls.to_vec(),
-        draws: bytes(draws),
+        recorded_values: bytes(recorded_values),
     }
 }
 
@@ -66,14 +66,17 @@ fn the_last_number_for_each_server_stays_and_the_draws_leave_with_the_request() 
     let told = journal.tell(id(1)).unwrap();
     assert_eq!(told.session, 7);
     assert_eq!(*told.last, BTreeMap::from([(2, 5), (3, 2)]));
-    assert_eq!(told.draws, ["first", "second"].map(bytes));
-    assert_eq!(journal.tell(id(2)).unwrap().draws, [] as [Bytes; 0]);
+    assert_eq!(told.recorded_values, ["first", "second"].map(bytes));
+    assert_eq!(
+        journal.tell(id(2)).unwrap().recorded_values,
+        [] as [Bytes; 0]
+    );
     let written = Journal::from_bytes(&journal.to_bytes());
     assert_eq!(written.as_ref(), Ok(&journal));
     journal.enter(&ends(1));
     let told = journal.tell(id(2)).unwrap();
     assert_eq!(*told.last, BTreeMap::from([(2, 5), (3, 2)]));
-    assert_eq!(told.draws, [] as [Bytes; 0]);
+    assert_eq!(told.recorded_values, [] as [Bytes; 0]);
     // A new session begins to count anew.
     journal.enter(&journals(2, step(8, &[(3, 1)], "")));
     let told = journal.tell(id(2)).unwrap();
@@ -110,9 +113,9 @@ fn calls_leave_when_their_step_is_committed_with_what_was_executed_before() {
     let asked = bench.executed(&asked, "change", Verdict::Completed);
     let asked = bench.executed(&asked, "change", Verdict::Completed);
     let ticket = ticket(&asked);
-    let journal = |draws| Input::Journal {
+    let journal = |recorded_values| Input::Journal {
         ticket,
-        step: step(7, &[(2, 1)], draws),
+        step: step(7, &[(2, 1)], recorded_values),
     };
     let out = bench.step(journal("first"));
     assert!(!goes_on(&out));
@@ -136,7 +139,10 @@ fn calls_leave_when_their_step_is_committed_with_what_was_executed_before() {
     let What::Journal { call, step } = &command.entries[0].what else {
         panic!("{command:?}");
     };
-    assert_eq!((call, &step.draws), (&bytes(""), &bytes("second")));
+    assert_eq!(
+        (call, &step.recorded_values),
+        (&bytes(""), &bytes("second"))
+    );
     assert!(voted(&mut bench, 3).contains(&Output::Journaled { ticket }));
 }
 
@@ -205,7 +211,7 @@ fn an_open_request_is_executed_before_all_others() {
         _ => None,
     });
     let journaled = told.unwrap();
-    assert_eq!(journaled.draws, [bytes("first")]);
+    assert_eq!(journaled.recorded_values, [bytes("first")]);
     // It is not tried again if its precondition fails, nor refused if it is large: its calls have
     // left.
     let ticket = ticket(&out);

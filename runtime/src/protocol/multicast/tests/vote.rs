@@ -5,7 +5,7 @@ use crate::protocol::executive::{Config, Configuration};
 use crate::protocol::multicast::hashes::Hashes;
 use crate::protocol::multicast::snapshot::Executed;
 use crate::protocol::multicast::vote::Vote;
-use crate::protocol::multicast::{Batch, Draw, Mark, Rules};
+use crate::protocol::multicast::{Batch, Mark, RecordedValue, Rules};
 use crate::protocol::{
     Bytes, Execution, LogIndex, Mode, Output, Refusal, ReplicaId, Request, RequestId, Step, Ticket,
     Verdict,
@@ -25,21 +25,26 @@ fn step(index: u8, value: u8) -> Step {
     Step {
         session: 3,
         calls: vec![(4, 1)],
-        draws: [index, value].into(),
+        recorded_values: [index, value].into(),
     }
 }
 
 /// Delivers these requests, and a draw of the first execution.
 fn deliver(vote: &mut Vote, sequences: &[u64], step: Option<Step>) -> Vec<Output> {
-    let draw = step.map(|step| Draw {
+    let recorded_value = step.map(|step| RecordedValue {
         execution: (LogIndex(1), 0),
         step,
     });
-    deliver_as(vote, Rules::Current, sequences, draw)
+    deliver_as(vote, Rules::Current, sequences, recorded_value)
 }
 
 /// Delivers a batch. A legacy one is of a build that the replica does not know.
-fn deliver_as(vote: &mut Vote, rules: Rules, sequences: &[u64], draw: Option<Draw>) -> Vec<Output> {
+fn deliver_as(
+    vote: &mut Vote,
+    rules: Rules,
+    sequences: &[u64],
+    recorded_value: Option<RecordedValue>,
+) -> Vec<Output> {
     let request = |sequence: &u64| Request {
         id: id(*sequence),
         acknowledged: 0,
@@ -52,7 +57,7 @@ fn deliver_as(vote: &mut Vote, rules: Rules, sequences: &[u64], draw: Option<Dra
         now: at(40),
         seed: 1,
         requests: sequences.iter().map(request).collect(),
-        draw,
+        recorded_value,
     };
     let mut out = Vec::new();
     vote.deliver(&Arc::new(batch), &mut out);
@@ -111,15 +116,15 @@ fn a_copy_is_not_executed_and_a_request_before_its_turn_is_passed_over() {
 fn the_first_draw_in_the_order_counts_and_its_calls_keep_their_numbers() {
     let mut vote = Vote::new(BUILD, Executed::default());
     deliver(&mut vote, &[1], None);
-    vote.draw(Ticket(1), step(0, 10), &mut Vec::new());
+    vote.recorded_value(Ticket(1), step(0, 10), &mut Vec::new());
     assert_eq!(vote.drawn.as_ref().unwrap().step, step(0, 10));
-    let counts = Output::Drawn {
+    let counts = Output::ValueRecorded {
         ticket: Ticket(1),
         step: step(0, 20),
     };
     assert_eq!(deliver(&mut vote, &[], Some(step(0, 20))), [counts]);
     assert_eq!(deliver(&mut vote, &[], Some(step(0, 10))), []);
-    vote.draw(Ticket(1), step(0, 30), &mut Vec::new());
+    vote.recorded_value(Ticket(1), step(0, 30), &mut Vec::new());
     assert_eq!(vote.drawn, None);
     end_first(&mut vote);
     assert_eq!(
@@ -189,14 +194,14 @@ fn legacy_calls_are_replayed_and_saved_only_when_all_of_them_have_run() {
 fn a_legacy_method_that_draws_more_than_it_did_stops_the_replay() {
     let mut vote = Vote::new(BUILD, Executed::default());
     deliver_as(&mut vote, Rules::Legacy, &[1], None);
-    let later = Draw {
+    let later = RecordedValue {
         execution: (LogIndex(2), 0),
         step: step(0, 1),
     };
     deliver_as(&mut vote, Rules::Legacy, &[2], None);
     deliver_as(&mut vote, Rules::Legacy, &[], Some(later));
     let mut out = Vec::new();
-    vote.draw(Ticket(1), step(0, 2), &mut out);
+    vote.recorded_value(Ticket(1), step(0, 2), &mut out);
     vote.run(&mut out);
     assert_eq!(out, [Output::Cancel { ticket: Ticket(1) }, Output::Undo]);
     assert_eq!((vote.drawn.is_some(), vote.number()), (false, LogIndex(0)));
@@ -206,7 +211,7 @@ fn a_legacy_method_that_draws_more_than_it_did_stops_the_replay() {
 fn an_abandoned_method_is_cancelled_and_then_passed_over() {
     let mut vote = Vote::new(BUILD, Executed::default());
     assert_eq!(begun(&deliver(&mut vote, &[1], None)), Some(Mode::Foreign));
-    let abandonment = Some(Draw::abandonment((LogIndex(1), 0)));
+    let abandonment = Some(RecordedValue::abandonment((LogIndex(1), 0)));
     let out = deliver_as(&mut vote, Rules::Current, &[], abandonment.clone());
     assert_eq!(
         out[..2],

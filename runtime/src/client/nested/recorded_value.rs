@@ -6,7 +6,7 @@ use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// One thing that was learnt.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Draw {
+pub(super) enum RecordedValue {
     /// A value: a time, the hosts, what Rust code gave.
     Value(Vec<u8>),
     /// That a call was made, under this number.
@@ -26,30 +26,30 @@ pub(super) enum Draw {
     Ready(Option<u32>),
 }
 
-impl Draw {
+impl RecordedValue {
     /// Bytes that it takes, about.
     pub(super) fn size(&self) -> usize {
         match self {
-            Draw::Value(bytes) => bytes.len() + 4,
-            Draw::Called { .. } => 24,
-            Draw::Replied { outcome, .. } => {
+            RecordedValue::Value(bytes) => bytes.len() + 4,
+            RecordedValue::Called { .. } => 24,
+            RecordedValue::Replied { outcome, .. } => {
                 16 + outcome.as_ref().map_or(64, |reply| reply.body.len())
             }
-            Draw::Ready(_) => 8,
+            RecordedValue::Ready(_) => 8,
         }
     }
 }
 
-impl Wire for Draw {
+impl Wire for RecordedValue {
     const BYTES_MIN: usize = 2;
 
     fn write(&self, to: &mut Writer) {
         match self {
-            Draw::Value(bytes) => {
+            RecordedValue::Value(bytes) => {
                 to.u8(0);
                 to.bytes(bytes);
             }
-            Draw::Called {
+            RecordedValue::Called {
                 server,
                 number,
                 digest,
@@ -63,12 +63,12 @@ impl Wire for Draw {
                     to.varint(*generation);
                 }
             }
-            Draw::Replied { call, outcome } => {
+            RecordedValue::Replied { call, outcome } => {
                 to.u8(2);
                 to.u32(*call);
                 write_outcome(outcome, to);
             }
-            Draw::Ready(place) => {
+            RecordedValue::Ready(place) => {
                 to.u8(3);
                 to.option(*place, |to, place| to.u32(place));
             }
@@ -77,18 +77,18 @@ impl Wire for Draw {
 
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(match from.u8()? {
-            0 => Draw::Value(from.bytes()?.to_vec()),
-            tag @ (1 | 4) => Draw::Called {
+            0 => RecordedValue::Value(from.bytes()?.to_vec()),
+            tag @ (1 | 4) => RecordedValue::Called {
                 server: from.varint()?,
                 number: from.varint()?,
                 digest: from.u32()?,
                 generation: if tag == 4 { from.varint()? } else { 0 },
             },
-            2 => Draw::Replied {
+            2 => RecordedValue::Replied {
                 call: from.u32()?,
                 outcome: read_outcome(from)?,
             },
-            3 => Draw::Ready(from.option(Reader::u32)?),
+            3 => RecordedValue::Ready(from.option(Reader::u32)?),
             _ => return Err(WireError::BadTag("draw")),
         })
     }
