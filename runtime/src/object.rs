@@ -2,7 +2,7 @@
 //! class.
 //!
 //! A [`Service`] is one object graph that runs methods. The driver (kernel or simulator) performs
-//! `execute`, `apply`, `undo` and `settle` strictly in the order in which the protocol gives them.
+//! `execute`, `apply`, `undo` and `discard_undo` strictly in the order in which the protocol gives them.
 //! Invariant: the state after all *settled* records is the same on every replica, so `snapshot` and
 //! `hash` look at that state only, never at the live one that may run ahead of it.
 //!
@@ -220,7 +220,7 @@ pub type Summary = Box<dyn FnOnce() -> Digest + Send>;
 
 /// One server's state and its methods.
 ///
-/// `execute` and `apply` push exactly one undo record each. Records form a queue: `settle` drops
+/// `execute` and `apply` push exactly one undo record each. Records form a queue: `discard_undo` drops
 /// the oldest, `undo` takes the newest back.
 pub trait Service: Send {
     /// The classes of its program, as states of the first release number them.
@@ -296,7 +296,7 @@ pub trait Service: Send {
     fn undo(&mut self);
 
     /// The oldest unsettled record is final.
-    fn settle(&mut self);
+    fn discard_undo(&mut self);
 
     /// The settled state, complete.
     fn snapshot(&self) -> Vec<u8>;

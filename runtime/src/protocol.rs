@@ -9,10 +9,10 @@
 //! 1. Call [`Protocol::step`] for every event, with a `now` that never runs backwards, and perform
 //!    the outputs **in the order given**.
 //! 2. Perform [`Output::Install`], [`Output::Apply`], [`Output::Execute`], [`Output::Undo`],
-//!    [`Output::Settle`] and [`Output::TakeSnapshot`] on the service *strictly in order*. They may
+//!    [`Output::DiscardUndo`] and [`Output::TakeSnapshot`] on the service *strictly in order*. They may
 //!    lag behind (a method may run long): queue them, and go on handing in events meanwhile.
 //! 3. Every `Execute` and every `Apply` pushes exactly one undo record on the service. `Undo` takes
-//!    the newest back; `Settle` drops the oldest.
+//!    the newest back; `DiscardUndo` drops the oldest.
 //! 4. Answer every `Execute` with [`Input::Executed`] with its ticket, also when an `Undo` for it
 //!    is already queued.
 //! 5. Answer every [`Output::Persist`] and [`Output::SaveSnapshot`] with [`Input::Durable`] when it
@@ -410,7 +410,7 @@ pub enum Output {
     /// Take the newest execution or application back.
     Undo,
     /// The oldest execution or application is issued: its undo record is not needed any more.
-    Settle,
+    DiscardUndo,
     /// All executions and applications of the commands up to this one are settled: the sequence of
     /// these outputs counts 1, 2, 3, … at every replica.
     Committed {

@@ -245,9 +245,9 @@ fn run(leader: &mut dyn Service, call: &[u8]) -> Execution {
 fn both(leader: &mut dyn Service, follower: &mut dyn Service, calls: &[Vec<u8>]) {
     for call in calls {
         let execution = run(leader, call);
-        leader.settle();
+        leader.discard_undo();
         follower.apply(&execution.delta).unwrap();
-        follower.settle();
+        follower.discard_undo();
         assert_eq!(leader.hash(), follower.hash());
     }
 }
@@ -288,7 +288,7 @@ fn a_method_that_raises_changes_nothing_and_says_what_it_raised() {
         &mut *leader,
         &call(TRANSFER, &[&text("ann"), &text("bob"), &long(500)]),
     );
-    leader.settle();
+    leader.discard_undo();
     assert_eq!(execution.verdict, Verdict::Raised);
     assert!(execution.delta.is_empty());
     assert!(String::from_utf8_lossy(&execution.reply).contains("ann is short of 430"));
@@ -304,7 +304,7 @@ fn a_method_that_raises_changes_nothing_and_says_what_it_raised() {
 fn undo_takes_back_the_newest_and_the_settled_state_never_runs_ahead() {
     let (mut leader, mut follower) = (replica(), replica());
     both(&mut *leader, &mut *follower, &opening());
-    let settled = leader.hash();
+    let committed = leader.hash();
     let snapshot = leader.snapshot();
     let first = run(&mut *leader, &call(OPEN, &[&text("cyd")]));
     let second = run(
@@ -312,11 +312,11 @@ fn undo_takes_back_the_newest_and_the_settled_state_never_runs_ahead() {
         &call(TRANSFER, &[&text("bob"), &text("cyd"), &long(5)]),
     );
     assert_eq!(second.verdict, Verdict::Completed);
-    assert_eq!(leader.hash(), settled);
+    assert_eq!(leader.hash(), committed);
     assert_eq!(leader.snapshot(), snapshot);
     leader.undo();
     leader.undo();
-    assert_eq!(leader.hash(), settled);
+    assert_eq!(leader.hash(), committed);
     // Executed anew, the same commands come out as the same bytes.
     assert_eq!(run(&mut *leader, &call(OPEN, &[&text("cyd")])), first);
     leader.undo();
@@ -325,11 +325,11 @@ fn undo_takes_back_the_newest_and_the_settled_state_never_runs_ahead() {
     follower.apply(&first.delta).unwrap();
     follower.apply(&second.delta).unwrap();
     for replica in [&mut leader, &mut follower] {
-        replica.settle();
-        replica.settle();
+        replica.discard_undo();
+        replica.discard_undo();
     }
     assert_eq!(leader.hash(), follower.hash());
-    assert_ne!(leader.hash(), settled);
+    assert_ne!(leader.hash(), committed);
 }
 
 #[test]
@@ -339,7 +339,7 @@ fn a_summary_is_that_of_its_moment_and_tells_which_attribute_differs() {
     let (hash, summary) = (leader.hash(), leader.summary().unwrap());
     let deposit = call(DEPOSIT, &[&text("bob"), &long(5)]);
     assert_eq!(run(&mut *leader, &deposit).verdict, Verdict::Completed);
-    leader.settle();
+    leader.discard_undo();
     let before = summary();
     assert_eq!(before.hash, hash);
     assert_eq!(before, follower.summary().unwrap()());
@@ -403,12 +403,12 @@ fn an_append_costs_one_element_however_long_the_list() {
     let transfer = call(TRANSFER, &[&text("ann"), &text("bob"), &long(1)]);
     let back = call(TRANSFER, &[&text("bob"), &text("ann"), &long(1)]);
     let early = run(&mut *leader, &transfer).delta.len();
-    leader.settle();
+    leader.discard_undo();
     for _ in 0..4096 {
         run(&mut *leader, &back);
-        leader.settle();
+        leader.discard_undo();
         run(&mut *leader, &transfer);
-        leader.settle();
+        leader.discard_undo();
     }
     let late = run(&mut *leader, &back).delta.len();
     assert!(late <= early + 8, "{early} bytes early, {late} late");
@@ -483,16 +483,16 @@ fn a_request_id_is_known_after_a_delta_and_after_a_snapshot() {
         both(&mut *leader, &mut *follower, &opening());
         let transfer = call(TRANSFER, &[&text("ann"), &text("bob"), &long(amount)]);
         let first = run_once(&mut *leader, 1, &transfer);
-        leader.settle();
+        leader.discard_undo();
         follower.apply(&first.delta).unwrap();
-        follower.settle();
+        follower.discard_undo();
         let deposit = call(DEPOSIT, &[&text("ann"), &long(1000)]);
         both(&mut *leader, &mut *follower, &[deposit]);
         restored.restore(&leader.snapshot()).unwrap();
         let before = leader.hash();
         for mut replica in [leader, follower, restored] {
             let again = run_once(&mut *replica, 1, &transfer);
-            replica.settle();
+            replica.discard_undo();
             assert_eq!((&again.reply, again.verdict), (&first.reply, first.verdict));
             assert_eq!(replica.hash(), before);
         }

@@ -31,8 +31,8 @@ pub struct Shared {
     /// For the directory: which hosts are heard, and in which life.
     pub hosts: Vec<HostLife>,
     /// For the kernel: the settled catalogue.
-    pub settled: Catalogue,
-    /// Grows whenever `settled` changes.
+    pub committed: Catalogue,
+    /// Grows whenever `committed` changes.
     pub generation: u64,
 }
 
@@ -323,18 +323,18 @@ impl Service for Directory {
         }
     }
 
-    fn settle(&mut self) {
+    fn discard_undo(&mut self) {
         if let Some(record) = self.unsettled.pop_front()
             && !record.change.is_empty()
         {
             let mut shared = self.shared();
-            shared.settled.apply(&record.change);
+            shared.committed.apply(&record.change);
             shared.generation += 1;
         }
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        self.shared().settled.to_bytes()
+        self.shared().committed.to_bytes()
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), Damaged> {
@@ -343,7 +343,7 @@ impl Service for Directory {
         self.unsettled.clear();
         self.live = catalogue.clone();
         let mut shared = self.shared();
-        shared.settled = catalogue;
+        shared.committed = catalogue;
         shared.generation += 1;
         Ok(())
     }

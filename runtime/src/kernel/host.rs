@@ -470,7 +470,7 @@ impl Host {
     fn host_ids(&self) -> impl Iterator<Item = HostId> + '_ {
         let stays = |id: &HostId| {
             let shared = self.shared();
-            let member = shared.settled.members().get(*id);
+            let member = shared.committed.members().get(*id);
             !member.is_some_and(|member| member.leaves)
         };
         self.peers.keys().copied().filter(stays)

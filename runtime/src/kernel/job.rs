@@ -149,7 +149,7 @@ impl Job {
                 (0, self.instead(object::raised(ABANDONED)))
             }
             _ if self.outcome == Outcome::LeftOpen => (0, self.instead(Vec::new())),
-            Ok(call) if call.method() == SETTLE => return self.settle(),
+            Ok(call) if call.method() == SETTLE => return self.skip(),
             Ok(call) if call.method() == REFUSE => {
                 (REFUSE, object::refused(self.service.as_mut(), &call))
             }
@@ -168,7 +168,7 @@ impl Job {
     }
 
     /// Does nothing, in place of a call that is given up.
-    fn settle(mut self) -> Finished {
+    fn skip(mut self) -> Finished {
         // An empty delta fits every state, and pushes the record that belongs to the execution.
         let _ = self.service.apply(&[]);
         Finished {

@@ -32,7 +32,7 @@ fn hash(bytes: &[u8]) -> [u8; 32] {
 }
 
 /// The state, not yet as bytes.
-pub(crate) struct Settled {
+pub(crate) struct Committed {
     objects: Arena,
     /// The objects that unsettled commands changed, as they were.
     before: BTreeMap<u32, Shared>,
@@ -47,14 +47,14 @@ pub(crate) struct Settled {
 
 impl Heap {
     /// The state without the commands that are not settled.
-    pub(crate) fn settled(&self) -> Settled {
+    pub(crate) fn committed(&self) -> Committed {
         let mut before = BTreeMap::new();
         for record in self.undo.iter().rev() {
             let saved = record.saved.iter();
             before.extend(saved.map(|(slot, (_, object))| (*slot, Arc::clone(object))));
         }
         let oldest = self.undo.front();
-        Settled {
+        Committed {
             objects: self.objects.clone(),
             before,
             root: oldest
@@ -68,7 +68,7 @@ impl Heap {
     }
 }
 
-impl Settled {
+impl Committed {
     /// Appends all of it, for [`Heap::with_snapshot`].
     pub(crate) fn snapshot(&self, mut out: Writer) -> Vec<u8> {
         out.u8(DEFINED);

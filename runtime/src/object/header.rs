@@ -94,7 +94,7 @@ impl Header {
 /// The header at one replica. Like the heap, it has one undo record for each unsettled execution.
 #[derive(Default)]
 pub(super) struct Headers {
-    settled: Header,
+    committed: Header,
     live: Header,
     /// The header before and after each unsettled execution that wrote one.
     unsettled: VecDeque<Option<(Header, Header)>>,
@@ -106,7 +106,7 @@ impl Headers {
     /// Those of a replica that has restored a snapshot.
     pub(super) fn restored(header: Header) -> Self {
         Self {
-            settled: header,
+            committed: header,
             live: header,
             ..Self::default()
         }
@@ -116,8 +116,8 @@ impl Headers {
         self.live
     }
 
-    pub(super) fn settled(&self) -> Header {
-        self.settled
+    pub(super) fn committed(&self) -> Header {
+        self.committed
     }
 
     /// The earliest time that an execution may see.
@@ -195,9 +195,9 @@ impl Headers {
     }
 
     /// Makes the oldest record final.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn discard_undo(&mut self) {
         if let Some((_, after)) = self.unsettled.pop_front().flatten() {
-            self.settled = after;
+            self.committed = after;
         }
     }
 }

@@ -473,7 +473,7 @@ impl Heap {
     }
 
     /// Makes the oldest record final.
-    pub(crate) fn settle_oldest(&mut self) {
+    pub(crate) fn discard_oldest_undo(&mut self) {
         self.undo.pop_front();
     }
 
@@ -506,13 +506,13 @@ impl Heap {
     pub(super) fn restored(
         &self,
         next_id: u64,
-        settled: &[u8],
+        committed: &[u8],
         definitions: Option<Definitions>,
     ) -> Result<Heap, Damaged> {
         let mut heap = Heap::with(Arc::clone(&self.classes));
         heap.first = Arc::clone(&self.first);
         heap.skipped.is_allowed = self.skipped.is_allowed;
-        let mut decoder = Decoder::state(settled, definitions.is_some(), &mut heap);
+        let mut decoder = Decoder::state(committed, definitions.is_some(), &mut heap);
         let root = decoder.reference::<()>()?;
         if decoder.reader().u8()? != END_OF_VALUES {
             return Err(Damaged::new("a snapshot that does not start with its root"));

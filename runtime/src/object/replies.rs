@@ -88,14 +88,14 @@ impl Wire for Reply {
 pub(super) struct Replies {
     /// Settled or not.
     by_id: BTreeMap<u128, Arc<Reply>>,
-    settled: Settled,
-    settled_bytes: usize,
+    committed: Committed,
+    committed_bytes: usize,
     unsettled: VecDeque<Option<Arc<Reply>>>,
 }
 
 /// The replies of settled commands, oldest first; cheap to clone.
 #[derive(Clone, Default)]
-pub(super) struct Settled(Vector<Arc<Reply>>);
+pub(super) struct Committed(Vector<Arc<Reply>>);
 
 impl Replies {
     /// The stored reply for a request id, if there is one. `call` computes the [hash](identify) of
@@ -137,16 +137,16 @@ impl Replies {
     }
 
     /// Makes the oldest record final.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn discard_undo(&mut self) {
         let Some(reply) = self.unsettled.pop_front().flatten() else {
             return;
         };
-        self.settled_bytes += reply.body.len();
-        self.settled.0.push_back(reply);
-        while (self.settled.0.len() > REPLIES_MAX || self.settled_bytes > BYTES_MAX)
-            && let Some(oldest) = self.settled.0.pop_front()
+        self.committed_bytes += reply.body.len();
+        self.committed.0.push_back(reply);
+        while (self.committed.0.len() > REPLIES_MAX || self.committed_bytes > BYTES_MAX)
+            && let Some(oldest) = self.committed.0.pop_front()
         {
-            self.settled_bytes -= oldest.body.len();
+            self.committed_bytes -= oldest.body.len();
             self.forget(&oldest);
         }
     }
@@ -163,8 +163,8 @@ impl Replies {
         }
     }
 
-    pub(super) fn settled(&self) -> Settled {
-        self.settled.clone()
+    pub(super) fn committed(&self) -> Committed {
+        self.committed.clone()
     }
 
     /// The table in a snapshot, and the objects.
@@ -176,13 +176,13 @@ impl Replies {
         let mut reader = Reader::new(rest);
         for _ in 0..reader.count(Reply::BYTES_MIN)? {
             replies.push(Some(Reply::read(&mut reader)?));
-            replies.settle();
+            replies.discard_undo();
         }
         Ok((replies, reader.rest()))
     }
 }
 
-impl Settled {
+impl Committed {
     /// Appends what stands before the objects in a snapshot.
     pub(super) fn append_to(&self, mut out: Writer) -> Writer {
         if !self.0.is_empty() {
@@ -217,7 +217,7 @@ mod tests {
                     raised,
                     body,
                 }));
-                replies.settle();
+                replies.discard_undo();
             }
             assert!(replies.repeated(0, || 0).is_none());
             assert!(replies.repeated(1, || 0).is_some());

@@ -334,10 +334,10 @@ impl<T: Served> Service for ServerObject<T> {
         self.headers.undo();
     }
 
-    fn settle(&mut self) {
-        self.context.heap_mut().settle_oldest();
-        self.replies.settle();
-        self.headers.settle();
+    fn discard_undo(&mut self) {
+        self.context.heap_mut().discard_oldest_undo();
+        self.replies.discard_undo();
+        self.headers.discard_undo();
     }
 
     fn snapshot(&self) -> Vec<u8> {
@@ -345,10 +345,10 @@ impl<T: Served> Service for ServerObject<T> {
     }
 
     fn freeze(&self) -> Frozen {
-        let settled = self.context.heap().settled();
-        let replies = self.replies.settled();
-        let header = self.headers.settled();
-        Box::new(move || settled.snapshot(replies.append_to(header.prefix())))
+        let committed = self.context.heap().committed();
+        let replies = self.replies.committed();
+        let header = self.headers.committed();
+        Box::new(move || committed.snapshot(replies.append_to(header.prefix())))
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), Damaged> {
@@ -363,15 +363,15 @@ impl<T: Served> Service for ServerObject<T> {
     }
 
     fn hash(&self) -> [u8; 32] {
-        let objects = blake3::hash(&self.context.heap().settled().objects());
-        self.replies.settled().hash_with(objects.into())
+        let objects = blake3::hash(&self.context.heap().committed().objects());
+        self.replies.committed().hash_with(objects.into())
     }
 
     fn summary(&self) -> Option<Summary> {
-        let settled = self.context.heap().settled();
-        let replies = self.replies.settled();
+        let committed = self.context.heap().committed();
+        let replies = self.replies.committed();
         Some(Box::new(move || {
-            let mut digest = settled.digest();
+            let mut digest = committed.digest();
             digest.hash = replies.hash_with(digest.hash);
             digest
         }))
@@ -381,9 +381,9 @@ impl<T: Served> Service for ServerObject<T> {
         // Through its encoding, as another replica would get it: the live state may be ahead of the
         // settled one.
         let heap = self.context.heap();
-        let settled = heap.settled();
+        let committed = heap.committed();
         let definitions = Some(heap.no_definitions());
-        match heap.restored(settled.next_id(), &settled.objects(), definitions) {
+        match heap.restored(committed.next_id(), &committed.objects(), definitions) {
             Ok(heap) => heap.describe(),
             Err(damaged) => damaged.to_string(),
         }

@@ -24,7 +24,7 @@ impl Service for Stranger {
 
     fn undo(&mut self) {}
 
-    fn settle(&mut self) {}
+    fn discard_undo(&mut self) {}
 
     fn snapshot(&self) -> Vec<u8> {
         Vec::new()

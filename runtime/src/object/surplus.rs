@@ -76,10 +76,10 @@ impl Foreign {
 impl Heap {
     /// The surplus of the settled state and of the commands after it.
     pub(super) fn surplus(&self) -> Option<Surplus> {
-        let settled = self.undo.front().map_or(usize::MAX, |undo| undo.defined);
+        let committed = self.undo.front().map_or(usize::MAX, |undo| undo.defined);
         let mut found: Vec<&Surplus> = Vec::new();
         for (class, first) in &self.skipped.classes {
-            let current = self.definitions.current(*class, settled);
+            let current = self.definitions.current(*class, committed);
             // Release 0.1.0 stored objects without a definition.
             found.extend(current.is_empty().then_some(first));
             found.extend(current.iter().filter_map(|it| match it.reading() {

@@ -55,7 +55,7 @@ pub enum Operation {
     /// Take the newest change back.
     Undo,
     /// The oldest change is final.
-    Settle,
+    DiscardUndo,
     /// Everything up to this number is settled.
     Committed(LogIndex),
     /// Become this state.
@@ -201,7 +201,7 @@ impl<S: Service + Default, P> Replica<S, P> {
             },
             Output::Apply { delta, .. } => Operation::Apply(delta),
             Output::Undo => Operation::Undo,
-            Output::Settle => Operation::Settle,
+            Output::DiscardUndo => Operation::DiscardUndo,
             Output::Committed { number } => Operation::Committed(number),
             Output::Install { state, .. } => Operation::Install(state),
             Output::TakeSnapshot { number } => Operation::TakeSnapshot(number),
@@ -246,7 +246,7 @@ impl<S: Service + Default, P> Replica<S, P> {
                 service.undo();
                 Ok(())
             }
-            Operation::Settle => {
+            Operation::DiscardUndo => {
                 service.settle();
                 Ok(())
             }

@@ -249,8 +249,8 @@ impl Host {
             return None;
         }
         let shared = self.shared();
-        let Some(entry) = shared.settled.entry(server) else {
-            return Some(if shared.settled.is_gone(server) {
+        let Some(entry) = shared.committed.entry(server) else {
+            return Some(if shared.committed.is_gone(server) {
                 ToClient::Refused {
                     request,
                     why: Refusal::Deleted,
@@ -286,7 +286,7 @@ impl Host {
     #[must_use]
     pub fn status(&mut self) -> HostStatus {
         let directory = self.directory_entry();
-        let shared = self.shared().settled.clone();
+        let shared = self.shared().committed.clone();
         let servers = [&directory]
             .into_iter()
             .chain(shared.entries().map(AsRef::as_ref))

@@ -88,7 +88,7 @@ impl Host {
     #[must_use]
     pub fn keys(&self) -> Listed {
         let shared = self.shared();
-        let members = shared.settled.members();
+        let members = shared.committed.members();
         let plain = self.peers.values().filter(|peer| peer.key.is_none());
         let invited = members.invited();
         Listed {
@@ -125,7 +125,7 @@ impl Host {
     #[must_use]
     pub fn stranger(&self, host: HostId) -> Stranger {
         let shared = self.shared();
-        let members = shared.settled.members();
+        let members = shared.committed.members();
         if members.is_as_founded() {
             let founded = self.options.me.0 < self.options.founders;
             return if founded {
@@ -243,10 +243,10 @@ impl Host {
     pub(super) fn follow_members(&mut self, now: Time, effects: &mut Vec<Effect>) -> bool {
         let joined: BTreeMap<HostId, Peer> = {
             let shared = self.shared();
-            if shared.generation == self.generation || shared.settled.members().is_as_founded() {
+            if shared.generation == self.generation || shared.committed.members().is_as_founded() {
                 return false;
             }
-            let joined = shared.settled.members().joined();
+            let joined = shared.committed.members().joined();
             let peer = |(id, member): (HostId, &Member)| {
                 let said = self.peers.get(&id).filter(|peer| peer.said);
                 let peer = said.cloned().unwrap_or_else(|| Peer::of(member));

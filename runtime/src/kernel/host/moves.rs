@@ -41,7 +41,7 @@ impl Host {
         let mut wanted: BTreeMap<ServerId, BTreeSet<ReplicaId>> = BTreeMap::new();
         {
             let shared = self.shared();
-            let moving = shared.settled.moving().chain([ServerId::DIRECTORY]);
+            let moving = shared.committed.moving().chain([ServerId::DIRECTORY]);
             for id in moving {
                 let Some(replica) = self.replicas.get(&id) else {
                     continue;
@@ -50,9 +50,9 @@ impl Host {
                     None
                 } else if id == ServerId::DIRECTORY {
                     let lost = |host| self.lost(host, now);
-                    directory_group(&shared.settled, &replica.group(), lost)
+                    directory_group(&shared.committed, &replica.group(), lost)
                 } else {
-                    changed_group(&shared.settled, id, &replica.group())
+                    changed_group(&shared.committed, id, &replica.group())
                 };
                 if let Some(group) = group {
                     wanted.insert(
@@ -81,7 +81,7 @@ impl Host {
     fn changes_to_ask_for(&self, now: Time) -> Vec<DirectoryCall> {
         let mut calls = Vec::new();
         let shared = self.shared();
-        let catalogue = &shared.settled;
+        let catalogue = &shared.committed;
         for server in catalogue.moving().filter(|server| self.leads(*server)) {
             let known = catalogue
                 .entry(server)

@@ -88,7 +88,8 @@ impl Host {
             let shared = self.shared.lock();
             let shared = shared.unwrap_or_else(std::sync::PoisonError::into_inner);
             let patience = self.options.orphan_after;
-            self.presence.orphans(&shared.settled, &here, patience, now)
+            self.presence
+                .orphans(&shared.committed, &here, patience, now)
         };
         if orphans.is_empty() || !self.leads(ServerId::DIRECTORY) {
             return Ok(());

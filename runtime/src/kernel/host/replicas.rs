@@ -16,7 +16,7 @@ impl Host {
     /// Whether the server once ran and does not any more: what is left of it may go.
     #[must_use]
     pub fn is_gone(&self, server: ServerId) -> bool {
-        self.shared().settled.is_gone(server)
+        self.shared().committed.is_gone(server)
     }
 
     /// Brings the replicas of this host in line with the settled catalogue. Gives those whose
@@ -28,7 +28,7 @@ impl Host {
             if shared.generation == self.generation {
                 return changed;
             }
-            let catalogue = &shared.settled;
+            let catalogue = &shared.committed;
             let ended: Vec<ServerId> = self
                 .replicas
                 .keys()
@@ -113,7 +113,7 @@ impl Host {
         if server == ServerId::DIRECTORY {
             return self.options.volatile;
         }
-        let entry = self.shared().settled.entry(server).cloned();
+        let entry = self.shared().committed.entry(server).cloned();
         entry.is_none_or(|entry| self.is_volatile(&entry))
     }
 
@@ -144,7 +144,7 @@ impl Host {
             let service: Box<dyn Service> = Box::new(self.directory());
             (Arc::new(self.directory_here()), service, None)
         } else {
-            let Some(entry) = self.shared().settled.entry(server).cloned() else {
+            let Some(entry) = self.shared().committed.entry(server).cloned() else {
                 effects.push(Effect::Remove(server));
                 return Ok(());
             };
@@ -197,7 +197,7 @@ impl Host {
             let first = (0..self.options.founders).map(HostId).collect();
             (first, self.peers.keys().copied().collect())
         } else {
-            let first = self.shared().settled.first_hosts(entry);
+            let first = self.shared().committed.first_hosts(entry);
             (first, entry.hosts.clone())
         }
     }

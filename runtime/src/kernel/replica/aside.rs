@@ -120,7 +120,7 @@ impl Reading {
                 Work::Install { state, .. } => self.result = self.service.restore(&state),
                 Work::Apply(delta) => self.result = self.service.apply(&delta),
                 Work::Undo => self.service.undo(),
-                Work::Settle => self.service.settle(),
+                Work::DiscardUndo => self.service.discard_undo(),
                 Work::Committed(_) => {}
                 Work::Execute { .. } | Work::TakeSnapshot(_) => {
                     unreachable!("only what is read is handed over")
@@ -136,7 +136,7 @@ fn reads(work: &Work) -> Option<(usize, Option<LogIndex>)> {
         Work::Install { number, state } => Some((state.len(), Some(*number))),
         Work::Apply(delta) => Some((delta.len(), None)),
         Work::Committed(number) => Some((0, Some(*number))),
-        Work::Undo | Work::Settle => Some((0, None)),
+        Work::Undo | Work::DiscardUndo => Some((0, None)),
         Work::Execute { .. } | Work::TakeSnapshot(_) => None,
     }
 }

@@ -26,7 +26,7 @@ pub(super) enum Work {
     Execute(Execute),
     Apply(Bytes),
     Undo,
-    Settle,
+    DiscardUndo,
     Committed(LogIndex),
     Install { number: LogIndex, state: Part },
     TakeSnapshot(LogIndex),
@@ -72,7 +72,7 @@ impl Work {
             }),
             Output::Apply { delta, .. } => Work::Apply(delta),
             Output::Undo => Work::Undo,
-            Output::Settle => Work::Settle,
+            Output::DiscardUndo => Work::DiscardUndo,
             Output::Committed { number } => Work::Committed(number),
             Output::Install { number, state } => Work::Install { number, state },
             Output::TakeSnapshot { number } => Work::TakeSnapshot(number),
@@ -129,7 +129,8 @@ impl Replica {
                 Work::TakeSnapshot(_) if self.versions.is_outdated() => {
                     inner.push_back(Inner::SnapshotSkipped);
                 }
-                Work::Apply(_) | Work::Undo | Work::Settle if self.versions.fit.is_unfit() => {}
+                Work::Apply(_) | Work::Undo | Work::DiscardUndo if self.versions.fit.is_unfit() => {
+                }
                 Work::Execute(execute) => {
                     self.execute(execute, service, around, inner);
                     continue;
@@ -139,7 +140,7 @@ impl Replica {
                     self.versions.fit.undoes(self.committed);
                     service.undo();
                 }
-                Work::Settle => service.settle(),
+                Work::DiscardUndo => service.discard_undo(),
                 Work::Committed(number) => {
                     self.committed = number.0;
                     self.tell_whether_it_may_lead(inner);

@@ -370,7 +370,7 @@ impl Executive {
                 self.step_is_committed(entry.id, out);
                 continue;
             };
-            out.push(Output::Settle);
+            out.push(Output::DiscardUndo);
             self.executor.note_committed(entry.id);
             out.push(Output::Reply {
                 id: entry.id,

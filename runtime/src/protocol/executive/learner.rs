@@ -120,7 +120,7 @@ impl Executive {
         self.stable.write_lazily(&record);
         for (_, _, delta) in command.done() {
             self.apply(command.number(), delta, out);
-            out.push(Output::Settle);
+            out.push(Output::DiscardUndo);
         }
         self.enter_committed(command, out);
     }

@@ -162,7 +162,7 @@ impl Executive {
         let number = command.number();
         for (entry, _, delta) in command.done() {
             self.apply(number, delta, out);
-            out.push(Output::Settle);
+            out.push(Output::DiscardUndo);
             self.sessions.committed(number, entry, self.config.sessions);
         }
         self.journal_committed(&command);

@@ -399,7 +399,7 @@ impl Vote {
                     out.push(Output::Undo);
                     return self.answer(id, Err(Refusal::TooLarge), out);
                 }
-                out.push(Output::Settle);
+                out.push(Output::DiscardUndo);
                 steps
                     .iter()
                     .for_each(|step| self.executed.journal.count(step));

@@ -96,7 +96,7 @@ fn a_copy_is_not_executed_and_a_request_before_its_turn_is_passed_over() {
     };
     assert_eq!((stamped.now, stamped.replica_id), (at(40), ReplicaId(1)));
     let expected = [
-        Output::Settle,
+        Output::DiscardUndo,
         Output::Reply {
             id: id(1),
             reply: [2].into(),
