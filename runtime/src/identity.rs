@@ -58,7 +58,7 @@ pub enum Standing {
     /// Its data folder is empty.
     New,
     /// It has stored which cluster is being founded, and has not voted.
-    Founding(u128),
+    Bootstrap(u128),
     /// It is a host of this cluster, and may have voted.
     Member(u128),
 }

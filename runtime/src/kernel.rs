@@ -1,12 +1,12 @@
 //! Host administration: one kernel process a host does all coordination there.
 
 pub mod backup;
+pub mod bootstrap;
 mod clocks;
 pub mod commands;
 pub mod compact;
 pub mod directory;
 pub mod driver;
-pub mod founding;
 pub mod host;
 pub mod job;
 mod link;

@@ -417,7 +417,7 @@ impl Wire for Standing {
     fn write(&self, to: &mut Writer) {
         match self {
             Self::New => to.u8(0),
-            Self::Founding(cluster) => {
+            Self::Bootstrap(cluster) => {
                 to.u8(1);
                 to.u128(*cluster);
             }
@@ -430,7 +430,7 @@ impl Wire for Standing {
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         match from.u8()? {
             0 => Ok(Self::New),
-            1 => from.u128().map(Self::Founding),
+            1 => from.u128().map(Self::Bootstrap),
             2 => from.u128().map(Self::Member),
             _ => Err(WireError::BadTag("standing")),
         }

@@ -456,12 +456,12 @@ fn catalogues() -> [Vec<u8>; 5] {
     };
     let mut catalogue = Catalogue::default();
     let _ = catalogue.apply(&change);
-    let founded = catalogue.to_bytes();
+    let bootstrapped = catalogue.to_bytes();
     let _ = catalogue.apply(&moved);
     [
         change.to_bytes(),
         moved.to_bytes(),
-        founded,
+        bootstrapped,
         catalogue.to_bytes(),
         entry(3).to_bytes(),
     ]

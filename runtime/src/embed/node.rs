@@ -33,7 +33,7 @@ pub struct HostBuilder {
     code: &'static Code,
     name: String,
     flags: BTreeMap<&'static str, OsString>,
-    founds: bool,
+    bootstraps: bool,
     invitation: Option<OsString>,
     sessions: usize,
     limits: LimitSettings,
@@ -63,7 +63,7 @@ impl HostBuilder {
             code,
             name,
             flags: BTreeMap::new(),
-            founds: false,
+            bootstraps: false,
             invitation: None,
             sessions: SESSIONS_MAX,
             limits: LimitSettings::default(),
@@ -99,7 +99,7 @@ impl HostBuilder {
     /// Founds an encrypted cluster if the data folder is empty. Say so at the first start only: a
     /// host that has lost its data would found a second cluster.
     pub fn init(mut self) -> Self {
-        self.founds = true;
+        self.bootstraps = true;
         self
     }
 
@@ -206,7 +206,7 @@ impl HostBuilder {
             .is_none();
         let command = match (
             self.flags.contains_key("peers"),
-            self.founds,
+            self.bootstraps,
             &self.invitation,
         ) {
             (true, false, None) => return KernelOptions::parse(&flags),

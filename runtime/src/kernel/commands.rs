@@ -340,7 +340,7 @@ fn first(arguments: &Arguments<'_>) -> Result<KernelOptions, String> {
     Ok(KernelOptions {
         me: HostId(0),
         peers: BTreeMap::from([(HostId(0), own)]),
-        founders: vec![name.clone()],
+        initial_hosts: vec![name.clone()],
         joins: None,
         key: Some(key),
         invitation: None,
@@ -446,7 +446,7 @@ fn host(
         invitation: tenant.invitation.clone(),
         me,
         peers,
-        founders: tenant.hosts.clone(),
+        initial_hosts: tenant.hosts.clone(),
         joins,
         announces: true,
         replace_after: arguments.replace_after()?,

@@ -80,7 +80,7 @@ pub(super) struct Driver {
     commit: OnceLock<GroupCommit>,
     folder: Option<Folder>,
     /// The cluster that was founded since this process began.
-    founded: Arc<OnceLock<u128>>,
+    bootstrapped: Arc<OnceLock<u128>>,
     /// Done when the log that all replicas share is open.
     shared_log: Once,
     /// Told when the core wants a tick earlier than the timer knows.

@@ -21,9 +21,9 @@ mod space;
 mod stopping;
 mod time;
 
+use super::bootstrap::Bootstrap;
 use super::clocks::Clocks;
 use super::directory::{HostLife, Shared};
-use super::founding::Founding;
 pub use super::machine::Configure;
 use super::membership::{Membership, ProgramId};
 use super::replica::{ClientId, Done, ForHost, Replica, Seeds, Surroundings};
@@ -56,7 +56,7 @@ pub struct HostOptions {
     /// All hosts, as far as is known without the directory.
     pub peers: BTreeMap<HostId, Peer>,
     /// How many hosts founded the cluster: they have the numbers from 0 on.
-    pub founders: u16,
+    pub initial_hosts: u16,
     /// The classes it can run.
     pub classes: &'static [ServerClass],
     /// Identifies the program that they are of.
@@ -114,7 +114,7 @@ pub struct Host {
     has_moved: bool,
     presence: Presence,
     seeds: Seeds,
-    founding: Founding,
+    bootstrap: Bootstrap,
     started: Time,
     told: Told,
     /// Servers whose only replica was here, and is lost.
@@ -133,7 +133,7 @@ impl Host {
     /// A host with what its directory left on disk.
     #[must_use]
     pub fn new(options: HostOptions, now: Time) -> Self {
-        let hosts = usize::from(options.founders);
+        let hosts = usize::from(options.initial_hosts);
         let program = code_of(options.fingerprint, options.classes);
         let fingerprint = options.fingerprint.to_owned();
         let life = (
@@ -148,7 +148,7 @@ impl Host {
         let peers = options.peers.clone();
         let membership = Membership::new(options.me, peers.keys().copied(), life, now);
         let seeds = Seeds(options.incarnation);
-        let founding = Founding::new(options.me, hosts, options.standing);
+        let bootstrap = Bootstrap::new(options.me, hosts, options.standing);
         let mut host = Self {
             record: Record::of(program, &options),
             options,
@@ -167,7 +167,7 @@ impl Host {
             has_moved: false,
             presence: Presence::default(),
             seeds,
-            founding,
+            bootstrap,
             started: now,
             told: Told::default(),
             lost: BTreeSet::new(),
@@ -180,7 +180,7 @@ impl Host {
         };
         host.show_hosts();
         host.listed = host.keys();
-        if host.founding.cluster().is_some() {
+        if host.bootstrap.cluster().is_some() {
             host.opening.insert(ServerId::DIRECTORY);
         }
         host
@@ -225,7 +225,7 @@ impl Host {
         match event {
             Event::FromPeer { from, message } => self.peer_says(from, message, now, effects),
             Event::PeerLost(host) => {
-                self.founding.lost(host);
+                self.bootstrap.lost(host);
                 if self.membership.lost(host) {
                     self.hosts_changed(now, effects)?;
                 }
@@ -279,8 +279,8 @@ impl Host {
                 kept,
             } => self.opened(server, (stored, kept), now, effects),
             Event::Hashed(hashed) => self.hashed(hashed, effects),
-            Event::Founded => {
-                self.founded(effects);
+            Event::Bootstrapped => {
+                self.bootstrapped(effects);
                 Ok(())
             }
             Event::Resolved { host, address } => self.resolved(host, address, now, effects),

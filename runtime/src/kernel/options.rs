@@ -24,7 +24,7 @@ pub struct KernelOptions {
     /// All hosts that are known, this one included.
     pub peers: BTreeMap<HostId, Peer>,
     /// The names of those that founded the cluster, in the order of their numbers.
-    pub founders: Vec<String>,
+    pub initial_hosts: Vec<String>,
     /// The cluster that it joins, if its data folder does not say that yet.
     pub joins: Option<u128>,
     /// Its key; without one it speaks plainly.
@@ -137,7 +137,7 @@ impl KernelOptions {
         let me = peers.keys().position(|peer| *peer == name).unwrap_or(0);
         let options = Self {
             me: HostId(u16::try_from(me).unwrap_or(0)),
-            founders: peers.keys().cloned().collect(),
+            initial_hosts: peers.keys().cloned().collect(),
             peers: (0..)
                 .map(HostId)
                 .zip(&peers)

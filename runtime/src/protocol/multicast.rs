@@ -176,13 +176,14 @@ impl Logical {
         let (storage, active) = (replica_id.config.storage, &replica_id.epochs.group.active);
         let is_first =
             is_blank && active.number == 1 && active.place(replica_id.me.replica_id).is_some();
-        let founds = is_first && active.members.contains(&replica_id.me);
-        if !founds {
+        let bootstraps = is_first && active.members.contains(&replica_id.me);
+        if !bootstraps {
             replica_id.me.incarnation = replica_id.random.bits();
         }
         if is_blank {
             // A first member that has written nothing has acknowledged nothing.
-            let holds = founds || (is_first && matches!(storage, Storage::Whole | Storage::Copied));
+            let holds =
+                bootstraps || (is_first && matches!(storage, Storage::Whole | Storage::Copied));
             replica_id.write(Record::Adopted(u64::from(holds)));
         }
         if storage == Storage::Lost {

@@ -88,7 +88,7 @@ impl Folder {
             None => Standing::New,
             // A copy of a folder that was not finished may be older than its host's votes.
             Some(stored)
-                if matches!(stored.standing, Standing::Founding(_))
+                if matches!(stored.standing, Standing::Bootstrap(_))
                     && stored.place != Some(place) =>
             {
                 Standing::New

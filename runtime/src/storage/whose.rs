@@ -56,7 +56,7 @@ impl Tenant {
     pub(super) fn text(&self, stored: Stored) -> String {
         let (cluster, standing) = match stored.standing {
             Standing::New => (0, "new"),
-            Standing::Founding(cluster) => (cluster, "founding"),
+            Standing::Bootstrap(cluster) => (cluster, "founding"),
             Standing::Member(cluster) => (cluster, "member"),
         };
         let place = stored.place.unwrap_or(0);
@@ -120,7 +120,7 @@ impl Tenant {
         let number_of = |name| fact(name).and_then(|text| u64::from_str_radix(text, 16).ok());
         let (place, began) = (number_of("place"), number_of("began"));
         let standing = match fact("standing")? {
-            "founding" => Standing::Founding(cluster),
+            "founding" => Standing::Bootstrap(cluster),
             "member" => Standing::Member(cluster),
             _ => return None,
         };

@@ -75,7 +75,7 @@ impl Identity {
 #[derive(Clone, Debug)]
 pub struct Introduction {
     identity: Identity,
-    founded: Arc<OnceLock<u128>>,
+    bootstrapped: Arc<OnceLock<u128>>,
     pub(super) access: Arc<Access>,
 }
 
@@ -83,10 +83,10 @@ pub struct Introduction {
 impl Introduction {
     /// As this identity, but of the cluster that was founded since, once one was.
     #[must_use]
-    pub fn new(identity: Identity, founded: Arc<OnceLock<u128>>, access: Arc<Access>) -> Self {
+    pub fn new(identity: Identity, bootstrapped: Arc<OnceLock<u128>>, access: Arc<Access>) -> Self {
         Self {
             identity,
-            founded,
+            bootstrapped,
             access,
         }
     }
@@ -94,7 +94,7 @@ impl Introduction {
     /// What is to be said now.
     pub(super) fn now(&self) -> Identity {
         let mut identity = self.identity.clone();
-        if let Some(cluster) = self.founded.get() {
+        if let Some(cluster) = self.bootstrapped.get() {
             identity.cluster = *cluster;
         }
         identity
@@ -231,8 +231,8 @@ pub(super) fn admit(own: &Identity, peer: &Identity) -> Result<(), Closed> {
             )));
         }
         // Those of a cluster that exists know from its directory who the hosts are.
-        let is_founded = own.cluster != 0 && own.cluster == peer.cluster;
-        if !is_founded && own.hosts != peer.hosts {
+        let is_bootstrapped = own.cluster != 0 && own.cluster == peer.cluster;
+        if !is_bootstrapped && own.hosts != peer.hosts {
             return Err(Closed::Refused(format!(
                 "hosts {there} and {here} were started with other names in --peers"
             )));

@@ -144,13 +144,13 @@ fn write(
     };
     save(
         ServerId::DIRECTORY,
-        directory.founds(ReplicaId(host.0), generation),
+        directory.bootstraps(ReplicaId(host.0), generation),
     )
     .map_err(Failed::new)?;
     for entry in catalogue.entries() {
         let parts = match entry.group {
-            Some(_) => read(whole, entry.id, Snapshot::read)?.founds(generation),
-            None => read(whole, entry.id, Backup::read)?.founds(ReplicaId(host.0), generation),
+            Some(_) => read(whole, entry.id, Snapshot::read)?.bootstraps(generation),
+            None => read(whole, entry.id, Backup::read)?.bootstraps(ReplicaId(host.0), generation),
         };
         save(entry.id, parts).map_err(Failed::new)?;
     }

@@ -292,7 +292,7 @@ impl Wire for Catalogue {
         to.u64(self.next);
         to.sequence(self.entries.values(), |to, entry| entry.write(to));
         // The first release ends here.
-        if !self.members.is_as_founded() || !self.moves.is_empty() {
+        if !self.members.has_initial_members() || !self.moves.is_empty() {
             to.sequence(&self.moves, |to, (id, moves)| {
                 id.write(to);
                 moves.write(to);

@@ -71,7 +71,7 @@ pub struct Coming {
 impl Members {
     /// Whether the hosts are those that founded the cluster.
     #[must_use]
-    pub fn is_as_founded(&self) -> bool {
+    pub fn has_initial_members(&self) -> bool {
         self.hosts.is_empty()
     }
 
@@ -140,7 +140,7 @@ fn check_name(name: &str, members: &Members) -> Result<(), DirectoryReply> {
 impl Directory {
     /// The hosts as they are, also if that was not written down yet.
     fn members(&self) -> Members {
-        if !self.live.members().is_as_founded() {
+        if !self.live.members().has_initial_members() {
             return self.live.members().clone();
         }
         let hosts = self.shared().hosts.clone();
@@ -272,7 +272,7 @@ impl Directory {
             );
         };
         let is_same = member.address == address && (key.is_none() || member.key == key);
-        if self.live.members().is_as_founded() && is_same {
+        if self.live.members().has_initial_members() && is_same {
             // Nothing is to be written down as long as nothing has changed.
             return Ok((DirectoryReply::Done, Members::default()));
         }
@@ -558,7 +558,7 @@ mod tests {
             let all: Vec<_> = catalogue.entries().map(replicas).collect();
             assert_eq!(all, [(vec![HostId(0)], 3), (vec![HostId(0)], 1)]);
             assert_eq!(catalogue.next(), before.next());
-            assert!(catalogue.members().is_as_founded());
+            assert!(catalogue.members().has_initial_members());
         }
     }
 

@@ -224,9 +224,9 @@ impl Driver {
             folder.store(standing)?;
             if let Standing::Member(cluster) = standing {
                 // Once: a member belongs to its cluster for ever.
-                let _ = driver.founded.set(cluster);
+                let _ = driver.bootstrapped.set(cluster);
             }
-            driver.dispatch(|host, now, effects| host.handle(Event::Founded, now, effects));
+            driver.dispatch(|host, now, effects| host.handle(Event::Bootstrapped, now, effects));
             Ok(())
         });
     }

@@ -141,14 +141,14 @@ pub(super) struct Running {
 /// How a host introduces itself.
 fn identity(program: &Program, options: &KernelOptions, standing: Standing) -> Identity {
     let names: Vec<&[u8]> = options
-        .founders
+        .initial_hosts
         .iter()
         .flat_map(|name| [name.as_bytes(), &[0]])
         .collect();
     Identity {
         cluster: match standing {
             Standing::Member(cluster) => cluster,
-            Standing::New | Standing::Founding(_) => 0,
+            Standing::New | Standing::Bootstrap(_) => 0,
         },
         program: program.name.to_owned(),
         number: options.me.0,
@@ -192,12 +192,12 @@ fn start(
     (ending, limits): (Arc<Ending>, CallLimits),
 ) -> Result<Running, StartError> {
     let tcp = Tcp::new(runtime.handle().clone());
-    let founded = Arc::default();
+    let bootstrapped = Arc::default();
     let access = Access::new(options.key.clone(), listed(options), None);
     let access = Arc::new(access);
     let identity = Introduction::new(
         identity(program, options, standing),
-        Arc::clone(&founded),
+        Arc::clone(&bootstrapped),
         Arc::clone(&access),
     );
     let late = Arc::new(Late::default());
@@ -218,7 +218,7 @@ fn start(
     if let Some(own) = peers.get_mut(&options.me) {
         own.said = options.announces;
     }
-    let data = (folder, standing, founded);
+    let data = (folder, standing, bootstrapped);
     let carriers = Carriers::new(listening.address()).map_err(StartError::Setting)?;
     let network = (&peers, access, carriers);
     let driver = driver(program, options, network, data, runtime, (ending, limits))?;
@@ -260,7 +260,7 @@ fn host(
         HostOptions {
             me: options.me,
             peers: peers.clone(),
-            founders: u16::try_from(options.founders.len()).unwrap_or(u16::MAX),
+            initial_hosts: u16::try_from(options.initial_hosts.len()).unwrap_or(u16::MAX),
             replace_after: options.replace_after,
             classes: program.classes,
             fingerprint: program.fingerprint,
@@ -293,7 +293,7 @@ fn driver(
     program: &'static Program,
     options: &KernelOptions,
     (peers, access, carriers): (&BTreeMap<HostId, Peer>, Arc<Access>, Carriers),
-    (folder, standing, founded): (Option<Folder>, Standing, Arc<OnceLock<u128>>),
+    (folder, standing, bootstrapped): (Option<Folder>, Standing, Arc<OnceLock<u128>>),
     runtime: &Runtime,
     (ending, limits): (Arc<Ending>, CallLimits),
 ) -> Result<Arc<Driver>, StartError> {
@@ -320,7 +320,7 @@ fn driver(
         },
         ending,
         folder,
-        founded,
+        bootstrapped,
         commit: OnceLock::new(),
         shared_log: Once::new(),
         timer: Condvar::new(),
@@ -427,7 +427,7 @@ pub(in crate::kernel) fn tenant(
         host: options.name.clone(),
         number: options.me.0,
         listen: options.listen.clone(),
-        hosts: options.founders.clone(),
+        hosts: options.initial_hosts.clone(),
         known: known(&options.peers),
         key: options.key.clone(),
         // A host that ends before it has joined goes on with it.
@@ -442,7 +442,7 @@ pub(in crate::kernel) fn tenant(
 fn first_format(program: &Program, options: &KernelOptions) -> u128 {
     let mut hasher = blake3::Hasher::new();
     hasher.update(program.name.as_bytes());
-    for name in &options.founders {
+    for name in &options.initial_hosts {
         hasher.update(&[0]);
         hasher.update(name.as_bytes());
     }

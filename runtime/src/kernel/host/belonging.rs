@@ -23,7 +23,7 @@ impl Host {
     /// The cluster that this host belongs to; 0 if it belongs to none yet.
     #[must_use]
     pub fn cluster(&self) -> u128 {
-        self.founding.cluster().unwrap_or(0)
+        self.bootstrap.cluster().unwrap_or(0)
     }
 
     /// What stands before each message to another host.
@@ -44,7 +44,7 @@ impl Host {
     /// Another host says what it has stored.
     pub(super) fn peer_stands(&mut self, from: HostId, standing: Standing) {
         self.told.name_taken = false;
-        self.founding.heard(from, standing);
+        self.bootstrap.heard(from, standing);
     }
 
     /// Another host hears a process that has this host's name.
@@ -61,19 +61,20 @@ impl Host {
     /// Stores what is to be stored next, and says why this host takes no part, if it does not.
     pub(super) fn belong(&mut self, effects: &mut Vec<Effect>) {
         let new = self.options.new_cluster;
-        if let Some(standing) = self.founding.store(|| new) {
+        if let Some(standing) = self.bootstrap.store(|| new) {
             effects.push(Effect::Found(standing));
         }
-        if self.founding.excluded().is_some() && !std::mem::replace(&mut self.told.excluded, true) {
+        if self.bootstrap.excluded().is_some() && !std::mem::replace(&mut self.told.excluded, true)
+        {
             let why = self.absence().unwrap_or_default();
             effects.push(Effect::Note(why));
         }
     }
 
     /// What was to be stored is durable; a new member starts its replica of the directory.
-    pub(super) fn founded(&mut self, effects: &mut Vec<Effect>) {
-        self.founding.stored();
-        if self.founding.cluster().is_some() {
+    pub(super) fn bootstrapped(&mut self, effects: &mut Vec<Effect>) {
+        self.bootstrap.stored();
+        if self.bootstrap.cluster().is_some() {
             self.opening.insert(ServerId::DIRECTORY);
             effects.push(Effect::Open(ServerId::DIRECTORY));
         }
@@ -82,7 +83,7 @@ impl Host {
     /// Says for whom a new cluster waits, if that takes long.
     pub(super) fn note_waiting(&mut self, now: Time, effects: &mut Vec<Effect>) {
         let waits = !self.told.waits && now.since(self.started) > PATIENCE;
-        if waits && !self.founding.missing().is_empty() {
+        if waits && !self.bootstrap.missing().is_empty() {
             self.told.waits = true;
             effects.push(Effect::Note(self.absence().unwrap_or_default()));
         }
@@ -97,7 +98,7 @@ impl Host {
                     .to_owned(),
             );
         }
-        if let Some(excluded) = self.founding.excluded() {
+        if let Some(excluded) = self.bootstrap.excluded() {
             let name = self.name_of(self.options.me);
             return Some(format!(
                 "takes no part: {excluded}. Put the folder back and start this host again. If it is \
@@ -108,10 +109,10 @@ impl Host {
         if let Some(why) = self.isolation() {
             return Some(why);
         }
-        if self.founding.cluster().is_some() {
+        if self.bootstrap.cluster().is_some() {
             return None;
         }
-        let missing = self.founding.missing();
+        let missing = self.bootstrap.missing();
         let names: Vec<&str> = missing.iter().map(|host| self.name_of(*host)).collect();
         Some(if names.is_empty() {
             "begins a new cluster".to_owned()
@@ -137,7 +138,7 @@ impl Host {
         ToPeer::Heartbeat {
             incarnation,
             owners,
-            standing: self.founding.standing(),
+            standing: self.bootstrap.standing(),
             program: self.options.fingerprint.to_owned(),
             code: self.program,
             clock: self.clocks.system_time(self.seen.now),

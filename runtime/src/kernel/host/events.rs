@@ -86,7 +86,7 @@ pub enum Event<'a> {
         kept: Kept,
     },
     /// What [`Effect::Found`] asked for is durable.
-    Founded,
+    Bootstrapped,
     /// The name of a host's address stands for this one now.
     Resolved {
         /// Which host.
@@ -182,7 +182,7 @@ pub enum Effect {
         /// Whether it does.
         again: bool,
     },
-    /// Make durable how far this host has come in belonging to a cluster; then [`Event::Founded`].
+    /// Make durable how far this host has come in belonging to a cluster; then [`Event::Bootstrapped`].
     Found(Standing),
     /// Make durable that the program with this id has run on this data.
     RecordProgram(u64),

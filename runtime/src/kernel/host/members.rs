@@ -97,7 +97,7 @@ impl Host {
             invited: invited
                 .map(|(host, Admission { digest, until })| (digest, Invited { host, until }))
                 .collect(),
-            open: if members.is_as_founded() {
+            open: if members.has_initial_members() {
                 plain.clone().next().is_some()
             } else {
                 members.is_open()
@@ -126,9 +126,9 @@ impl Host {
     pub fn stranger(&self, host: HostId) -> Stranger {
         let shared = self.shared();
         let members = shared.committed.members();
-        if members.is_as_founded() {
-            let founded = self.options.me.0 < self.options.founders;
-            return if founded {
+        if members.has_initial_members() {
+            let bootstrapped = self.options.me.0 < self.options.initial_hosts;
+            return if bootstrapped {
                 Stranger::Other
             } else {
                 Stranger::New
@@ -179,7 +179,7 @@ impl Host {
     pub(super) fn directory_hosts(&self) -> Vec<HostId> {
         match self.replicas.get(&ServerId::DIRECTORY) {
             Some(replica) => replica.group(),
-            None => (0..self.options.founders).map(HostId).collect(),
+            None => (0..self.options.initial_hosts).map(HostId).collect(),
         }
     }
 
@@ -243,7 +243,9 @@ impl Host {
     pub(super) fn follow_members(&mut self, now: Time, effects: &mut Vec<Effect>) -> bool {
         let joined: BTreeMap<HostId, Peer> = {
             let shared = self.shared();
-            if shared.generation == self.generation || shared.committed.members().is_as_founded() {
+            if shared.generation == self.generation
+                || shared.committed.members().has_initial_members()
+            {
                 return false;
             }
             let joined = shared.committed.members().joined();

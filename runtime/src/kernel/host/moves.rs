@@ -232,7 +232,7 @@ fn directory_group(
     lost: impl Fn(HostId) -> (bool, bool),
 ) -> Option<Vec<HostId>> {
     let members = catalogue.members();
-    if members.is_as_founded() {
+    if members.has_initial_members() {
         return None;
     }
     let hosts = members.joined().filter(|(_, member)| !member.leaves);
@@ -252,8 +252,8 @@ mod tests {
 
     #[test]
     fn an_odd_number_of_hosts_votes_on_the_directory() {
-        let founded = Catalogue::default();
+        let bootstrapped = Catalogue::default();
         let heard = |_| (false, false);
-        assert_eq!(directory_group(&founded, &[HostId(0)], heard), None);
+        assert_eq!(directory_group(&bootstrapped, &[HostId(0)], heard), None);
     }
 }

@@ -194,7 +194,7 @@ impl Host {
     /// The hosts with which a server's group was made, and those that know it now.
     fn group_at_first(&self, entry: &Entry) -> (Vec<HostId>, Vec<HostId>) {
         if entry.id == ServerId::DIRECTORY {
-            let first = (0..self.options.founders).map(HostId).collect();
+            let first = (0..self.options.initial_hosts).map(HostId).collect();
             (first, self.peers.keys().copied().collect())
         } else {
             let first = self.shared().committed.first_hosts(entry);

@@ -51,7 +51,7 @@ impl Backup {
     /// The initial stable storage for the first replica of a group restored from this backup. The
     /// group refuses the old sessions; `generation` is the next one of the backup's directory.
     #[must_use]
-    pub fn founds(mut self, replica_id: ReplicaId, generation: u64) -> Vec<Part> {
+    pub fn bootstraps(mut self, replica_id: ReplicaId, generation: u64) -> Vec<Part> {
         let shared = &mut self.0;
         shared.sessions.end_all(generation);
         shared.journal.begin_session();
@@ -113,7 +113,7 @@ mod tests {
         let now = Time::from_nanos(1 << 60);
         let backup = backup.with_state(b"another".to_vec().into());
         let recovered = Recovered {
-            snapshot: Some(backup.founds(ReplicaId(0), 1).concat().into()),
+            snapshot: Some(backup.bootstraps(ReplicaId(0), 1).concat().into()),
             records: Vec::new(),
         };
         let alone = Configuration::new(vec![ReplicaId(0)]).unwrap();

@@ -66,7 +66,7 @@ impl Snapshot {
     /// The initial stable storage for the one member of a group restored from this. The group
     /// refuses the old sessions; `generation` is the next one of the backup's directory.
     #[must_use]
-    pub fn founds(mut self, generation: u64) -> Vec<Part> {
+    pub fn bootstraps(mut self, generation: u64) -> Vec<Part> {
         self.executed.sessions.end_all(generation);
         self.executed.journal.begin_session();
         self.parts(&(vec![Record::Adopted(1)], LogIndex(0)))

@@ -110,7 +110,7 @@ impl SimulatedHost {
                     (HostId(host), Peer::new(&name, &at.to_string()))
                 })
                 .collect(),
-            founders: hosts,
+            initial_hosts: hosts,
             replace_after: Duration::MAX,
             classes: program.classes,
             fingerprint: program.fingerprint,

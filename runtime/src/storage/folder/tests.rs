@@ -65,7 +65,7 @@ fn a_folder_says_how_far_its_host_has_come_and_whose_it_is() {
     let folder = tempfile::tempdir().unwrap();
     let (host, standing) = open(folder.path(), "a").unwrap();
     assert_eq!(standing, Standing::New);
-    for standing in [Standing::Founding(5), Standing::Member(CLUSTER)] {
+    for standing in [Standing::Bootstrap(5), Standing::Member(CLUSTER)] {
         host.store(standing).unwrap();
     }
     drop(host);
@@ -200,13 +200,13 @@ fn a_copy_of_a_folder_is_known_as_one_until_the_replica_votes() {
         fs::write(copied.join("again"), "").unwrap();
     }
     // One that was copied while its cluster was founded may have voted since.
-    let founding = folder.path().join("founding");
-    let (host, _) = open(&founding, "a").unwrap();
-    host.store(Standing::Founding(5)).unwrap();
+    let bootstrap = folder.path().join("founding");
+    let (host, _) = open(&bootstrap, "a").unwrap();
+    host.store(Standing::Bootstrap(5)).unwrap();
     drop(host);
     let copied = folder.path().join("copied");
-    copy(&founding, &copied);
-    assert_eq!(open(&founding, "a").unwrap().1, Standing::Founding(5));
+    copy(&bootstrap, &copied);
+    assert_eq!(open(&bootstrap, "a").unwrap().1, Standing::Bootstrap(5));
     assert_eq!(open(&copied, "a").unwrap().1, Standing::New);
 }
 

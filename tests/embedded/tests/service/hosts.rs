@@ -74,7 +74,7 @@ async fn hosts_stop_and_start_in_turn_and_no_call_fails() {
 }
 
 #[tokio::test]
-async fn hosts_with_keys_are_founded_joined_and_started_again() {
+async fn hosts_with_keys_are_bootstrapped_joined_and_started_again() {
     let (at, data) = (addresses(2), tempfile::tempdir().unwrap());
     let host = |name: &str| {
         bank::host(name)

@@ -60,7 +60,7 @@ impl Wire for Members {
             programs: programs.into_iter().collect(),
             open: from.bool()?,
         };
-        if members.is_as_founded() && members != Self::default() {
+        if members.has_initial_members() && members != Self::default() {
             return Err(WireError::BadValue("list of hosts"));
         }
         Ok(members)

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use cmsl_runtime::identity::{HostId, Standing};
-use cmsl_runtime::kernel::founding::Founding;
+use cmsl_runtime::kernel::bootstrap::Bootstrap;
 use cmsl_runtime::protocol::executive::Random;
 
 /// Steps with faults, and then without.
@@ -16,7 +16,7 @@ struct Host {
     disk: Standing,
     /// The clusters that it was a member of with a folder that it lost.
     forgotten: BTreeSet<u128>,
-    running: Option<Founding>,
+    running: Option<Bootstrap>,
     /// What is on its way to the disk.
     storing: Option<Standing>,
 }
@@ -112,7 +112,7 @@ impl World {
         let (at, count) = (self.any(), self.hosts.len());
         let host = &mut self.hosts[at];
         let Some(running) = &mut host.running else {
-            host.running = Some(Founding::new(HostId(at as u16), count, host.disk));
+            host.running = Some(Bootstrap::new(HostId(at as u16), count, host.disk));
             return;
         };
         match self.random.below(4) {
@@ -156,13 +156,13 @@ impl World {
 fn cluster(host: &Host) -> Option<u128> {
     match host.disk {
         Standing::Member(cluster) => Some(cluster),
-        Standing::New | Standing::Founding(_) => None,
+        Standing::New | Standing::Bootstrap(_) => None,
     }
 }
 
 #[test]
 fn hosts_found_one_cluster_whatever_fails_meanwhile() {
-    let (mut founded, mut excluded) = (0, 0);
+    let (mut bootstrapped, mut excluded) = (0, 0);
     for seed in 0..3_000 {
         let mut world = World::new(seed);
         for step in 0..FAULTY + HEALTHY * world.hosts.len() as u64 {
@@ -177,7 +177,7 @@ fn hosts_found_one_cluster_whatever_fails_meanwhile() {
         for host in &world.hosts {
             let running = host.running.as_ref().unwrap();
             let is_out = running.excluded().is_some();
-            founded += u32::from(cluster(host).is_some());
+            bootstrapped += u32::from(cluster(host).is_some());
             excluded += u32::from(is_out);
             assert!(
                 is_out || cluster(host).is_some(),
@@ -186,5 +186,8 @@ fn hosts_found_one_cluster_whatever_fails_meanwhile() {
             assert!(world.is_damaged || !is_out, "seed {seed}: nothing was lost");
         }
     }
-    assert!(founded > 5_000 && excluded > 100, "{founded} {excluded}");
+    assert!(
+        bootstrapped > 5_000 && excluded > 100,
+        "{bootstrapped} {excluded}"
+    );
 }

@@ -16,7 +16,7 @@ const FIRST: HostId = HostId(0);
 
 /// One host's part in it.
 #[derive(Clone, Debug)]
-pub struct Founding {
+pub struct Bootstrap {
     me: HostId,
     hosts: usize,
     standing: Standing,
@@ -50,7 +50,7 @@ impl fmt::Display for Excluded {
     }
 }
 
-impl Founding {
+impl Bootstrap {
     /// A host among so many, with what its data folder says.
     #[must_use]
     pub fn new(me: HostId, hosts: usize, standing: Standing) -> Self {
@@ -75,7 +75,7 @@ impl Founding {
     pub fn cluster(&self) -> Option<u128> {
         match self.standing {
             Standing::Member(cluster) => Some(cluster),
-            Standing::New | Standing::Founding(_) => None,
+            Standing::New | Standing::Bootstrap(_) => None,
         }
     }
 
@@ -108,7 +108,7 @@ impl Founding {
         self.heard.remove(&host);
     }
 
-    /// What this host is to store now, if anything; then [`Founding::stored`]. `generate` gives the
+    /// What this host is to store now, if anything; then [`Bootstrap::stored`]. `generate` gives the
     /// number of a new cluster.
     pub fn store(&mut self, generate: impl FnOnce() -> u128) -> Option<Standing> {
         if self.storing.is_some() || self.excluded.is_some() {
@@ -135,33 +135,33 @@ impl Founding {
         }
         let member = self.heard.values().find_map(|standing| match standing {
             Standing::Member(cluster) => Some(*cluster),
-            Standing::New | Standing::Founding(_) => None,
+            Standing::New | Standing::Bootstrap(_) => None,
         });
         if let Some(cluster) = member {
-            if self.standing == Standing::Founding(cluster) {
+            if self.standing == Standing::Bootstrap(cluster) {
                 return Some(Standing::Member(cluster));
             }
             self.excluded = Some(match self.standing {
                 Standing::New => Excluded::LostData,
-                Standing::Founding(_) | Standing::Member(_) => Excluded::OtherCluster,
+                Standing::Bootstrap(_) | Standing::Member(_) => Excluded::OtherCluster,
             });
             return None;
         }
         if self.me != FIRST {
             let first = *self.heard.get(&FIRST)?;
-            let follows = matches!(first, Standing::Founding(_)) && first != self.standing;
+            let follows = matches!(first, Standing::Bootstrap(_)) && first != self.standing;
             return follows.then_some(first);
         }
         if self.heard.len() + 1 < self.hosts {
             return None;
         }
         match self.standing {
-            Standing::Founding(cluster) => {
+            Standing::Bootstrap(cluster) => {
                 let agreed = self.heard.values().all(|other| *other == self.standing);
                 agreed.then_some(Standing::Member(cluster))
             }
             // 0 stands for no cluster.
-            Standing::New | Standing::Member(_) => Some(Standing::Founding(generate().max(1))),
+            Standing::New | Standing::Member(_) => Some(Standing::Bootstrap(generate().max(1))),
         }
     }
 }
