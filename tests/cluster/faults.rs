@@ -99,7 +99,7 @@ fn a_minority_answers_nothing_and_a_quorum_goes_on() {
 }
 
 #[test]
-fn a_volatile_server_ends_with_the_life_of_its_host() {
+fn a_volatile_server_ends_with_the_incarnation_of_its_host() {
     let mut cluster = Cluster::start(1);
     let mut client = cluster.client();
     let mut spec = ledger(1);

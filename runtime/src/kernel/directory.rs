@@ -29,7 +29,7 @@ pub const SERVERS_PER_CREATION_MAX: u32 = 4096;
 #[derive(Debug, Default)]
 pub struct Shared {
     /// For the directory: which hosts are heard, and in which life.
-    pub hosts: Vec<HostLife>,
+    pub hosts: Vec<HostIncarnation>,
     /// For the kernel: the settled catalogue.
     pub committed: Catalogue,
     /// Grows whenever `committed` changes.
@@ -38,7 +38,7 @@ pub struct Shared {
 
 /// A host and the life it is in.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HostLife {
+pub struct HostIncarnation {
     /// Which host.
     pub id: HostId,
     /// Its name.
@@ -250,13 +250,13 @@ fn entry(
     spec: &ServerSpec,
     owner: Option<u128>,
     set: Vec<HostId>,
-    hosts: &[HostLife],
+    hosts: &[HostIncarnation],
 ) -> Arc<Entry> {
     let is_logical = spec.protocol == Replication::Logical;
     let incarnations: Vec<u64> = set
         .iter()
         .map(|id| hosts.iter().find(|host| host.id == *id))
-        .map(|life| life.map_or(0, |life| life.incarnation))
+        .map(|incarnation| incarnation.map_or(0, |incarnation| incarnation.incarnation))
         .collect();
     Arc::new(Entry {
         id,
@@ -372,7 +372,7 @@ mod tests {
 
     /// Where servers are placed among hosts that are heard or not, in these incarnations.
     fn placed(spec: ServerSpec, hosts: &[(bool, u64)]) -> Result<Vec<Vec<u16>>, DirectoryReply> {
-        let host = |(&(alive, incarnation), id)| HostLife {
+        let host = |(&(alive, incarnation), id)| HostIncarnation {
             id: HostId(id),
             name: String::new(),
             address: String::new(),

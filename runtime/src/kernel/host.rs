@@ -23,7 +23,7 @@ mod time;
 
 use super::bootstrap::Bootstrap;
 use super::clocks::Clocks;
-use super::directory::{HostLife, Shared};
+use super::directory::{HostIncarnation, Shared};
 pub use super::machine::Configure;
 use super::membership::{Membership, ProgramId};
 use super::replica::{ClientId, Done, ForHost, Replica, Seeds, Surroundings};
@@ -136,7 +136,7 @@ impl Host {
         let hosts = usize::from(options.initial_hosts);
         let program = code_of(options.fingerprint, options.classes);
         let fingerprint = options.fingerprint.to_owned();
-        let life = (
+        let incarnation = (
             options.incarnation,
             ProgramId {
                 fingerprint,
@@ -146,7 +146,7 @@ impl Host {
         let mut clocks = Clocks::default();
         clocks.tick(options.peers.len(), Duration::ZERO, now);
         let peers = options.peers.clone();
-        let membership = Membership::new(options.me, peers.keys().copied(), life, now);
+        let membership = Membership::new(options.me, peers.keys().copied(), incarnation, now);
         let seeds = Seeds(options.incarnation);
         let bootstrap = Bootstrap::new(options.me, hosts, options.standing);
         let mut host = Self {
@@ -358,7 +358,7 @@ impl Host {
                     .into_iter()
                     .for_each(|session| self.presence.seen(session, now));
                 let program = ProgramId { fingerprint, code };
-                changed |= self.membership.lives(from, incarnation, program);
+                changed |= self.membership.incarnations(from, incarnation, program);
             }
             ToPeer::Group { server, message } => {
                 let input = Input::Message {
@@ -450,7 +450,7 @@ impl Host {
     fn show_hosts(&mut self) {
         let hosts = self
             .host_ids()
-            .map(|id| HostLife {
+            .map(|id| HostIncarnation {
                 id,
                 name: self.peer_text(id, |peer| &peer.name),
                 address: self.peer_text(id, |peer| &peer.at),

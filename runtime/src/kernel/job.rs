@@ -31,7 +31,7 @@ const METHODS_MAX: usize = 4096;
 /// A method about to run.
 pub struct Job {
     pub(super) server: ServerId,
-    pub(super) life: Life,
+    pub(super) incarnation: Incarnation,
     pub(super) priority: i32,
     pub(super) ticket: Ticket,
     pub(super) call: Bytes,
@@ -82,9 +82,9 @@ const NEVER: u8 = 2;
 /// Tells a replica from the one that this host had of the same server before, and whose work may
 /// still be under way.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Life(Arc<()>);
+pub(super) struct Incarnation(Arc<()>);
 
-impl PartialEq for Life {
+impl PartialEq for Incarnation {
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
@@ -93,7 +93,7 @@ impl PartialEq for Life {
 /// A method that ran.
 pub struct Finished {
     pub(super) server: ServerId,
-    pub(super) life: Life,
+    pub(super) incarnation: Incarnation,
     pub(super) ticket: Ticket,
     pub(super) method: u64,
     pub(super) service: Box<dyn Service>,
@@ -158,7 +158,7 @@ impl Job {
         };
         Finished {
             server: self.server,
-            life: self.life,
+            incarnation: self.incarnation,
             ticket: self.ticket,
             method,
             service: self.service,
@@ -173,7 +173,7 @@ impl Job {
         let _ = self.service.apply(&[]);
         Finished {
             server: self.server,
-            life: self.life,
+            incarnation: self.incarnation,
             ticket: self.ticket,
             method: SETTLE,
             service: self.service,

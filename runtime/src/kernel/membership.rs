@@ -155,7 +155,7 @@ impl Membership {
     }
 
     /// That host says in which life it is, and which program it runs; whether that is news.
-    pub fn lives(&mut self, host: HostId, incarnation: u64, program: ProgramId) -> bool {
+    pub fn incarnations(&mut self, host: HostId, incarnation: u64, program: ProgramId) -> bool {
         let Some(peer) = self.peers.get_mut(&host) else {
             return false;
         };
@@ -308,13 +308,13 @@ mod tests {
         let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
         let other = HostId(1);
         membership.heard(other, at(0));
-        membership.lives(other, 7, program(0));
+        membership.incarnations(other, 7, program(0));
         membership.heard(other, at(1));
         membership.lost(other);
         assert_eq!(membership.incarnation(other), 7);
         membership.heard(other, at(2));
         assert_eq!(membership.incarnation(other), 0);
-        assert!(membership.lives(other, 7, program(0)));
+        assert!(membership.incarnations(other, 7, program(0)));
     }
 
     #[test]
@@ -323,7 +323,7 @@ mod tests {
         let mut membership = Membership::new(HostId(0), hosts, (1, program(2)), at(0));
         assert_eq!(membership.share(&hosts), Share::Undecided);
         let mut hears = |host, code| {
-            membership.lives(HostId(host), 1, program(code));
+            membership.incarnations(HostId(host), 1, program(code));
             membership.share(&hosts)
         };
         assert_eq!(hears(1, 1), Share::Undecided);

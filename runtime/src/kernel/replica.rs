@@ -35,7 +35,7 @@ use work::Work;
 use super::clocks::Clocks;
 use super::directory::Entry;
 use super::host::Effect;
-use super::job::{Finished, Life, Outcome, Quickness, StepGate};
+use super::job::{Finished, Incarnation, Outcome, Quickness, StepGate};
 use super::tally::Tally;
 use crate::call::{Call, FirstCalls, is_read_only};
 use crate::client::Connector;
@@ -107,7 +107,7 @@ enum Inner {
 pub struct Replica {
     /// What the directory says of it.
     pub(super) entry: Arc<Entry>,
-    life: Life,
+    incarnation: Incarnation,
     machine: Box<dyn Protocol>,
     /// Absent while a method runs.
     service: Option<Box<dyn Service>>,
@@ -184,7 +184,7 @@ impl Replica {
     ) -> Self {
         Self {
             entry,
-            life: Life::default(),
+            incarnation: Incarnation::default(),
             machine,
             service: Some(service),
             work: VecDeque::new(),
@@ -333,7 +333,7 @@ impl Replica {
         took: std::time::Duration,
         around: &mut Surroundings<'_>,
     ) -> Result<(), String> {
-        if finished.life != self.life {
+        if finished.incarnation != self.incarnation {
             around.effects.push(Aside::drop(self.entry.id, finished));
             return Ok(());
         }

@@ -293,7 +293,11 @@ impl Play {
     fn perform(&mut self, event: Event) -> Result<(), String> {
         match event {
             Event::Resume { actor, wait } => self.resume(actor, wait),
-            Event::Kernel { host, life, what } => return self.kernel(host, life, what),
+            Event::Kernel {
+                host,
+                incarnation,
+                what,
+            } => return self.kernel(host, incarnation, what),
             Event::Join { pair } => self.join(pair),
             Event::Dial { ends, link } => self.dial(ends, link),
             Event::Client {
@@ -335,10 +339,14 @@ impl Play {
         (until > now).then_some(until)
     }
 
-    fn kernel(&mut self, at: HostId, life: u64, what: ForKernel) -> Result<(), String> {
+    fn kernel(&mut self, at: HostId, incarnation: u64, what: ForKernel) -> Result<(), String> {
         if let Some(until) = self.pause_of(at) {
             let host = at;
-            let event = Event::Kernel { host, life, what };
+            let event = Event::Kernel {
+                host,
+                incarnation,
+                what,
+            };
             self.shared.inner().at(until, event);
             return Ok(());
         }
@@ -347,7 +355,7 @@ impl Play {
             return Ok(());
         };
         // What came over the network belongs to a connection instead.
-        if host.core.is_none() || (life != 0 && life != host.life) {
+        if host.core.is_none() || (incarnation != 0 && incarnation != host.incarnation) {
             let mut inner = shared.inner();
             let now = inner.now;
             inner.record.lost(what.sent(), now);
@@ -419,13 +427,17 @@ impl Play {
             inner.dial_again(ends, link);
             return;
         }
-        let life = host.life;
+        let incarnation = host.incarnation;
         host.clients.insert(client, (ends, link));
         if let Some(known) = inner.link(ends, link) {
-            known.connection = Some((client, life));
+            known.connection = Some((client, incarnation));
         }
         inner.tell_client(ends, link, LinkEvent::Up);
-        inner.for_kernel(now, (to, life), ForKernel::ClientJoined { client, session });
+        inner.for_kernel(
+            now,
+            (to, incarnation),
+            ForKernel::ClientJoined { client, session },
+        );
     }
 
     fn client(

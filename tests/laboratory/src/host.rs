@@ -20,7 +20,7 @@ pub struct Host {
     /// The device with its service and its disk.
     pub replica: Replica<Bank>,
     /// Counts the restarts, so that events for an earlier life are dropped.
-    pub life: u64,
+    pub incarnation: u64,
     /// The service is in a slow execution until then.
     busy_until: Time,
     /// The method that is in the middle of calling another server.
@@ -55,7 +55,7 @@ impl Host {
     pub fn new(offset: Duration) -> Host {
         Host {
             replica: Replica::default(),
-            life: 0,
+            incarnation: 0,
             busy_until: Time::ZERO,
             payout: None,
             offset,
@@ -75,7 +75,7 @@ impl Host {
     /// The process is gone; says whether writes were lost.
     pub fn crash(&mut self, unsynced: Unsynced, random: &mut Random) -> bool {
         self.replica.stop();
-        self.life += 1;
+        self.incarnation += 1;
         self.busy_until = Time::ZERO;
         self.payout = None;
         self.paused_until = Time::ZERO;

@@ -326,7 +326,11 @@ impl World {
                 Event::Wake { host, .. } => self.drive(host, Input::Tick),
                 Event::Disk { host, .. } => self.sync(host),
                 Event::Service { host, .. } => self.work(host),
-                Event::Call { host, life, post } => self.outside_is_called(host, life, post),
+                Event::Call {
+                    host,
+                    incarnation,
+                    post,
+                } => self.outside_is_called(host, incarnation, post),
                 Event::CallAgain { host, post, .. } => self.call_again(host, post),
                 Event::Called {
                     host, id, receipt, ..
@@ -342,19 +346,23 @@ impl World {
 
     /// Drops what is for an earlier life, and puts off what is for a paused host.
     fn put_off(&mut self, event: Event) -> Option<Event> {
-        let (host, life) = match &event {
+        let (host, incarnation) = match &event {
             Event::Message { to, .. } | Event::Request { to, .. } => (*to, None),
-            Event::Wake { host, life }
-            | Event::Disk { host, life }
-            | Event::CallAgain { host, life, .. }
-            | Event::Called { host, life, .. }
-            | Event::Service { host, life } => (*host, Some(*life)),
+            Event::Wake { host, incarnation }
+            | Event::Disk { host, incarnation }
+            | Event::CallAgain {
+                host, incarnation, ..
+            }
+            | Event::Called {
+                host, incarnation, ..
+            }
+            | Event::Service { host, incarnation } => (*host, Some(*incarnation)),
             _ => return Some(event),
         };
         let now = self.now;
         let host = self.hosts.get_mut(host)?;
         host.replica.replica_id.as_ref()?;
-        if life.is_some_and(|life| life != host.life) {
+        if incarnation.is_some_and(|incarnation| incarnation != host.incarnation) {
             return None;
         }
         if matches!(event, Event::Wake { .. }) && now < host.wake {

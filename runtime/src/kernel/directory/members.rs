@@ -146,7 +146,7 @@ impl Directory {
         let hosts = self.shared().hosts.clone();
         let next = hosts.iter().map(|host| host.id.0 + 1).max().unwrap_or(0);
         let open = hosts.iter().any(|host| host.key.is_none());
-        let member = |host: super::HostLife| {
+        let member = |host: super::HostIncarnation| {
             let member = Member {
                 name: host.name,
                 address: host.address,
@@ -450,12 +450,12 @@ impl Catalogue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kernel::directory::{HostLife, Shared};
+    use crate::kernel::directory::{HostIncarnation, Shared};
     use std::sync::Mutex;
 
     /// A directory of so many hosts, of which the last is not heard.
     fn directory(hosts: u16) -> Directory {
-        let host = |id: u16| HostLife {
+        let host = |id: u16| HostIncarnation {
             id: HostId(id),
             name: format!("h{id}"),
             address: format!("h{id}:4000"),

@@ -9,7 +9,7 @@ use super::work::Work;
 use super::{ClientId, Inner, Replica, Surroundings};
 use crate::identity::ServerId;
 use crate::kernel::host::Effect;
-use crate::kernel::job::Life;
+use crate::kernel::job::Incarnation;
 use crate::object::{Damaged, Frozen, Service};
 use crate::protocol::LogIndex;
 use std::any::Any;
@@ -21,7 +21,7 @@ const BYTES_MAX: usize = 1 << 20;
 /// Work to be done away from the core.
 pub struct Aside {
     server: ServerId,
-    life: Life,
+    incarnation: Incarnation,
     what: What,
 }
 
@@ -46,7 +46,7 @@ struct Reading {
 /// Work that was done.
 pub struct Done {
     server: ServerId,
-    life: Life,
+    incarnation: Incarnation,
     what: Came,
 }
 
@@ -62,8 +62,12 @@ enum Came {
 impl Aside {
     /// Drops what may be large.
     pub(super) fn drop(server: ServerId, what: impl Any + Send) -> Effect {
-        let (what, life) = (What::Drop(Box::new(what)), Life::default());
-        Effect::Aside(Box::new(Aside { server, life, what }))
+        let (what, incarnation) = (What::Drop(Box::new(what)), Incarnation::default());
+        Effect::Aside(Box::new(Aside {
+            server,
+            incarnation,
+            what,
+        }))
     }
 
     /// Whether nobody waits for it.
@@ -90,7 +94,7 @@ impl Aside {
         };
         Done {
             server: self.server,
-            life: self.life,
+            incarnation: self.incarnation,
             what,
         }
     }
@@ -168,8 +172,12 @@ impl Replica {
     }
 
     fn do_aside(&self, what: What, around: &mut Surroundings<'_>) {
-        let (server, life) = (self.entry.id, self.life.clone());
-        let aside = Box::new(Aside { server, life, what });
+        let (server, incarnation) = (self.entry.id, self.incarnation.clone());
+        let aside = Box::new(Aside {
+            server,
+            incarnation,
+            what,
+        });
         around.effects.push(Effect::Aside(aside));
     }
 
@@ -206,7 +214,7 @@ impl Replica {
         done: Done,
         around: &mut Surroundings<'_>,
     ) -> Result<(), String> {
-        if done.life != self.life {
+        if done.incarnation != self.incarnation {
             done.forget(around.effects);
             return Ok(());
         }

@@ -243,7 +243,7 @@ impl Replica {
         }
         Job {
             server: self.entry.id,
-            life: self.life.clone(),
+            incarnation: self.incarnation.clone(),
             priority: self.entry.priority,
             ticket,
             call,

@@ -17,7 +17,7 @@ pub(super) enum Event {
     /// For the kernel of a host, if it still is in this life.
     Kernel {
         host: HostId,
-        life: u64,
+        incarnation: u64,
         what: ForKernel,
     },
     /// Two kernels try to connect.

@@ -54,7 +54,7 @@ impl Stop {
 pub(super) struct SimulatedHost {
     me: HostId,
     pub core: Option<Host>,
-    pub life: u64,
+    pub incarnation: u64,
     pub drives: Drives,
     pub clients: BTreeMap<ClientId, (u64, LinkId)>,
     /// The connections to other kernels.
@@ -80,7 +80,7 @@ impl SimulatedHost {
         Self {
             me,
             core: None,
-            life: 0,
+            incarnation: 0,
             drives: Drives::new(random),
             clients: BTreeMap::new(),
             peers: BTreeMap::new(),
@@ -98,7 +98,7 @@ impl SimulatedHost {
     /// Starts the kernel; it finds what its disks keep.
     pub(super) fn start(&mut self, program: &'static Program, hosts: u16, shared: &Arc<Shared>) {
         let mut inner = shared.inner();
-        self.life += 1;
+        self.incarnation += 1;
         let options = HostOptions {
             first_classes: Vec::new(),
             assumes_unchanged: false,
@@ -126,12 +126,12 @@ impl SimulatedHost {
             configure: Arc::clone(&inner.configure),
         };
         let now = inner.now;
-        let clock = inner.skew(Some((self.me, self.life))).local(now);
+        let clock = inner.skew(Some((self.me, self.incarnation))).local(now);
         self.core = Some(Host::new(options, clock));
         inner.record.mark(self.me, now, Happened::Started);
         self.scheduled = Time::NEVER;
         let what = ForKernel::Open(ServerId::DIRECTORY);
-        inner.for_kernel(now + OPENING, (self.me, self.life), what);
+        inner.for_kernel(now + OPENING, (self.me, self.incarnation), what);
         for other in (0..hosts).map(HostId).filter(|other| *other != self.me) {
             let pair = (self.me.min(other), self.me.max(other));
             inner.at(now, Event::Join { pair });
@@ -202,7 +202,10 @@ impl SimulatedHost {
         now: Time,
         shared: &Arc<Shared>,
     ) -> Result<Vec<Effect>, Stop> {
-        let clock = shared.inner().skew(Some((self.me, self.life))).local(now);
+        let clock = shared
+            .inner()
+            .skew(Some((self.me, self.incarnation)))
+            .local(now);
         let mut effects = Vec::new();
         let Some(core) = &mut self.core else {
             return Ok(effects);
@@ -353,7 +356,7 @@ impl SimulatedHost {
     /// Sees to it that the kernel is woken when it wants to be.
     fn schedule(&mut self, shared: &Arc<Shared>) {
         let Some(core) = &self.core else { return };
-        let place = (self.me, self.life);
+        let place = (self.me, self.incarnation);
         let mut inner = shared.inner();
         let wake = inner.skew(Some(place)).everywhere(core.wake());
         if wake < self.scheduled {
@@ -364,7 +367,7 @@ impl SimulatedHost {
 
     /// Runs a method: on a thread of its own if it may wait for others.
     fn run(&mut self, job: Job, shared: &Arc<Shared>) -> Result<(), Stop> {
-        let place = (self.me, self.life);
+        let place = (self.me, self.incarnation);
         if !job.may_wait() {
             {
                 let mut inner = shared.inner();
@@ -431,13 +434,13 @@ impl SimulatedHost {
         let came = ForKernel::Aside(Box::new(aside.run()));
         let mut inner = shared.inner();
         let done = inner.now + self.write_time(&mut inner);
-        inner.for_kernel(done, (self.me, self.life), came);
+        inner.for_kernel(done, (self.me, self.incarnation), came);
     }
 
     fn perform(&mut self, effect: Effect, shared: &Arc<Shared>) -> Result<(), Stop> {
         let mut locked = shared.inner();
         let inner = &mut *locked;
-        let (now, place) = (inner.now, (self.me, self.life));
+        let (now, place) = (inner.now, (self.me, self.incarnation));
         match effect {
             Effect::ToPeer {
                 to,
@@ -517,7 +520,7 @@ impl SimulatedHost {
     ) {
         let done = inner.now + took;
         if let Some(done) = self.drives.write(server, write_sequence, content, done) {
-            inner.for_kernel(done, (self.me, self.life), ForKernel::Disk(server));
+            inner.for_kernel(done, (self.me, self.incarnation), ForKernel::Disk(server));
         }
     }
 

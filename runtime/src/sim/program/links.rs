@@ -104,12 +104,12 @@ impl Inner {
     }
 
     fn leave(&mut self, place: Place, link: &Link) {
-        if let Some((client, life)) = link.connection {
+        if let Some((client, incarnation)) = link.connection {
             let (host, now) = (link.host, self.now);
             let Arrival { at, .. } =
                 self.network
                     .arrival(end(place), Some(host), now, &mut self.random);
-            self.for_kernel(at, (host, life), ForKernel::ClientLeft(client));
+            self.for_kernel(at, (host, incarnation), ForKernel::ClientLeft(client));
         }
     }
 }
@@ -180,7 +180,7 @@ impl Links for Simulated {
         };
         let from = end(ends.place);
         if let Some(link) = ends.links.get(&id)
-            && let Some((client, life)) = link.connection
+            && let Some((client, incarnation)) = link.connection
         {
             let (host, now) = (link.host, inner.now);
             let to = Some(host);
@@ -193,7 +193,7 @@ impl Links for Simulated {
                 message,
                 sent,
             };
-            inner.for_kernel(at, (host, life), what);
+            inner.for_kernel(at, (host, incarnation), what);
         }
     }
 

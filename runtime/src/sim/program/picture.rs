@@ -59,7 +59,7 @@ impl Scene<'_> {
         self.bands(from, &place, &mut svg);
         self.lanes(&place, &mut svg);
         self.leaders(from, &place, &mut svg);
-        self.lives(from, &place, &mut svg);
+        self.incarnations(from, &place, &mut svg);
         for passed in self.drawn(from) {
             self.arrow(passed, &place, &mut svg);
         }
@@ -208,7 +208,7 @@ impl Scene<'_> {
     }
 
     /// Where a kernel is not there, there is no line.
-    fn lives(&self, from: Time, place: &Placed, svg: &mut Svg) {
+    fn incarnations(&self, from: Time, place: &Placed, svg: &mut Svg) {
         for host in (0..self.hosts).map(HostId) {
             let mut gone = None;
             let marks = self.record.marks.iter().filter(|mark| mark.host == host);

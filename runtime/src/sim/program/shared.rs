@@ -92,8 +92,20 @@ impl Inner {
     }
 
     /// Adds an event of a kernel.
-    pub(super) fn for_kernel(&mut self, time: Time, (host, life): (HostId, u64), what: ForKernel) {
-        self.at(time, Event::Kernel { host, life, what });
+    pub(super) fn for_kernel(
+        &mut self,
+        time: Time,
+        (host, incarnation): (HostId, u64),
+        what: ForKernel,
+    ) {
+        self.at(
+            time,
+            Event::Kernel {
+                host,
+                incarnation,
+                what,
+            },
+        );
     }
 
     /// The next event; time goes on to it.

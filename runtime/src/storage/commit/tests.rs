@@ -370,7 +370,12 @@ fn check(written: &mut Written, found: &Recovered) {
 }
 
 /// Writes rounds until the disk fails; says whether it did not.
-fn write_rounds(disk: &Simulated, all: &mut [Written], dice: &mut Dice, life: usize) -> bool {
+fn write_rounds(
+    disk: &Simulated,
+    all: &mut [Written],
+    dice: &mut Dice,
+    incarnation: usize,
+) -> bool {
     let Ok((shared, logs)) = open_all(disk) else {
         return false;
     };
@@ -389,7 +394,7 @@ fn write_rounds(disk: &Simulated, all: &mut [Written], dice: &mut Dice, life: us
             .stores
             .insert(StoreId(replica), (u128::from(replica), store));
     }
-    let is_whole = write_all(&mut writer, all, dice, life);
+    let is_whole = write_all(&mut writer, all, dice, incarnation);
     // No thread of this life may touch the disk after the power cut.
     let mut running = writer.saving.len();
     while running > 0 {
@@ -402,7 +407,7 @@ fn write_all(
     writer: &mut Writer<impl FnMut(Completed)>,
     all: &mut [Written],
     dice: &mut Dice,
-    life: usize,
+    incarnation: usize,
 ) -> bool {
     for round in 0..12 {
         let mut requests = Vec::new();
@@ -411,7 +416,7 @@ fn write_all(
                 continue;
             }
             let records: Vec<Arc<[u8]>> = (0..=dice.below(2))
-                .map(|more| Arc::from(format!("{life} {round} {more} {}", id.0).as_bytes()))
+                .map(|more| Arc::from(format!("{incarnation} {round} {more} {}", id.0).as_bytes()))
                 .collect();
             written.records.extend(records.iter().cloned());
             let write_sequence = written.records.len() as u64;
@@ -463,9 +468,9 @@ fn what_became_durable_together_survives_a_power_cut_after_every_operation() {
             disk.fail_after(Some(operations));
             completed &= write_rounds(&disk, &mut all, &mut dice, 0);
             disk.power_cut(|bytes| dice.below(bytes + 1));
-            for life in 1..3 {
+            for incarnation in 1..3 {
                 disk.fail_after(Some(dice.below(60) as u64));
-                write_rounds(&disk, &mut all, &mut dice, life);
+                write_rounds(&disk, &mut all, &mut dice, incarnation);
                 disk.power_cut(|bytes| dice.below(bytes + 1));
             }
             let (_, logs) = open_all(&disk).unwrap();

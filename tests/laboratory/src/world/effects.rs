@@ -48,8 +48,14 @@ impl World {
             Output::Wake { at } => {
                 if let Some(host) = self.hosts.get_mut(index) {
                     host.wake = at - host.offset;
-                    let (time, life) = (host.wake.max(self.now), host.life);
-                    self.at(time, Event::Wake { host: index, life });
+                    let (time, incarnation) = (host.wake.max(self.now), host.incarnation);
+                    self.at(
+                        time,
+                        Event::Wake {
+                            host: index,
+                            incarnation,
+                        },
+                    );
                 }
             }
             Output::Votes { again } => {
@@ -233,8 +239,14 @@ impl World {
         if let Some(host) = self.hosts.get(index)
             && let Some(at) = host.replica.disk.next_done()
         {
-            let life = host.life;
-            self.at(at.max(self.now), Event::Disk { host: index, life });
+            let incarnation = host.incarnation;
+            self.at(
+                at.max(self.now),
+                Event::Disk {
+                    host: index,
+                    incarnation,
+                },
+            );
         }
     }
 
@@ -290,8 +302,14 @@ impl World {
         if let Some(host) = self.hosts.get(index)
             && let Some(at) = host.busy(self.now)
         {
-            let life = host.life;
-            self.at(at, Event::Service { host: index, life });
+            let incarnation = host.incarnation;
+            self.at(
+                at,
+                Event::Service {
+                    host: index,
+                    incarnation,
+                },
+            );
         }
     }
 

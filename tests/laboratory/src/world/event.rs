@@ -30,29 +30,29 @@ pub(super) enum Event {
     },
     Wake {
         host: usize,
-        life: u64,
+        incarnation: u64,
     },
     Disk {
         host: usize,
-        life: u64,
+        incarnation: u64,
     },
     Service {
         host: usize,
-        life: u64,
+        incarnation: u64,
     },
     Call {
         host: usize,
-        life: u64,
+        incarnation: u64,
         post: Post,
     },
     CallAgain {
         host: usize,
-        life: u64,
+        incarnation: u64,
         post: Post,
     },
     Called {
         host: usize,
-        life: u64,
+        incarnation: u64,
         id: RequestId,
         receipt: i64,
     },

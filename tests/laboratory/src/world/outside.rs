@@ -12,14 +12,28 @@ const SLOW_MAX: Duration = Duration::from_millis(900);
 impl World {
     /// A method of this host calls.
     pub(super) fn call_outside(&mut self, host: usize, post: Post) {
-        let Some(life) = self.hosts.get(host).map(|host| host.life) else {
+        let Some(incarnation) = self.hosts.get(host).map(|host| host.incarnation) else {
             return;
         };
         let arrivals = self.network.pass(self.now, &mut self.random);
         for at in arrivals.into_iter().flatten() {
-            self.at(at, Event::Call { host, life, post });
+            self.at(
+                at,
+                Event::Call {
+                    host,
+                    incarnation,
+                    post,
+                },
+            );
         }
-        self.at(self.now + TIMEOUT, Event::CallAgain { host, life, post });
+        self.at(
+            self.now + TIMEOUT,
+            Event::CallAgain {
+                host,
+                incarnation,
+                post,
+            },
+        );
     }
 
     /// Repeats a call that is still waited for.
@@ -30,7 +44,7 @@ impl World {
     }
 
     /// A call arrived.
-    pub(super) fn outside_is_called(&mut self, host: usize, life: u64, post: Post) {
+    pub(super) fn outside_is_called(&mut self, host: usize, incarnation: u64, post: Post) {
         let fresh = self.random.below(1_000) as i64;
         let (known, receipt) = *self.history.posts.entry(post.id).or_insert((post, fresh));
         if known != post {
@@ -48,7 +62,7 @@ impl World {
         for at in arrivals.into_iter().flatten() {
             let event = Event::Called {
                 host,
-                life,
+                incarnation,
                 id,
                 receipt,
             };

@@ -17,7 +17,7 @@ impl SimulatedHost {
     pub(in crate::sim::program) fn reset(&mut self, shared: &Arc<Shared>) {
         let mut inner = shared.inner();
         let inner = &mut *inner;
-        let (now, life) = (inner.now, self.life);
+        let (now, incarnation) = (inner.now, self.incarnation);
         self.struck += inner.sockets_reset(self.me);
         for (client, (ends, link)) in self.clients.clone() {
             self.struck += 1;
@@ -33,7 +33,7 @@ impl SimulatedHost {
                     sent: 0,
                 },
             );
-            inner.for_kernel(now, (self.me, life), ForKernel::ClientLeft(client));
+            inner.for_kernel(now, (self.me, incarnation), ForKernel::ClientLeft(client));
         }
         for (from, connection) in self.peers.clone() {
             self.struck += 1;
