@@ -6,7 +6,7 @@ mod running;
 
 use super::host::Peer;
 use super::options::KernelOptions;
-use super::rollback::Consent;
+use super::rollback::Confirmation;
 use super::watching::{LOG, METRICS, Watching};
 use crate::contact::Contact;
 use crate::identity::{HostId, Secret, Standing};
@@ -159,7 +159,7 @@ pub enum Command {
     /// To reset `now ()` where it stands still.
     ResetClock(Box<Contact>),
     /// To drop the data that a later program has added.
-    Rollback(Box<Contact>, Consent),
+    Rollback(Box<Contact>, Confirmation),
 }
 
 /// Stands for all that have no key.
@@ -287,7 +287,7 @@ fn rollback(arguments: &[String]) -> Result<Command, String> {
     arguments.no_words()?;
     Ok(Command::Rollback(
         Box::new(cluster(&arguments)?),
-        arguments.consent,
+        arguments.confirmation,
     ))
 }
 

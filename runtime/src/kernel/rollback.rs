@@ -33,7 +33,7 @@ const SAVE: &str = "Start the later program again, wait until the server is avai
 
 /// The operator's answer to the list of data that a rollback drops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Consent {
+pub enum Confirmation {
     /// None yet: nothing is changed.
     Missing,
     /// `--yes` was given.
@@ -52,7 +52,11 @@ enum Loss {
 ///
 /// # Errors
 /// If the later program did more than add, which changes nothing; or if a server does not answer.
-pub fn rollback(program: &Program, cluster: &Contact, consent: Consent) -> Result<String, String> {
+pub fn rollback(
+    program: &Program,
+    cluster: &Contact,
+    confirmation: Confirmation,
+) -> Result<String, String> {
     let access = cluster.access();
     let status = await_replicas(program, cluster, &access)?;
     let losses = plan(program, &status)?;
@@ -60,7 +64,7 @@ pub fn rollback(program: &Program, cluster: &Contact, consent: Consent) -> Resul
         return Ok("nothing to drop: no replica has data that this program lacks. To go back, start the previous \
             program on all hosts and run this command with it".to_owned());
     }
-    if consent == Consent::Missing {
+    if confirmation == Confirmation::Missing {
         let lines = losses.iter().map(|(view, loss)| describe(view, loss));
         return Ok(format!(
             "going back to this program drops:\n{}Nothing was changed. Repeat the command with --yes to drop it.",

@@ -143,8 +143,8 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
         Some(Ok(Command::ResetClock(cluster))) => {
             return tell("kernel reset-clock", remedies::reset_clock(&cluster));
         }
-        Some(Ok(Command::Rollback(cluster, consent))) => {
-            return tell("kernel rollback", rollback(program, &cluster, consent));
+        Some(Ok(Command::Rollback(cluster, pre_vote))) => {
+            return tell("kernel rollback", rollback(program, &cluster, pre_vote));
         }
         Some(Ok(Command::Compact(cluster))) => return tell("kernel compact", compact(&cluster)),
         Some(Err(why)) => Err((why, commands::USAGE)),

@@ -8,7 +8,7 @@
 //!   `learner`: step 6 and catch-up;
 //! - `execution`: intake groups, the one execution in progress, batches; `journal`: methods that
 //!   call other servers; `reads`: what is answered without a command;
-//! - `election`: heartbeats and who leads; `consent`: who may stand; `links`: what to wait for;
+//! - `election`: heartbeats and who leads; `pre_vote`: who may stand; `links`: what to wait for;
 //!   `handover`: a leader with slow links gives way;
 //! - `snapshot`: compaction and full transfer, `recovery`: from stable storage, `recall`: from
 //!   older stable storage; `members`: who the devices are.
@@ -28,7 +28,6 @@ mod candidate;
 mod command;
 mod config;
 mod configuration;
-mod consent;
 mod election;
 mod execution;
 mod handover;
@@ -45,6 +44,7 @@ mod members;
 mod message;
 #[cfg(feature = "sim")]
 mod model;
+mod pre_vote;
 mod random;
 mod reads;
 mod recall;

@@ -1,6 +1,6 @@
 //! The arguments of a command, taken apart.
 
-use super::{Consent, MAIN, PLAIN, Shown, YES};
+use super::{Confirmation, MAIN, PLAIN, Shown, YES};
 use crate::contact::{address, is_address};
 use crate::kernel::options::REPLACE_AFTER;
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ pub(super) struct Arguments<'a> {
     pub(super) with_parent: bool,
     pub(super) main: Option<Vec<String>>,
     pub(super) plain: bool,
-    pub(super) consent: Consent,
+    pub(super) confirmation: Confirmation,
     pub(super) shown: Shown,
 }
 
@@ -25,7 +25,7 @@ impl<'a> Arguments<'a> {
             with_parent: false,
             main: None,
             plain: false,
-            consent: Consent::Missing,
+            confirmation: Confirmation::Missing,
             shown: Shown::Text,
         };
         let mut rest = arguments.iter().map(String::as_str);
@@ -39,7 +39,7 @@ impl<'a> Arguments<'a> {
             } else if argument == PLAIN && flags.contains(&PLAIN) {
                 parsed.plain = true;
             } else if argument == YES && flags.contains(&YES) {
-                parsed.consent = Consent::Given;
+                parsed.confirmation = Confirmation::Given;
             } else if flags.contains(&argument) && ["--json", "--ready"].contains(&argument) {
                 parsed.shown = match argument {
                     "--json" => Shown::Json,

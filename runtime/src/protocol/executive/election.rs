@@ -16,10 +16,10 @@ use std::time::Duration;
 use super::command::Ballot;
 use super::config::Config;
 use super::configuration::{Configuration, ReplicaSet};
-use super::consent::Consent;
 use super::handover::Handover;
 use super::heartbeat::{Heartbeat, Stands};
 use super::links::Link;
+use super::pre_vote::PreVote;
 use super::recall::Answered;
 use super::{Executive, RoleState};
 use crate::clock::Time;
@@ -56,7 +56,7 @@ pub(super) struct Election {
     pub(super) stood_for: Option<Reason>,
     /// The round trip to a quorum, as last measured.
     pub(super) round_trip: Option<Duration>,
-    pub(super) consent: Consent,
+    pub(super) pre_vote: PreVote,
     pub(super) handover: Handover,
 }
 
@@ -70,7 +70,7 @@ struct Peer {
     promised: Ballot,
     answered: Answered,
     /// It consents to this device's standing.
-    consents: bool,
+    pre_votes: bool,
     link: Link,
 }
 
@@ -89,7 +89,7 @@ impl Peer {
         stands: Stands::No,
         promised: Ballot::ZERO,
         answered: Answered::NOTHING,
-        consents: false,
+        pre_votes: false,
         link: Link::NEW,
     };
 }
@@ -123,7 +123,7 @@ impl Election {
             failures: 0,
             stood_for: None,
             round_trip: None,
-            consent: Consent::default(),
+            pre_vote: PreVote::default(),
             handover: Handover::default(),
         }
     }
@@ -166,10 +166,10 @@ impl Election {
 
     /// This device begins to ask whether it may stand.
     pub(super) fn ask(&mut self, now: Time, until: Time) {
-        self.consent.begin(now);
+        self.pre_vote.begin(now);
         self.election_at = until;
         for peer in &mut self.peers {
-            peer.consents = false;
+            peer.pre_votes = false;
         }
     }
 
@@ -179,17 +179,17 @@ impl Election {
     }
 
     /// A device consents; gives all that do, this one included.
-    pub(super) fn consented(&mut self, replica_id: ReplicaId) -> ReplicaSet {
+    pub(super) fn granted(&mut self, replica_id: ReplicaId) -> ReplicaSet {
         if let Some(peer) = self.peer(replica_id) {
-            peer.consents = true;
+            peer.pre_votes = true;
         }
-        self.replica_ids(|peer| peer.consents)
+        self.replica_ids(|peer| peer.pre_votes)
     }
 
     /// This device stands.
     pub(super) fn stands(&mut self, reason: Reason) {
         self.stood_for = Some(reason);
-        self.consent.stop();
+        self.pre_vote.stop();
     }
 
     /// Why this device stands, if it does so by itself.
@@ -349,11 +349,11 @@ impl Executive {
         if matches!(self.role, RoleState::Following) {
             let (least, most) = self.election_range();
             let is_news = self.election.knows_a_leader(least, self.now);
-            if self.election.consent.is_asking() && !is_news {
+            if self.election.pre_vote.is_asking() && !is_news {
                 // Others say how long there was no leader: that is why this device asks.
                 return;
             }
-            self.election.consent.stop();
+            self.election.pre_vote.stop();
             self.election.election_at = self.election.evidence + self.random.between(least, most);
         }
     }
@@ -489,8 +489,8 @@ impl Executive {
             && self.standing() == Standing::Can
             && self.dares_to_stand();
         match &self.role {
-            RoleState::Following if self.election.consent.is_asking() => {
-                self.election.consent.stop();
+            RoleState::Following if self.election.pre_vote.is_asking() => {
+                self.election.pre_vote.stop();
                 self.start_election_timer();
             }
             RoleState::Following if stands => self.ask_to_stand(out),

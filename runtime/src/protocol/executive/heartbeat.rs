@@ -84,7 +84,7 @@ impl Executive {
         let connected = self.election.connected(&self.config, self.now);
         let connected = self.configuration().is_quorum(connected);
         let stands = match self.role {
-            RoleState::Following if self.election.consent.is_asking() => Stands::Asks,
+            RoleState::Following if self.election.pre_vote.is_asking() => Stands::Asks,
             RoleState::Following => Stands::No,
             RoleState::Trying(_) => Stands::Tries,
             RoleState::Leading(_) => Stands::Leads,

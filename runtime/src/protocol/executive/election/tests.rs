@@ -29,7 +29,7 @@ fn leader() -> Ballot {
 }
 
 /// The same with consent to what was asked now or before.
-fn consenting(bench: &Bench, mut word: Heartbeat) -> Message {
+fn granting(bench: &Bench, mut word: Heartbeat) -> Message {
     word.timing.answers = Some((bench.now, Duration::ZERO));
     word.advice = Advice::MayStand;
     Message::Heartbeat(word)
@@ -62,7 +62,7 @@ fn stands_after(bench: &mut Bench) -> u64 {
         let passed = bench.now.since(before);
         assert!(passed < Duration::from_secs(1));
         bench.step(Input::Tick);
-        let word = consenting(bench, heartbeat(Stands::No, Some(5_000)));
+        let word = granting(bench, heartbeat(Stands::No, Some(5_000)));
         bench.says(2, &word);
     }
     bench.now.since(before).as_millis() as u64
@@ -128,7 +128,7 @@ fn who_tries_is_not_disturbed() {
         word.connected = connected;
         let mut followed = true;
         while bench.now.since(before) < Duration::from_secs(1) {
-            let word = consenting(&bench, word.clone());
+            let word = granting(&bench, word.clone());
             bench.says(1, &word);
             bench.step(Input::Tick);
             followed &= bench.replica_id.status().role == Role::Following;

@@ -12,52 +12,52 @@ fn pass(bench: &mut Bench, millis: u64) {
 }
 
 /// Whether the device consents when that one asks.
-fn consents(bench: &mut Bench, to: u16) -> bool {
+fn pre_votes(bench: &mut Bench, to: u16) -> bool {
     let mut question = bench.beat();
     (question.stands, question.advice) = (Stands::Asks, Advice::None);
     let out = bench.says(to, &Message::Heartbeat(question));
-    let consent = |message: &Message| matches!(message, Message::Heartbeat(heartbeat) if heartbeat.advice == Advice::MayStand);
-    let told = receivers(&out, consent);
+    let pre_vote = |message: &Message| matches!(message, Message::Heartbeat(heartbeat) if heartbeat.advice == Advice::MayStand);
+    let told = receivers(&out, pre_vote);
     assert!(told.is_empty() || told == [to]);
     !told.is_empty()
 }
 
 #[test]
-fn who_knows_of_a_leader_does_not_consent() {
+fn who_knows_of_a_leader_does_not_pre_vote() {
     let mut bench = Bench::new(3);
     pass(&mut bench, 1_000);
     let mut leads = bench.beat();
     leads.promised = leads.promised.above(ReplicaId(1));
     leads.stands = Stands::Leads;
     bench.says(1, &Message::Heartbeat(leads));
-    assert!(!consents(&mut bench, 2));
+    assert!(!pre_votes(&mut bench, 2));
     pass(&mut bench, 149);
-    assert!(!consents(&mut bench, 2));
+    assert!(!pre_votes(&mut bench, 2));
     pass(&mut bench, 1);
-    assert!(consents(&mut bench, 2));
+    assert!(pre_votes(&mut bench, 2));
 }
 
 #[test]
-fn who_leads_does_not_consent() {
-    assert!(!consents(&mut Bench::leading(), 2));
-    assert!(!consents(&mut Bench::trying(3), 2));
+fn who_leads_does_not_pre_vote() {
+    assert!(!pre_votes(&mut Bench::leading(), 2));
+    assert!(!pre_votes(&mut Bench::trying(3), 2));
 }
 
 #[test]
-fn one_at_a_time_gets_consent() {
+fn one_at_a_time_gets_pre_vote() {
     let mut bench = Bench::new(3);
     pass(&mut bench, 1_000);
-    assert!(consents(&mut bench, 2));
-    assert!(!consents(&mut bench, 1));
+    assert!(pre_votes(&mut bench, 2));
+    assert!(!pre_votes(&mut bench, 1));
     // Its question may come again.
-    assert!(consents(&mut bench, 2));
+    assert!(pre_votes(&mut bench, 2));
     pass(&mut bench, 150);
-    assert!(consents(&mut bench, 1));
+    assert!(pre_votes(&mut bench, 1));
 }
 
 /// Whoever hears no leader, and to whom nobody consents, promises and writes nothing.
 #[test]
-fn without_consent_no_ballot_is_begun() {
+fn without_pre_vote_no_ballot_is_begun() {
     let mut bench = Bench::new(3);
     let mut asked = 0;
     for _ in 0..100 {

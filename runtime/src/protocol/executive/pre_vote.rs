@@ -16,14 +16,14 @@ use crate::protocol::{Output, Reason, ReplicaId};
 
 /// Whom a device asks and whom it has answered.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Consent {
+pub(super) struct PreVote {
     /// Since when it asks, if it does.
     asks: Option<Time>,
     /// To whom it last consented, and when.
     given: Option<(ReplicaId, Time)>,
 }
 
-impl Consent {
+impl PreVote {
     /// Whether the device asks.
     pub(super) fn is_asking(&self) -> bool {
         self.asks.is_some()
@@ -55,10 +55,10 @@ impl Executive {
 
     /// Another device asks.
     pub(super) fn handle_question(&mut self, from: ReplicaId, out: &mut Vec<Output>) {
-        if !self.consents(from) {
+        if !self.pre_votes(from) {
             return;
         }
-        self.election.consent = Consent {
+        self.election.pre_vote = PreVote {
             asks: None,
             given: Some((from, self.now)),
         };
@@ -70,11 +70,11 @@ impl Executive {
     }
 
     /// Whether this device would promise a ballot of that one.
-    fn consents(&self, to: ReplicaId) -> bool {
+    fn pre_votes(&self, to: ReplicaId) -> bool {
         let (patience, _) = self.election_range();
         let leads_or_tries =
             !matches!(self.role, RoleState::Following) && self.standing() == Standing::Can;
-        let Consent { asks, given } = self.election.consent;
+        let PreVote { asks, given } = self.election.pre_vote;
         let prefers_another = asks.is_some() && self.config.replica_id < to
             || given
                 .is_some_and(|(replica_id, at)| replica_id != to && self.now.since(at) < patience);
@@ -85,20 +85,20 @@ impl Executive {
     }
 
     /// Another device consents; a quorum of them lets this one stand.
-    pub(super) fn handle_consent(
+    pub(super) fn handle_pre_vote(
         &mut self,
         from: ReplicaId,
         heartbeat: &Heartbeat,
         out: &mut Vec<Output>,
     ) {
         let answers = heartbeat.timing.answers.map(|(sent, _)| sent);
-        let asks = self.election.consent.asks;
+        let asks = self.election.pre_vote.asks;
         let is_late = asks.is_none_or(|since| answers.is_none_or(|sent| sent < since));
         if is_late || !matches!(self.role, RoleState::Following) {
             return;
         }
-        let consenting = self.election.consented(from);
-        if self.is_quorum(consenting) {
+        let granting = self.election.granted(from);
+        if self.is_quorum(granting) {
             let reason = self.election.reason();
             self.stand(reason, out);
         }
@@ -116,7 +116,7 @@ impl Executive {
         }
         match heartbeat.advice {
             Advice::None => {}
-            Advice::MayStand => self.handle_consent(from, heartbeat, out),
+            Advice::MayStand => self.handle_pre_vote(from, heartbeat, out),
             Advice::Lead => self.take_over(from, out),
         }
     }
