@@ -20,7 +20,7 @@ use cmsl_runtime::message::{
 use cmsl_runtime::object::{Service, Verdict};
 use cmsl_runtime::protocol::executive::{
     Advice, Answered, Ballot, Command, CommandId, Entry as Executed, Frontier, Heartbeat, Message,
-    Recalled, Record, Stands, Timing, Vote, What,
+    PeerState, Record, Stands, Timing, Vote, What,
 };
 use cmsl_runtime::protocol::{Bytes, LogIndex, ReplicaId, RequestId, Step};
 use cmsl_runtime::storage::disk::{Disk, Simulated};
@@ -173,8 +173,8 @@ fn messages() -> Vec<Message> {
         Message::Confirm { ballot, round: 9 },
         Message::Confirmed { ballot, round: 9 },
         heartbeat(),
-        Message::Recall,
-        Message::Recalled(Recalled {
+        Message::StaleRecovery,
+        Message::PeerState(PeerState {
             promised: ballot,
             votes: Vec::new(),
             frontier,

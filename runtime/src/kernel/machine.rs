@@ -44,7 +44,7 @@ pub(super) fn machine(
     let mut config = Config::new(options.me, configuration);
     config.contacts = options.contacts;
     config.voter = options.kept == Kept::All;
-    config.recalls = options.kept == Kept::Copy;
+    config.is_recovering = options.kept == Kept::Copy;
     (options.configure)(&mut config);
     let recovered = Recovered {
         snapshot: stored.snapshot,

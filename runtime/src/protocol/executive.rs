@@ -10,7 +10,7 @@
 //!   call other servers; `reads`: what is answered without a command;
 //! - `election`: heartbeats and who leads; `pre_vote`: who may stand; `links`: what to wait for;
 //!   `handover`: a leader with slow links gives way;
-//! - `snapshot`: compaction and full transfer, `recovery`: from stable storage, `recall`: from
+//! - `snapshot`: compaction and full transfer, `recovery`: from stable storage, `stale_recovery`: from
 //!   older stable storage; `members`: who the devices are.
 //!
 //! Not in here yet, and where it will go: leases (`election` grants, `reads` saves the round).
@@ -47,10 +47,10 @@ mod model;
 mod pre_vote;
 mod random;
 mod reads;
-mod recall;
 mod record;
 mod recovery;
 mod snapshot;
+mod stale_recovery;
 #[cfg(test)]
 mod tests;
 mod transfer;
@@ -68,8 +68,8 @@ pub use heartbeat::{Advice, Heartbeat, Stands, Timing};
 pub use history::initial_history;
 pub use message::{Frontier, Message};
 pub use random::Random;
-pub use recall::{Answered, Recalled};
 pub use record::Record;
+pub use stale_recovery::{Answered, PeerState};
 
 use self::candidate::Candidate;
 use self::election::{Election, Standing};
@@ -79,8 +79,8 @@ use self::leader::Leader;
 use self::learner::CatchUp;
 use self::log::Log;
 use self::members::Members;
-use self::recall::Recall;
 use self::snapshot::Snapshots;
+use self::stale_recovery::StaleRecovery;
 use super::journal::Journal;
 use super::sessions::Sessions;
 use super::stable::Stable;
@@ -116,9 +116,9 @@ pub struct Executive {
     election: Election,
     catch_up: CatchUp,
     snapshots: Snapshots,
-    recall: Recall,
+    stale_recovery: StaleRecovery,
     /// What all others had promised when this device last asked them what it had forgotten. Stable.
-    recalled: Ballot,
+    peer_state: Ballot,
     members: Members,
     may_lead: MayLead,
     /// Until then it may lead although it should not: nobody else did.
@@ -158,8 +158,8 @@ impl Executive {
             election,
             catch_up: CatchUp::default(),
             snapshots: Snapshots::default(),
-            recall: Recall::default(),
-            recalled: Ballot::ZERO,
+            stale_recovery: StaleRecovery::default(),
+            peer_state: Ballot::ZERO,
             members: Members::default(),
             may_lead: MayLead::Yes,
             leads_until: now,
@@ -292,8 +292,8 @@ impl Executive {
             } => {
                 self.send_snapshot(from, (number, offset, sum), out);
             }
-            Message::Recall => self.handle_recall(from),
-            Message::Recalled(recalled) => self.handle_recalled(from, recalled, out),
+            Message::StaleRecovery => self.handle_state_request(from),
+            Message::PeerState(peer_state) => self.handle_peer_state(from, peer_state, out),
             Message::Answered(answered) => self.handle_answered(answered, out),
         }
     }

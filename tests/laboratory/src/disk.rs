@@ -133,7 +133,7 @@ impl Disk {
 
     fn note(&mut self, record: &Bytes) {
         match Record::from_bytes(record) {
-            Ok(Record::Tried(ballot) | Record::Promised(ballot) | Record::Recalled(ballot)) => {
+            Ok(Record::Tried(ballot) | Record::Promised(ballot) | Record::PeerState(ballot)) => {
                 self.promise = self.promise.max(Some(ballot));
             }
             Ok(Record::Voted(vote)) => {

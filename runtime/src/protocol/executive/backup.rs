@@ -63,7 +63,7 @@ impl Backup {
             next_ballot: ballot,
             votes: Vec::new(),
             committed: Vec::new(),
-            recalled: Ballot::ZERO,
+            peer_state: Ballot::ZERO,
         };
         saved.parts()
     }

@@ -29,7 +29,7 @@ pub struct Config {
     pub voter: bool,
     /// Whether its stable storage may be older than what it answered. Then it may not vote, until
     /// it holds what all others hold.
-    pub recalls: bool,
+    pub is_recovering: bool,
     /// How often devices tell each other that they are there.
     pub heartbeat: Duration,
     /// A device that was not heard for this long is taken to be gone; the least time without a
@@ -83,7 +83,7 @@ impl Config {
             configuration,
             contacts: Vec::new(),
             voter: true,
-            recalls: false,
+            is_recovering: false,
             heartbeat: Duration::from_millis(50),
             election_min: Duration::from_millis(150),
             election_max: Duration::from_millis(300),

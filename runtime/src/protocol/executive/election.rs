@@ -20,7 +20,7 @@ use super::handover::Handover;
 use super::heartbeat::{Heartbeat, Stands};
 use super::links::Link;
 use super::pre_vote::PreVote;
-use super::recall::Answered;
+use super::stale_recovery::Answered;
 use super::{Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::{LogIndex, MayLead, Output, Reason, ReplicaId};
@@ -475,7 +475,7 @@ impl Executive {
             self.measure_round_trip();
             self.beat(out);
             self.stable.flush_lazy();
-            self.recall_again(out);
+            self.request_state_again(out);
             self.ask_again(out);
             self.begin_again(out);
             self.confirm_again(out);

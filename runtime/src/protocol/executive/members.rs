@@ -134,8 +134,8 @@ impl Executive {
             | Message::Voted { .. }
             | Message::Confirm { .. }
             | Message::Confirmed { .. }
-            | Message::Recall
-            | Message::Recalled(_)
+            | Message::StaleRecovery
+            | Message::PeerState(_)
             | Message::Answered(_) => self.garbage += 1,
         }
     }
@@ -250,7 +250,7 @@ impl Executive {
             self.abandon(out);
         }
         self.recover_configuration(configuration);
-        if proposed_in <= self.recalled && self.config.voter && self.is_member() {
+        if proposed_in <= self.peer_state && self.config.voter && self.is_member() {
             // It asked the former group what it had forgotten, and may have answered this one.
             self.forgets(out);
         }

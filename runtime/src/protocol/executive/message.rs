@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::command::{Ballot, Command, CommandId, Vote};
 use super::heartbeat::Heartbeat;
-use super::recall::{Answered, Recalled};
+use super::stale_recovery::{Answered, PeerState};
 use crate::protocol::{Bytes, LogIndex};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
@@ -120,9 +120,9 @@ pub enum Message {
         sum: u32,
     },
     /// The sender may have forgotten what it answered: what does the receiver hold?
-    Recall,
+    StaleRecovery,
     /// What the sender holds.
-    Recalled(Recalled),
+    PeerState(PeerState),
     /// The receiver once answered this, and seems not to know it any more.
     Answered(Answered),
 }
@@ -149,8 +149,8 @@ impl Message {
             Message::MoreSnapshot { .. } => 11,
             Message::Confirm { .. } => 12,
             Message::Confirmed { .. } => 13,
-            Message::Recall => 14,
-            Message::Recalled(_) => 15,
+            Message::StaleRecovery => 14,
+            Message::PeerState(_) => 15,
             Message::Answered(_) => 16,
         }
     }
@@ -254,8 +254,8 @@ impl Wire for Message {
                 ballot.write(to);
                 to.varint(*round);
             }
-            Message::Recall => {}
-            Message::Recalled(recalled) => recalled.write(to),
+            Message::StaleRecovery => {}
+            Message::PeerState(peer_state) => peer_state.write(to),
             Message::Answered(answered) => answered.write(to),
         }
     }
@@ -315,8 +315,8 @@ impl Wire for Message {
                 ballot: Ballot::read(from)?,
                 round: from.varint()?,
             },
-            14 => Message::Recall,
-            15 => Message::Recalled(Recalled::read(from)?),
+            14 => Message::StaleRecovery,
+            15 => Message::PeerState(PeerState::read(from)?),
             16 => Message::Answered(Answered::read(from)?),
             _ => return Err(WireError::BadTag("message")),
         })
@@ -457,10 +457,10 @@ mod tests {
     }
 
     /// One of each kind about forgotten answers.
-    fn recalls() -> Vec<Message> {
+    fn is_recovering() -> Vec<Message> {
         let (promised, command) = (ballot(7), Arc::new(command()));
         let (number, id) = (command.id.number, command.id);
-        let recalled = Recalled {
+        let peer_state = PeerState {
             promised,
             votes: vec![Vote {
                 ballot: promised,
@@ -470,15 +470,15 @@ mod tests {
         };
         let ballot = promised;
         vec![
-            Message::Recall,
-            Message::Recalled(recalled),
+            Message::StaleRecovery,
+            Message::PeerState(peer_state),
             Message::Answered(Answered { ballot, number }),
         ]
     }
 
     #[test]
     fn messages_come_back_and_cuts_are_errors() {
-        let all = [messages(), heartbeats(), recalls()].concat();
+        let all = [messages(), heartbeats(), is_recovering()].concat();
         for message in all {
             let bytes = message.to_bytes();
             assert_eq!(Message::from_bytes(&bytes).as_ref(), Ok(&message));

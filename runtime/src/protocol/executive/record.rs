@@ -22,7 +22,7 @@ pub enum Record {
     /// Step 6: this command is issued; it did not vote for it.
     Learnt(Arc<Command>),
     /// It holds what all others held, who had promised nothing higher than this ballot.
-    Recalled(Ballot),
+    PeerState(Ballot),
 }
 
 impl Wire for Record {
@@ -50,7 +50,7 @@ impl Wire for Record {
                 to.u8(5);
                 command.write(to);
             }
-            Record::Recalled(ballot) => {
+            Record::PeerState(ballot) => {
                 to.u8(6);
                 ballot.write(to);
             }
@@ -64,7 +64,7 @@ impl Wire for Record {
             3 => Record::Voted(Vote::read(from)?),
             4 => Record::Committed(CommandId::read(from)?),
             5 => Record::Learnt(Arc::new(Command::read(from)?)),
-            6 => Record::Recalled(Ballot::read(from)?),
+            6 => Record::PeerState(Ballot::read(from)?),
             _ => return Err(WireError::BadTag("record")),
         })
     }

@@ -58,7 +58,7 @@ impl Executive {
             next_ballot,
             votes,
             committed,
-            recalled,
+            peer_state,
         } = saved;
         if last_tried > next_ballot {
             let what = format!("ballot {last_tried} was tried and not promised");
@@ -83,7 +83,7 @@ impl Executive {
         let number = last.number;
         out.push(Output::Install { number, state });
         self.last_tried = self.last_tried.max(last_tried);
-        self.recalled = recalled;
+        self.peer_state = peer_state;
         self.recover_promise(next_ballot);
         for command in committed {
             self.recover_committed(command, out)?;
@@ -101,8 +101,8 @@ impl Executive {
                 self.recover_promise(ballot);
             }
             Record::Promised(ballot) => self.recover_promise(ballot),
-            Record::Recalled(ballot) => {
-                self.recalled = self.recalled.max(ballot);
+            Record::PeerState(ballot) => {
+                self.peer_state = self.peer_state.max(ballot);
                 self.recover_promise(ballot);
             }
             Record::Voted(vote) => {

@@ -60,7 +60,7 @@ pub(super) struct Saved {
     pub(super) committed: Vec<Arc<Command>>,
     /// The highest ballot that it promised when it recalled what it had forgotten; zero if it never
     /// had to.
-    pub(super) recalled: Ballot,
+    pub(super) peer_state: Ballot,
 }
 
 /// The snapshots of one device.
@@ -142,8 +142,8 @@ impl Saved {
         to.sequence(&self.votes, |to, vote| vote.write(to));
         to.sequence(&self.committed, |to, command| command.write(to));
         // Snapshots of the first release end here.
-        if self.recalled > Ballot::ZERO {
-            self.recalled.write(&mut to);
+        if self.peer_state > Ballot::ZERO {
+            self.peer_state.write(&mut to);
         }
         let own = Part::from(to.into_bytes());
         self.shared.parts().into_iter().chain([own]).collect()
@@ -159,10 +159,10 @@ impl Saved {
             votes: from.sequence(Vote::BYTES_MIN, Vote::read)?,
             committed: from
                 .sequence(Command::BYTES_MIN, |from| Command::read(from).map(Arc::new))?,
-            recalled: Ballot::ZERO,
+            peer_state: Ballot::ZERO,
         };
         if from.remaining() > 0 {
-            saved.recalled = Ballot::read(&mut from)?;
+            saved.peer_state = Ballot::read(&mut from)?;
         }
         from.finish()?;
         Ok(saved)
@@ -294,7 +294,7 @@ impl Executive {
             next_ballot: self.next_ballot,
             votes: self.prev_vote.values().cloned().collect(),
             committed: self.log.from(number.next(), usize::MAX),
-            recalled: self.recalled,
+            peer_state: self.peer_state,
         };
         let snapshot = saved.parts();
         self.snapshots.borrows = false;

@@ -12,7 +12,7 @@ impl World {
         let replica_ids = members::first(&self.plan);
         let mut config = Config::new(ReplicaId(index as u16), Configuration::new(replica_ids)?);
         let is_copied = self.hosts.get(index).is_some_and(|host| host.is_copied);
-        (config.voter, config.recalls) = (!is_copied, is_copied);
+        (config.voter, config.is_recovering) = (!is_copied, is_copied);
         config.window = self.swarm.window;
         config.batch_max = self.swarm.batch_max;
         config.snapshot_bytes = self.swarm.snapshot_bytes;

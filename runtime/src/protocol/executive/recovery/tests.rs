@@ -42,7 +42,7 @@ fn saved(last_tried: Ballot, next_ballot: Ballot) -> Part {
         next_ballot,
         votes: vec![vote(2, 3)],
         committed: Vec::new(),
-        recalled: last_tried,
+        peer_state: last_tried,
     };
     saved.parts().concat().into()
 }
@@ -61,9 +61,9 @@ fn recovers(snapshot: Option<Part>, records: &[Record]) -> Result<Executive, Dam
 /// With a snapshot that replaces all records, what was recalled is not forgotten.
 #[test]
 fn what_was_recalled_is_known_after_a_snapshot() {
-    for recalled in [Ballot::ZERO, ballot(3, 0)] {
-        let replica_id = recovers(Some(saved(recalled, ballot(3, 0))), &[]).unwrap();
-        assert_eq!(replica_id.recalled, recalled);
+    for peer_state in [Ballot::ZERO, ballot(3, 0)] {
+        let replica_id = recovers(Some(saved(peer_state, ballot(3, 0))), &[]).unwrap();
+        assert_eq!(replica_id.peer_state, peer_state);
     }
 }
 

@@ -120,8 +120,8 @@ fn text_of(message: &Message) -> Option<String> {
             format!("ballot {ballot} is the highest (question {round})")
         }
         Message::CatchUp { first } => format!("what is issued from {first} on?"),
-        Message::Recall => "what do you hold?".to_owned(),
-        Message::Recalled(recalled) => format!("ballot {}, all issued", recalled.promised),
+        Message::StaleRecovery => "what do you hold?".to_owned(),
+        Message::PeerState(peer_state) => format!("ballot {}, all issued", peer_state.promised),
         Message::Answered(Answered { ballot, .. }) => format!("you promised ballot {ballot}"),
         Message::Snapshot { number, offset, .. } => {
             format!("snapshot after command {number}, from byte {offset}")

@@ -26,13 +26,13 @@ use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// What the other devices hold, as far as they have said.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Recall {
-    answers: BTreeMap<ReplicaId, Recalled>,
+pub(super) struct StaleRecovery {
+    answers: BTreeMap<ReplicaId, PeerState>,
 }
 
 /// What a device holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Recalled {
+pub struct PeerState {
     /// The highest ballot that it promised.
     pub promised: Ballot,
     /// Its latest votes for unissued numbers.
@@ -71,7 +71,7 @@ impl Answered {
     }
 }
 
-impl Wire for Recalled {
+impl Wire for PeerState {
     const BYTES_MIN: usize = Ballot::BYTES_MIN + 1 + Frontier::BYTES_MIN;
 
     fn write(&self, to: &mut Writer) {
@@ -116,41 +116,41 @@ impl Executive {
     }
 
     /// Asks those again who have not said what they hold.
-    pub(super) fn recall_again(&mut self, out: &mut Vec<Output>) {
-        if !self.config.recalls {
+    pub(super) fn request_state_again(&mut self, out: &mut Vec<Output>) {
+        if !self.config.is_recovering {
             return;
         }
         for replica_id in self.configuration().replica_ids() {
             let is_other = *replica_id != self.config.replica_id;
-            if is_other && !self.recall.answers.contains_key(replica_id) {
-                self.send(*replica_id, &Message::Recall, out);
+            if is_other && !self.stale_recovery.answers.contains_key(replica_id) {
+                self.send(*replica_id, &Message::StaleRecovery, out);
             }
         }
         self.remember(out);
     }
 
     /// Somebody asks what this device holds. One that lost its storage does not know.
-    pub(super) fn handle_recall(&mut self, from: ReplicaId) {
-        if !self.config.voter && !self.config.recalls {
+    pub(super) fn handle_state_request(&mut self, from: ReplicaId) {
+        if !self.config.voter && !self.config.is_recovering {
             return;
         }
-        let recalled = Recalled {
+        let peer_state = PeerState {
             promised: self.next_ballot,
             votes: self.prev_vote.values().cloned().collect(),
             frontier: self.log.frontier(),
         };
-        self.send_when_stable(from, &Message::Recalled(recalled));
+        self.send_when_stable(from, &Message::PeerState(peer_state));
     }
 
     /// Another device says what it holds.
-    pub(super) fn handle_recalled(
+    pub(super) fn handle_peer_state(
         &mut self,
         from: ReplicaId,
-        recalled: Recalled,
+        peer_state: PeerState,
         out: &mut Vec<Output>,
     ) {
-        if self.config.recalls {
-            self.recall.answers.insert(from, recalled);
+        if self.config.is_recovering {
+            self.stale_recovery.answers.insert(from, peer_state);
             self.remember(out);
         }
     }
@@ -160,10 +160,10 @@ impl Executive {
         let (me, group) = (self.config.replica_id, self.config.configuration.clone());
         let is_other =
             |replica_id: &ReplicaId| *replica_id != me && group.position(*replica_id).is_some();
-        self.recall
+        self.stale_recovery
             .answers
             .retain(|replica_id, _| is_other(replica_id));
-        let answers = &self.recall.answers;
+        let answers = &self.stale_recovery.answers;
         let others = group
             .replica_ids()
             .iter()
@@ -180,16 +180,16 @@ impl Executive {
             self.ask_for_committed(replica_id, out);
             return;
         }
-        for answer in std::mem::take(&mut self.recall.answers).into_values() {
+        for answer in std::mem::take(&mut self.stale_recovery.answers).into_values() {
             self.next_ballot = self.next_ballot.max(answer.promised);
             for vote in answer.votes {
                 self.adopt(vote);
             }
         }
-        self.recalled = self.next_ballot;
-        self.stable.write(&Record::Recalled(self.recalled));
+        self.peer_state = self.next_ballot;
+        self.stable.write(&Record::PeerState(self.peer_state));
         self.stable.hold(Held::Remembers);
-        self.config.recalls = false;
+        self.config.is_recovering = false;
     }
 
     /// Takes another device's vote for one of its own, unless it holds one of a later ballot.
@@ -237,8 +237,8 @@ impl Executive {
     pub(super) fn forgets(&mut self, out: &mut Vec<Output>) {
         self.depose(out);
         self.config.voter = false;
-        self.config.recalls = true;
-        self.recall = Recall::default();
+        self.config.is_recovering = true;
+        self.stale_recovery = StaleRecovery::default();
         out.push(Output::Votes { again: false });
     }
 }

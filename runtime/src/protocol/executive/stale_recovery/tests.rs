@@ -11,17 +11,17 @@ fn ballot(round: u64, replica_id: u16) -> Ballot {
 }
 
 /// The first of three, whose storage may be old, or is lost.
-fn without_vote(recalls: bool) -> Bench {
+fn without_vote(is_recovering: bool) -> Bench {
     let mut bench = Bench::new(3);
     (
         bench.replica_id.config.voter,
-        bench.replica_id.config.recalls,
-    ) = (false, recalls);
+        bench.replica_id.config.is_recovering,
+    ) = (false, is_recovering);
     bench
 }
 
-fn recalled(round: u64, replica_id: u16, vote: u64) -> Message {
-    Message::Recalled(Recalled {
+fn peer_state(round: u64, replica_id: u16, vote: u64) -> Message {
+    Message::PeerState(PeerState {
         promised: ballot(round, replica_id),
         votes: vec![Vote {
             ballot: ballot(vote, replica_id),
@@ -42,9 +42,9 @@ fn next_ballot() -> Message {
 fn it_votes_when_all_others_have_said_what_they_hold() {
     let mut bench = without_vote(true);
     assert_eq!(bench.says(1, &next_ballot()), []);
-    assert_eq!(bench.says(1, &recalled(5, 1, 1)), []);
-    assert_eq!(bench.says(1, &recalled(5, 1, 1)), []);
-    let out = bench.says(2, &recalled(3, 2, 2));
+    assert_eq!(bench.says(1, &peer_state(5, 1, 1)), []);
+    assert_eq!(bench.says(1, &peer_state(5, 1, 1)), []);
+    let out = bench.says(2, &peer_state(3, 2, 2));
     assert_eq!(out, [Output::Votes { again: true }]);
     // The highest promise, and the vote of the latest ballot.
     assert_eq!(bench.replica_id.holds().ballot, ballot(5, 1));
@@ -58,14 +58,14 @@ fn it_votes_when_all_others_have_said_what_they_hold() {
 #[test]
 fn it_first_learns_what_is_committed() {
     let mut bench = without_vote(true);
-    let ahead = Message::Recalled(Recalled {
+    let ahead = Message::PeerState(PeerState {
         promised: ballot(1, 1),
         votes: Vec::new(),
         frontier: up_to(1),
     });
     bench.says(1, &ahead);
     let asks = |message: &Message| matches!(message, Message::CatchUp { .. });
-    let out = bench.says(2, &recalled(1, 1, 1));
+    let out = bench.says(2, &peer_state(1, 1, 1));
     assert_eq!(messages(out, asks).len(), 1);
     let commands = Message::Commands {
         commands: vec![command(1)],
@@ -73,17 +73,17 @@ fn it_first_learns_what_is_committed() {
     };
     bench.says(1, &commands);
     let mut votes = Vec::new();
-    bench.replica_id.recall_again(&mut votes);
+    bench.replica_id.request_state_again(&mut votes);
     bench.replica_id.end_step(false, &mut votes);
     assert!(bench.replica_id.prev_vote.is_empty());
-    assert!(!bench.replica_id.config.recalls);
+    assert!(!bench.replica_id.config.is_recovering);
 }
 
 #[test]
 fn one_that_lost_its_storage_has_nothing_to_say() {
-    assert_eq!(without_vote(false).says(1, &Message::Recall), []);
-    assert_eq!(without_vote(true).says(1, &Message::Recall).len(), 1);
-    assert_eq!(Bench::new(3).says(1, &Message::Recall).len(), 1);
+    assert_eq!(without_vote(false).says(1, &Message::StaleRecovery), []);
+    assert_eq!(without_vote(true).says(1, &Message::StaleRecovery).len(), 1);
+    assert_eq!(Bench::new(3).says(1, &Message::StaleRecovery).len(), 1);
 }
 
 #[test]
