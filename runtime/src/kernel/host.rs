@@ -26,7 +26,7 @@ use super::clocks::Clocks;
 use super::directory::{HostIncarnation, Shared};
 pub use super::machine::Configure;
 use super::membership::{Membership, ProgramId};
-use super::replica::{ClientId, Done, ForHost, Replica, Seeds, Surroundings};
+use super::replica::{ClientId, Done, ForHost, HostContext, Replica, Seeds};
 use crate::clock::Time;
 use crate::identity::{HostId, Secret, ServerId, Standing};
 use crate::message::ToPeer;
@@ -255,8 +255,8 @@ impl Host {
             Event::Disk(space) => self.disk_measured(space, now, effects),
             Event::Executed { finished, took } => {
                 let server = finished.server;
-                self.with_replica(server, now, effects, |replica, around| {
-                    replica.finished(finished, took, around)
+                self.with_replica(server, now, effects, |replica, cx| {
+                    replica.finished(finished, took, cx)
                 })
             }
             Event::Aside(done) => self.done_aside(*done, now, effects),
@@ -264,14 +264,14 @@ impl Host {
                 server,
                 ticket,
                 step,
-            } => self.with_replica(server, now, effects, |replica, around| {
-                replica.step(Input::Journal { ticket, step }, around)
+            } => self.with_replica(server, now, effects, |replica, cx| {
+                replica.step(Input::Journal { ticket, step }, cx)
             }),
             Event::Durable {
                 server,
                 write_sequence,
-            } => self.with_replica(server, now, effects, |replica, around| {
-                replica.step(Input::Durable { write_sequence }, around)
+            } => self.with_replica(server, now, effects, |replica, cx| {
+                replica.step(Input::Durable { write_sequence }, cx)
             }),
             Event::Opened {
                 server,
@@ -299,8 +299,8 @@ impl Host {
             done.forget(effects);
             return Ok(());
         }
-        self.with_replica(server, now, effects, |replica, around| {
-            replica.done_aside(done, around)
+        self.with_replica(server, now, effects, |replica, cx| {
+            replica.done_aside(done, cx)
         })
     }
 
@@ -365,9 +365,7 @@ impl Host {
                     from: ReplicaId(from.0),
                     message,
                 };
-                self.with_replica(server, now, effects, |replica, around| {
-                    replica.step(input, around)
-                })?;
+                self.with_replica(server, now, effects, |replica, cx| replica.step(input, cx))?;
             }
         }
         if changed {
@@ -398,7 +396,7 @@ impl Host {
             .map(|(server, _)| *server)
             .collect();
         for server in due {
-            self.with_replica(server, now, effects, |replica, around| replica.tick(around))?;
+            self.with_replica(server, now, effects, |replica, cx| replica.tick(cx))?;
         }
         Ok(())
     }
@@ -440,9 +438,9 @@ impl Host {
             .map(|host| ReplicaId(host.0))
             .collect();
         let share = membership.share(&replica.entry.hosts);
-        self.with_replica(server, now, effects, |replica, around| {
-            replica.step(Input::Reachable { replica_ids }, around)?;
-            replica.set_share(share, around)
+        self.with_replica(server, now, effects, |replica, cx| {
+            replica.step(Input::Reachable { replica_ids }, cx)?;
+            replica.set_share(share, cx)
         })
     }
 
@@ -482,12 +480,12 @@ impl Host {
         server: ServerId,
         now: Time,
         effects: &mut Vec<Effect>,
-        operation: impl FnOnce(&mut Replica, &mut Surroundings<'_>) -> Result<(), String>,
+        operation: impl FnOnce(&mut Replica, &mut HostContext<'_>) -> Result<(), String>,
     ) -> Result<(), String> {
         let Some(replica) = self.replicas.get_mut(&server) else {
             return Ok(());
         };
-        let mut around = Surroundings {
+        let mut cx = HostContext {
             me: self.options.me,
             now,
             seeds: &mut self.seeds,
@@ -501,7 +499,7 @@ impl Host {
             has_run: self.record.has_run(),
             is_disk_full: self.disks.is_full(),
         };
-        operation(replica, &mut around)
+        operation(replica, &mut cx)
     }
 }
 

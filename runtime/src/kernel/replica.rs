@@ -57,7 +57,7 @@ use std::sync::Arc;
 pub struct ClientId(pub u64);
 
 /// What a replica needs of its host while it handles an event.
-pub(super) struct Surroundings<'a> {
+pub(super) struct HostContext<'a> {
     pub me: HostId,
     pub now: Time,
     /// Seeds of `random()`, one an execution.
@@ -223,10 +223,10 @@ impl Replica {
     }
 
     /// The machine wanted a tick now.
-    pub(super) fn tick(&mut self, around: &mut Surroundings<'_>) -> Result<(), String> {
+    pub(super) fn tick(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
         // Unless it asks anew it wants none.
         self.wake = Time::NEVER;
-        self.step(Input::Tick, around)
+        self.step(Input::Tick, cx)
     }
 
     /// When the machine wants a tick.
@@ -238,45 +238,45 @@ impl Replica {
     pub(super) fn begin(
         &mut self,
         recovered: Vec<Output>,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) -> Result<(), String> {
         self.outputs = recovered;
         let mut inner = VecDeque::new();
-        self.review(around, &mut inner)?;
-        self.distribute(around, &mut inner);
-        self.perform(around, &mut inner)?;
-        self.has_begun(around)?;
-        self.note_disk(around, &mut inner);
-        self.drain(inner, around)
+        self.review(cx, &mut inner)?;
+        self.distribute(cx, &mut inner);
+        self.perform(cx, &mut inner)?;
+        self.has_begun(cx)?;
+        self.note_disk(cx, &mut inner);
+        self.drain(inner, cx)
     }
 
     /// Hands one event to the machine and performs what follows.
     pub(super) fn step(
         &mut self,
         input: Input<'_>,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) -> Result<(), String> {
         let mut inner = VecDeque::new();
         if let Input::Durable { write_sequence } = input {
             self.syncs += 1;
-            self.watched.is_durable(write_sequence, around);
+            self.watched.is_durable(write_sequence, cx);
         }
         if let Input::Journal { step, .. } = &input {
             self.watched.calls(step);
         }
-        self.machine.step(input, around.now, &mut self.outputs);
-        self.distribute(around, &mut inner);
-        self.perform(around, &mut inner)?;
+        self.machine.step(input, cx.now, &mut self.outputs);
+        self.distribute(cx, &mut inner);
+        self.perform(cx, &mut inner)?;
         if self.must_construct() {
             inner.push_back(Inner::Construct);
         }
-        self.drain(inner, around)
+        self.drain(inner, cx)
     }
 
     fn drain(
         &mut self,
         mut inner: VecDeque<Inner>,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) -> Result<(), String> {
         while let Some(event) = inner.pop_front() {
             let input = match event {
@@ -296,9 +296,9 @@ impl Replica {
                     })
                 }
             };
-            self.machine.step(input, around.now, &mut self.outputs);
-            self.distribute(around, &mut inner);
-            self.perform(around, &mut inner)?;
+            self.machine.step(input, cx.now, &mut self.outputs);
+            self.distribute(cx, &mut inner);
+            self.perform(cx, &mut inner)?;
         }
         Ok(())
     }
@@ -331,16 +331,16 @@ impl Replica {
         &mut self,
         finished: Finished,
         took: std::time::Duration,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) -> Result<(), String> {
         if finished.incarnation != self.incarnation {
-            around.effects.push(Aside::drop(self.entry.id, finished));
+            cx.effects.push(Aside::drop(self.entry.id, finished));
             return Ok(());
         }
         self.quickness.note(finished.method, took);
-        around.tally.methods.note(took, around.now);
+        cx.tally.methods.note(took, cx.now);
         self.gate = None;
-        let method = self.running(around.now);
+        let method = self.running(cx.now);
         self.watched.ends();
         self.interrupts.end();
         self.oversized = Oversized::effects(finished.method, &finished.execution);
@@ -350,14 +350,14 @@ impl Replica {
         } = finished;
         match finished.outcome {
             Outcome::Executed => {}
-            Outcome::AssumedUnchanged => self.note_assumption(around),
+            Outcome::AssumedUnchanged => self.note_assumption(cx),
             Outcome::LeftOpen if self.entry.group.is_some() => {
-                return self.step(Input::Contradicted(ticket), around);
+                return self.step(Input::Contradicted(ticket), cx);
             }
-            Outcome::LeftOpen => self.cannot_end_a_method(method, around)?,
+            Outcome::LeftOpen => self.cannot_end_a_method(method, cx)?,
         }
-        self.bound_replay(took, around)?;
-        self.step(Input::Executed { ticket, execution }, around)
+        self.bound_replay(took, cx)?;
+        self.step(Input::Executed { ticket, execution }, cx)
     }
 
     /// A client's request arrived.
@@ -365,18 +365,18 @@ impl Replica {
         &mut self,
         client: ClientId,
         request: Request,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) -> Result<(), String> {
         let id = request.id;
         if id.is_read() && !self.only_reads(&request) {
             let message = self.refusal(id, protocol::Refusal::NeedsCommand);
-            around.effects.push(Effect::ToClient {
+            cx.effects.push(Effect::ToClient {
                 to: client,
                 message,
             });
             return Ok(());
         }
-        if self.turns_away(client, &request, around)? {
+        if self.turns_away(client, &request, cx)? {
             return Ok(());
         }
         let blank = self.committed == 0 && self.entry.id != ServerId::DIRECTORY;
@@ -390,21 +390,21 @@ impl Replica {
                 hosts: self.entry.hosts.clone(),
                 is_untaken: true,
             };
-            around.effects.push(Effect::ToClient {
+            cx.effects.push(Effect::ToClient {
                 to: client,
                 message,
             });
             return Ok(());
         }
-        if let Some((other, _)) = self.waiting.insert(id, (client, around.now))
+        if let Some((other, _)) = self.waiting.insert(id, (client, cx.now))
             && other != client
         {
             self.also_waiting.entry(id).or_default().insert(other);
         }
-        self.log_call(id, around, |server| format!("arrives for {server}"));
+        self.log_call(id, cx, |server| format!("arrives for {server}"));
         self.oversized = Oversized::arguments(&request.call);
         self.arriving = Some(id);
-        self.step(Input::Request(request), around)
+        self.step(Input::Request(request), cx)
     }
 
     /// Whether it calls a method that only reads.
@@ -415,7 +415,7 @@ impl Replica {
     }
 
     /// A client asks after its request.
-    pub(super) fn probe(&mut self, client: ClientId, id: RequestId, around: &mut Surroundings<'_>) {
+    pub(super) fn probe(&mut self, client: ClientId, id: RequestId, cx: &mut HostContext<'_>) {
         let status = self.machine.status();
         let request = self.named(id);
         let message = match self.waiting.get(&id) {
@@ -431,7 +431,7 @@ impl Replica {
                 is_untaken: false,
             },
         };
-        around.effects.push(Effect::ToClient {
+        cx.effects.push(Effect::ToClient {
             to: client,
             message,
         });

@@ -84,15 +84,15 @@ impl Host {
                     effects.push(to(client, message));
                     return Ok(());
                 }
-                self.with_replica(request.server, now, effects, |replica, around| {
-                    replica.probe(client, request.id, around);
+                self.with_replica(request.server, now, effects, |replica, cx| {
+                    replica.probe(client, request.id, cx);
                     Ok(())
                 })
             }
             ToKernel::Abandon { request } => {
                 effects.push(to(client, ToClient::Working { request }));
-                self.with_replica(request.server, now, effects, |replica, around| {
-                    replica.abandon(request.id, around)
+                self.with_replica(request.server, now, effects, |replica, cx| {
+                    replica.abandon(request.id, cx)
                 })
             }
             ToKernel::Status => {
@@ -135,8 +135,8 @@ impl Host {
             acknowledged,
             call: refusal.unwrap_or(call).into(),
         };
-        self.with_replica(request.server, now, effects, |replica, around| {
-            replica.request(client, taken, around)
+        self.with_replica(request.server, now, effects, |replica, cx| {
+            replica.request(client, taken, cx)
         })
     }
 
@@ -153,8 +153,8 @@ impl Host {
             let state = None;
             effects.push(to(client, ToClient::ReplicaState { server, state }));
         }
-        self.with_replica(server, now, effects, |replica, around| {
-            replica.show(client, piece, around);
+        self.with_replica(server, now, effects, |replica, cx| {
+            replica.show(client, piece, cx);
             Ok(())
         })
     }
@@ -200,8 +200,8 @@ impl Host {
         effects: &mut Vec<Effect>,
     ) -> Result<(), String> {
         let mut piece = None;
-        self.with_replica(server, now, effects, |replica, around| {
-            piece = replica.backup(client, place, around)?;
+        self.with_replica(server, now, effects, |replica, cx| {
+            piece = replica.backup(client, place, cx)?;
             Ok(())
         })?;
         effects.push(to(client, ToClient::Backup { server, piece }));

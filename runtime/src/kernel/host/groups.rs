@@ -42,15 +42,15 @@ impl Host {
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), String> {
-        self.with_replica(server, now, effects, |replica, around| {
+        self.with_replica(server, now, effects, |replica, cx| {
             let entry = Arc::clone(&replica.entry);
             let Some(group) = &entry.group else {
                 return Ok(());
             };
             let replica_ids = entry.hosts.iter().map(|host| ReplicaId(host.0)).collect();
-            replica.step(Input::Clock(around.clocks.offset()), around)?;
-            replica.step(Input::Members { replica_ids }, around)?;
-            replica.step(Input::Group(group), around)
+            replica.step(Input::Clock(cx.clocks.offset()), cx)?;
+            replica.step(Input::Members { replica_ids }, cx)?;
+            replica.step(Input::Group(group), cx)
         })
     }
 

@@ -311,8 +311,8 @@ impl Host {
             acknowledged: 0,
             call: Call::encode(&[], &[&call]).into(),
         };
-        self.with_replica(ServerId::DIRECTORY, now, effects, |replica, around| {
-            replica.step(Input::Request(request), around)
+        self.with_replica(ServerId::DIRECTORY, now, effects, |replica, cx| {
+            replica.step(Input::Request(request), cx)
         })
     }
 

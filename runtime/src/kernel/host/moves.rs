@@ -70,8 +70,8 @@ impl Host {
             if !replica_ids.is_empty() {
                 self.told_members.insert(server);
             }
-            self.with_replica(server, now, effects, |replica, around| {
-                replica.step(Input::Members { replica_ids }, around)
+            self.with_replica(server, now, effects, |replica, cx| {
+                replica.step(Input::Members { replica_ids }, cx)
             })?;
         }
         Ok(())

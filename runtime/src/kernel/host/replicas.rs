@@ -184,8 +184,8 @@ impl Host {
             });
         }
         self.replicas.insert(server, replica);
-        self.with_replica(server, now, effects, |replica, around| {
-            replica.begin(outputs, around)
+        self.with_replica(server, now, effects, |replica, cx| {
+            replica.begin(outputs, cx)
         })?;
         self.tell_group(server, now, effects)?;
         self.tell_reachable(server, now, effects)

@@ -107,9 +107,7 @@ impl Host {
     pub(super) fn hand_over(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
         let servers: Vec<ServerId> = self.replicas.keys().copied().collect();
         servers.into_iter().try_for_each(|server| {
-            self.with_replica(server, now, effects, |replica, around| {
-                replica.hand_over(around)
-            })
+            self.with_replica(server, now, effects, |replica, cx| replica.hand_over(cx))
         })
     }
 

@@ -44,8 +44,8 @@ impl Host {
         }
         let servers: Vec<ServerId> = self.replicas.keys().copied().collect();
         servers.into_iter().try_for_each(|server| {
-            self.with_replica(server, now, effects, |replica, around| {
-                replica.watch_time(around);
+            self.with_replica(server, now, effects, |replica, cx| {
+                replica.watch_time(cx);
                 Ok(())
             })
         })
@@ -79,8 +79,8 @@ impl Host {
             .filter(|(_, replica)| replica.entry.group.is_some());
         let servers: Vec<ServerId> = logical.map(|(server, _)| *server).collect();
         servers.into_iter().try_for_each(|server| {
-            self.with_replica(server, now, effects, |replica, around| {
-                replica.step(Input::Clock(offset), around)
+            self.with_replica(server, now, effects, |replica, cx| {
+                replica.step(Input::Clock(offset), cx)
             })
         })
     }

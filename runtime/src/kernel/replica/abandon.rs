@@ -1,6 +1,6 @@
 //! Ending a method early: because the protocol has no use for it, or an operator abandons it.
 
-use super::{Replica, Surroundings};
+use super::{HostContext, Replica};
 use crate::identity::RequestId;
 use crate::kernel::host::Effect;
 use crate::limits::Interrupt;
@@ -65,7 +65,7 @@ impl Replica {
     pub(in crate::kernel) fn abandon(
         &mut self,
         id: RequestId,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) -> Result<(), String> {
         let running = self
             .interrupts
@@ -75,17 +75,17 @@ impl Replica {
             && self.interrupts.abandoned != Some(id)
         {
             let (server, class) = (self.entry.id, &self.entry.class);
-            around.effects.push(Effect::Note(format!(
+            cx.effects.push(Effect::Note(format!(
                 "{server} ({class}): an operator abandons call {id}"
             )));
         }
         if self.entry.group.is_some() && !id.is_read() {
-            return self.step(Input::Abandon(id), around);
+            return self.step(Input::Abandon(id), cx);
         }
         self.interrupts.abandoned = Some(id);
         if let Some((ticket, _)) = running {
             self.cancel(ticket);
         }
-        self.retry_interrupted(around)
+        self.retry_interrupted(cx)
     }
 }

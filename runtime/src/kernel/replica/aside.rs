@@ -6,7 +6,7 @@
 
 use super::show::{Shown, ToShow};
 use super::work::Work;
-use super::{ClientId, Inner, Replica, Surroundings};
+use super::{ClientId, HostContext, Inner, Replica};
 use crate::identity::ServerId;
 use crate::kernel::host::Effect;
 use crate::kernel::job::Incarnation;
@@ -151,38 +151,33 @@ impl Replica {
         &self,
         number: LogIndex,
         service: &dyn Service,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) {
-        self.do_aside(What::Write(number, service.freeze()), around);
+        self.do_aside(What::Write(number, service.freeze()), cx);
     }
 
     /// Finds out how large a snapshot of the current state would be.
-    pub(super) fn measure_aside(&self, service: &dyn Service, around: &mut Surroundings<'_>) {
-        self.do_aside(What::Measure(service.freeze()), around);
+    pub(super) fn measure_aside(&self, service: &dyn Service, cx: &mut HostContext<'_>) {
+        self.do_aside(What::Measure(service.freeze()), cx);
     }
 
     /// Has the state written down for a client.
-    pub(super) fn show_aside(
-        &self,
-        client: ClientId,
-        state: ToShow,
-        around: &mut Surroundings<'_>,
-    ) {
-        self.do_aside(What::Show(client, state), around);
+    pub(super) fn show_aside(&self, client: ClientId, state: ToShow, cx: &mut HostContext<'_>) {
+        self.do_aside(What::Show(client, state), cx);
     }
 
-    fn do_aside(&self, what: What, around: &mut Surroundings<'_>) {
+    fn do_aside(&self, what: What, cx: &mut HostContext<'_>) {
         let (server, incarnation) = (self.entry.id, self.incarnation.clone());
         let aside = Box::new(Aside {
             server,
             incarnation,
             what,
         });
-        around.effects.push(Effect::Aside(aside));
+        cx.effects.push(Effect::Aside(aside));
     }
 
     /// Has what is to be read next read aside, if it is much.
-    pub(super) fn read_aside(&mut self, around: &mut Surroundings<'_>) {
+    pub(super) fn read_aside(&mut self, cx: &mut HostContext<'_>) {
         let server = self.entry.id;
         let next = || self.work.iter().map_while(reads);
         let bytes: usize = next().map(|(bytes, _)| bytes).sum();
@@ -205,17 +200,17 @@ impl Replica {
             begins: self.begins,
         };
         self.versions.fit.is_reading = true;
-        self.do_aside(What::Read(reading), around);
+        self.do_aside(What::Read(reading), cx);
     }
 
     /// What was done aside is of use now.
     pub(in crate::kernel) fn done_aside(
         &mut self,
         done: Done,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) -> Result<(), String> {
         if done.incarnation != self.incarnation {
-            done.forget(around.effects);
+            done.forget(cx.effects);
             return Ok(());
         }
         let mut inner = VecDeque::new();
@@ -223,28 +218,28 @@ impl Replica {
             Came::Written(number, state) => {
                 let former = self.machine.snapshot();
                 let taken = Inner::SnapshotTaken(number, state.into());
-                self.drain(VecDeque::from([taken]), around)?;
+                self.drain(VecDeque::from([taken]), cx)?;
                 self.has_snapshot = true;
-                around.effects.push(Aside::drop(self.entry.id, former));
+                cx.effects.push(Aside::drop(self.entry.id, former));
             }
-            Came::Measured(bytes) => self.measured(bytes, around)?,
-            Came::Shown(client, shown) => self.begin_to_show(client, shown, around),
+            Came::Measured(bytes) => self.measured(bytes, cx)?,
+            Came::Shown(client, shown) => self.begin_to_show(client, shown, cx),
             Came::Dropped => {}
             Came::Read(mut reading) => {
                 reading.work.append(&mut self.work);
                 self.work = reading.work;
                 self.begins = reading.begins;
                 self.versions.fit.is_reading = false;
-                self.restores(reading.result, around, &mut inner)?;
-                self.note_surplus(reading.service.as_ref(), around, &mut inner);
+                self.restores(reading.result, cx, &mut inner)?;
+                self.note_surplus(reading.service.as_ref(), cx, &mut inner);
                 self.service = Some(reading.service);
                 if self.begins {
-                    self.has_begun(around)?;
+                    self.has_begun(cx)?;
                 }
                 self.tell_whether_it_may_lead(&mut inner);
-                self.perform(around, &mut inner)?;
+                self.perform(cx, &mut inner)?;
             }
         }
-        self.drain(inner, around)
+        self.drain(inner, cx)
     }
 }

@@ -1,7 +1,7 @@
 //! Giving a client what a backup keeps of a server: a snapshot of what is issued when it asks, in
 //! pieces.
 
-use super::{ClientId, Replica, Surroundings};
+use super::{ClientId, HostContext, Replica};
 use crate::clock::Time;
 use crate::identity::ServerId;
 use crate::message::BackupPiece;
@@ -45,11 +45,11 @@ impl Replica {
         &mut self,
         client: ClientId,
         (number, offset): (u64, u64),
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) -> Result<Option<BackupPiece>, String> {
         let copied = self.copied.take_if(|copied| copied.client == client);
         if let Some(mut copied) = copied.filter(|copied| copied.number == number && offset > 0) {
-            let piece = copied.piece(offset, around.now);
+            let piece = copied.piece(offset, cx.now);
             let is_last = piece.offset + piece.piece.len() as u64 >= piece.total;
             self.copied = (!is_last).then_some(copied);
             return Ok(Some(piece));
@@ -73,13 +73,13 @@ impl Replica {
                 client,
                 number,
                 parts,
-                asked: around.now,
+                asked: cx.now,
             };
-            let piece = copied.piece(0, around.now);
+            let piece = copied.piece(0, cx.now);
             self.copied = Some(copied);
             return Ok(Some(piece));
         }
-        self.step(Input::WantSnapshot, around)?;
+        self.step(Input::WantSnapshot, cx)?;
         Ok(Some(BackupPiece {
             number: wanted,
             ..BackupPiece::default()

@@ -1,7 +1,7 @@
 //! Hashes of the issued state. The state is taken at one moment and hashed on another thread, so
 //! that no call waits for it, however large it is.
 
-use super::{Replica, Surroundings};
+use super::{HostContext, Replica};
 use crate::identity::ServerId;
 use crate::kernel::host::Effect;
 use crate::message::Digest;
@@ -125,11 +125,11 @@ impl Replica {
     }
 
     /// A command was issued: the state is compared now and then.
-    pub(super) fn compare_if_due(&mut self, service: &dyn Service, around: &mut Surroundings<'_>) {
+    pub(super) fn compare_if_due(&mut self, service: &dyn Service, cx: &mut HostContext<'_>) {
         let is_due = self.committed.is_multiple_of(self.hashes.every);
         if is_due && !self.begins && self.entry.hosts.len() > 1 && self.entry.group.is_none() {
             let job = self.hash_job_of(service);
-            around.effects.extend(job.map(Effect::Hash));
+            cx.effects.extend(job.map(Effect::Hash));
         }
     }
 

@@ -1,7 +1,7 @@
 //! What the protocol asks for that does not concern the service: it is done at once.
 
 use super::work::Work;
-use super::{Inner, Replica, Surroundings};
+use super::{HostContext, Inner, Replica};
 use crate::call::Call;
 use crate::identity::{Caller, HostId};
 use crate::kernel::host::Effect;
@@ -21,17 +21,13 @@ pub(in crate::kernel) enum ForHost {
 }
 
 impl Replica {
-    pub(super) fn distribute(
-        &mut self,
-        around: &mut Surroundings<'_>,
-        inner: &mut VecDeque<Inner>,
-    ) {
+    pub(super) fn distribute(&mut self, cx: &mut HostContext<'_>, inner: &mut VecDeque<Inner>) {
         let server = self.entry.id;
         let mut outputs = std::mem::take(&mut self.outputs);
         for output in outputs.drain(..) {
             match output {
                 Output::Send { to, message } => {
-                    around.effects.push(Effect::ToPeer {
+                    cx.effects.push(Effect::ToPeer {
                         to: HostId(to.0),
                         server,
                         message,
@@ -42,14 +38,14 @@ impl Replica {
                         .into_iter()
                         .map(|replica_id| HostId(replica_id.0))
                         .collect();
-                    around.effects.push(Effect::Multicast {
+                    cx.effects.push(Effect::Multicast {
                         to,
                         server,
                         packets,
                     });
                 }
                 Output::Directory(proposal) => {
-                    around.for_host.push((server, ForHost::Proposal(proposal)))
+                    cx.for_host.push((server, ForHost::Proposal(proposal)))
                 }
                 Output::Differs {
                     replica_id,
@@ -58,7 +54,7 @@ impl Replica {
                 } => {
                     let differs =
                         ForHost::Differs(HostId(replica_id.0), number, self.names_of(&calls));
-                    around.for_host.push((server, differs));
+                    cx.for_host.push((server, differs));
                 }
                 Output::ValueRecorded { ticket, step } => self.drawn(ticket, step),
                 Output::Journaled { ticket } => {
@@ -68,15 +64,15 @@ impl Replica {
                 Output::Reply { id, reply } => {
                     let request = ServerRequest { server, id };
                     let reply = reply.to_vec();
-                    self.answer(id, ToClient::Reply { request, reply }, around);
+                    self.answer(id, ToClient::Reply { request, reply }, cx);
                 }
                 Output::Refused { id, why } => {
                     let message = self.refusal(id, why);
-                    self.answer(id, message, around);
+                    self.answer(id, message, cx);
                 }
                 Output::Wake { at } => self.wake = at,
-                Output::Votes { again } => self.votes(again, around),
-                other => self.store_or_queue(other, around, inner),
+                Output::Votes { again } => self.votes(again, cx),
+                other => self.store_or_queue(other, cx, inner),
             }
         }
         // Its memory serves the next step.
@@ -84,22 +80,21 @@ impl Replica {
         self.arriving = None;
     }
 
-    fn votes(&self, again: bool, around: &mut Surroundings<'_>) {
+    fn votes(&self, again: bool, cx: &mut HostContext<'_>) {
         let server = self.entry.id;
         // Under `protocol logical` it may be empty still; the line of each epoch names the members.
         if self.entry.group.is_none() {
-            around
-                .effects
+            cx.effects
                 .push(Effect::Note(format!("{server}: {}", vote_again(again))));
         }
-        around.effects.push(Effect::Votes { server, again });
+        cx.effects.push(Effect::Votes { server, again });
     }
 
     /// What is no write is work of the service.
     fn store_or_queue(
         &mut self,
         output: Output,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
         inner: &mut VecDeque<Inner>,
     ) {
         let server = self.entry.id;
@@ -115,8 +110,8 @@ impl Replica {
                 records,
             } => {
                 let bytes = records.iter().map(|record| record.len()).sum();
-                self.watched.writes(write_sequence, bytes, around.now);
-                around.effects.push(Effect::Persist {
+                self.watched.writes(write_sequence, bytes, cx.now);
+                cx.effects.push(Effect::Persist {
                     server,
                     write_sequence,
                     records,
@@ -128,7 +123,7 @@ impl Replica {
                 snapshot,
             } if self.space.is_compacted_by(number) => {
                 self.space.end_compaction();
-                around.effects.push(Effect::Compact {
+                cx.effects.push(Effect::Compact {
                     server,
                     write_sequence,
                     snapshot,
@@ -139,7 +134,7 @@ impl Replica {
                 number,
                 snapshot,
             } => {
-                around.effects.push(Effect::SaveSnapshot {
+                cx.effects.push(Effect::SaveSnapshot {
                     server,
                     write_sequence,
                     number,
@@ -193,24 +188,24 @@ impl Replica {
         }
     }
 
-    fn answer(&mut self, id: RequestId, mut message: ToClient, around: &mut Surroundings<'_>) {
+    fn answer(&mut self, id: RequestId, mut message: ToClient, cx: &mut HostContext<'_>) {
         for to in self.also_waiting.remove(&id).into_iter().flatten() {
             let message = message.clone();
-            around.effects.push(Effect::ToClient { to, message });
+            cx.effects.push(Effect::ToClient { to, message });
         }
         if let Some((client, since)) = self.waiting.remove(&id) {
             if let ToClient::Redirect { is_untaken, .. } = &mut message {
                 *is_untaken = self.arriving == Some(id);
             }
-            let took = around.now.since(since);
-            around.tally.calls.note(took, around.now);
-            self.log_call(id, around, |server| {
+            let took = cx.now.since(since);
+            cx.tally.calls.note(took, cx.now);
+            self.log_call(id, cx, |server| {
                 format!(
                     "{server} answers after {:.1} ms",
                     took.as_secs_f64() * 1000.0
                 )
             });
-            around.effects.push(Effect::ToClient {
+            cx.effects.push(Effect::ToClient {
                 to: client,
                 message,
             });

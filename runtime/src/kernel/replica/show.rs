@@ -1,7 +1,7 @@
 //! Showing the issued state to whoever looks from outside. It is written down away from the core,
 //! and sent in pieces: a state may be larger than any message.
 
-use super::{Aside, ClientId, Replica, Surroundings};
+use super::{Aside, ClientId, HostContext, Replica};
 use crate::kernel::host::Effect;
 use crate::message::{StateHere, ToClient};
 
@@ -27,19 +27,19 @@ impl Replica {
         &mut self,
         client: ClientId,
         (committed, offset): (u64, u64),
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) {
         if let Some(None) = self.shown.get(&client) {
             return;
         }
         let kept = self.shown.remove(&client).flatten();
         if let Some(shown) = kept.filter(|shown| offset > 0 && shown.committed == committed) {
-            self.send_piece(client, shown, offset, around);
+            self.send_piece(client, shown, offset, cx);
         } else if let Some(state) = self.committed_state() {
             self.shown.insert(client, None);
-            self.show_aside(client, state, around);
+            self.show_aside(client, state, cx);
         } else {
-            self.send_state(client, None, around.effects);
+            self.send_state(client, None, cx.effects);
         }
     }
 
@@ -48,13 +48,13 @@ impl Replica {
         &mut self,
         client: ClientId,
         shown: Shown,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) {
         match self.shown.remove(&client) {
-            Some(_) => self.send_piece(client, shown, 0, around),
+            Some(_) => self.send_piece(client, shown, 0, cx),
             None => {
                 self.unwanted -= 1;
-                around.effects.push(Aside::drop(self.entry.id, shown));
+                cx.effects.push(Aside::drop(self.entry.id, shown));
             }
         }
     }
@@ -64,7 +64,7 @@ impl Replica {
         client: ClientId,
         shown: Shown,
         offset: u64,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) {
         let total = shown.snapshot.len();
         let begin = usize::try_from(offset).unwrap_or(total).min(total);
@@ -77,11 +77,11 @@ impl Replica {
             offset: begin as u64,
             piece: piece.to_vec(),
         });
-        self.send_state(client, state, around.effects);
+        self.send_state(client, state, cx.effects);
         if end < total {
             self.shown.insert(client, Some(shown));
         } else {
-            around.effects.push(Aside::drop(self.entry.id, shown));
+            cx.effects.push(Aside::drop(self.entry.id, shown));
         }
     }
 

@@ -7,7 +7,7 @@
 //! A measurement encodes the whole state in the background. The pause after it therefore grows with
 //! the size of the state, and an unchanged state is not measured again.
 
-use super::{Replica, Surroundings};
+use super::{HostContext, Replica};
 use crate::clock::Time;
 use crate::protocol::{Footprint, Input, LogIndex};
 use std::time::Duration;
@@ -90,23 +90,20 @@ impl Replica {
 
     /// Advances a pending compaction, or measures the state if that is due. Called at each
     /// heartbeat.
-    pub(in crate::kernel) fn tend_space(
-        &mut self,
-        around: &mut Surroundings<'_>,
-    ) -> Result<(), String> {
-        let (index, now) = (self.committed, around.now);
+    pub(in crate::kernel) fn tend_space(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
+        let (index, now) = (self.committed, cx.now);
         let is_idle = self.space.is_idle(index, now);
         if self.versions.is_outdated() {
             return Ok(());
         }
         if self.space.compaction.is_some_and(|wanted| index >= wanted) {
-            return self.step(Input::WantSnapshot, around);
+            return self.step(Input::WantSnapshot, cx);
         }
         if self.space.may_measure(index, is_idle, now)
             && replaceable_bytes(self.footprint(), is_idle) > WASTE_BYTES_MIN
             && let Some(service) = &self.service
         {
-            self.measure_aside(service.as_ref(), around);
+            self.measure_aside(service.as_ref(), cx);
             self.space.measured = Some((index, is_idle));
             self.space.is_measuring = true;
         }
@@ -117,9 +114,9 @@ impl Replica {
     pub(super) fn measured(
         &mut self,
         state_bytes: usize,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) -> Result<(), String> {
-        self.space.pay_for(state_bytes, around.now);
+        self.space.pay_for(state_bytes, cx.now);
         let was_idle = self.space.measured.is_some_and(|(_, was_idle)| was_idle);
         if replaceable_bytes(self.footprint(), was_idle) <= 2 * state_bytes + WASTE_BYTES_MIN {
             return Ok(());
@@ -127,7 +124,7 @@ impl Replica {
         if !self.volatile {
             self.space.compaction.get_or_insert(self.committed);
         }
-        self.want_snapshot(around)
+        self.want_snapshot(cx)
     }
 
     /// Begins a compaction that covers every command known to be committed.
@@ -153,21 +150,21 @@ impl Replica {
     /// through a new snapshot for the others if they are larger than the state.
     pub(in crate::kernel) fn release_history(
         &mut self,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) -> Result<(), String> {
-        self.step(Input::TrimHistory, around)?;
+        self.step(Input::TrimHistory, cx)?;
         let footprint = self.footprint();
         if footprint.log_bytes > footprint.state_bytes {
-            self.want_snapshot(around)?;
+            self.want_snapshot(cx)?;
         }
         Ok(())
     }
 
-    fn want_snapshot(&mut self, around: &mut Surroundings<'_>) -> Result<(), String> {
+    fn want_snapshot(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
         if self.versions.is_outdated() {
             return Ok(());
         }
-        self.step(Input::WantSnapshot, around)
+        self.step(Input::WantSnapshot, cx)
     }
 }
 

@@ -1,6 +1,6 @@
 //! The time that the methods of a replica see, and the report when it stands still.
 
-use super::{Replica, Surroundings};
+use super::{HostContext, Replica};
 use crate::clock::Time;
 use crate::kernel::host::Effect;
 use crate::kernel::log::Rfc3339;
@@ -22,10 +22,10 @@ impl Replica {
         &self,
         inherited: Time,
         stamped: Option<Stamped>,
-        around: &Surroundings<'_>,
+        cx: &HostContext<'_>,
     ) -> (Time, Timing) {
         let (now, executors) = match stamped.map(|stamped| (stamped.now, stamped.mode)) {
-            None => (around.clocks.time(around.now), Executors::One),
+            None => (cx.clocks.time(cx.now), Executors::One),
             Some((_, Mode::Legacy)) => (inherited, Executors::Any),
             Some((now, mode)) => (
                 now,
@@ -43,25 +43,25 @@ impl Replica {
         let timing = Timing {
             executors,
             inherited_bound: inherited.nanos(),
-            correction: around.clocks.correction(),
+            correction: cx.clocks.correction(),
             lead,
         };
         (now, timing)
     }
 
     /// Notes whether `now ()` stands still, and logs each change of that.
-    pub(in crate::kernel) fn watch_time(&mut self, around: &mut Surroundings<'_>) {
+    pub(in crate::kernel) fn watch_time(&mut self, cx: &mut HostContext<'_>) {
         let Some(service) = &self.service else {
             return;
         };
-        let clock = around.clocks.time(around.now);
+        let clock = cx.clocks.time(cx.now);
         let bound = service.time_bound().map(Time::from_nanos);
         let margin = if self.stands_until.is_some() {
             LEAD
         } else {
             STANDSTILL_MIN
         };
-        let until = bound.filter(|bound| *bound > clock + margin && around.clocks.are_known());
+        let until = bound.filter(|bound| *bound > clock + margin && cx.clocks.are_known());
         let (server, class) = (self.entry.id, &self.entry.class);
         let line = match (std::mem::replace(&mut self.stands_until, until), until) {
             (None, Some(until)) => format!(
@@ -73,6 +73,6 @@ impl Replica {
             (Some(_), None) => format!("{server} ({class}): now () follows the clock again"),
             (None, None) | (Some(_), Some(_)) => return,
         };
-        around.effects.push(Effect::Note(line));
+        cx.effects.push(Effect::Note(line));
     }
 }

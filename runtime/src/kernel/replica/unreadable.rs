@@ -6,7 +6,7 @@
 //! A program that has never run on this host's data is probably a faulty edit rather than a
 //! previous version. If it cannot read what is stored, the host refuses to start.
 
-use super::{ClientId, Inner, Replica, Surroundings};
+use super::{ClientId, HostContext, Inner, Replica};
 use crate::call::{Call, ROLL_BACK};
 use crate::kernel::host::Effect;
 use crate::message::{Refusal, ToClient};
@@ -66,7 +66,7 @@ impl Replica {
     pub(super) fn reads(
         &mut self,
         result: Result<(), Damaged>,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
         inner: &mut VecDeque<Inner>,
     ) -> Result<(), String> {
         let why = match result {
@@ -75,11 +75,11 @@ impl Replica {
             Err(why) => why.what,
         };
         // Nothing was stored here for a server whose first command is still to come.
-        if self.begins && !around.has_run && self.machine.status().voted.0 > 0 {
+        if self.begins && !cx.has_run && self.machine.status().voted.0 > 0 {
             return Err(format!("{}: {why}. {IF_PREVIOUS}", self.entry.id));
         }
         if self.versions.fit.unfit.replace(why).is_none() && !self.begins {
-            self.log_unreadable(around);
+            self.log_unreadable(cx);
         }
         self.tell_whether_it_may_lead(inner);
         Ok(())
@@ -89,19 +89,19 @@ impl Replica {
     pub(super) fn restores(
         &mut self,
         result: Result<(), Damaged>,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
         inner: &mut VecDeque<Inner>,
     ) -> Result<(), String> {
         self.versions.fit.undone_at = None;
         self.versions.fit.unfit.take_if(|_| result.is_ok());
-        self.reads(result, around, inner)
+        self.reads(result, cx, inner)
     }
 
     /// Notes whether the state has a surplus now.
     pub(super) fn note_surplus(
         &mut self,
         service: &dyn Service,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
         inner: &mut VecDeque<Inner>,
     ) {
         let (fit, surplus) = (&mut self.versions.fit, service.surplus());
@@ -116,23 +116,23 @@ impl Replica {
             inner.push_back(Inner::WantSnapshot);
             let (id, class) = (self.entry.id, &self.entry.class);
             let note = format!("{id} ({class}): this program can read the state again");
-            around.effects.push(Effect::Note(note));
+            cx.effects.push(Effect::Note(note));
         } else if !had_surplus && !self.begins {
-            self.log_unreadable(around);
+            self.log_unreadable(cx);
         }
         self.tell_whether_it_may_lead(inner);
     }
 
     /// Ends the reading of what was stored before the start.
-    pub(super) fn has_begun(&mut self, around: &mut Surroundings<'_>) -> Result<(), String> {
+    pub(super) fn has_begun(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
         if let Some(surplus) = &self.versions.fit.surplus
-            && !around.has_run
+            && !cx.has_run
         {
             let (id, reason) = (self.entry.id, &surplus.reason);
             return Err(format!("{id}: {reason}. {IF_PREVIOUS}"));
         }
         self.begins = false;
-        self.log_unreadable(around);
+        self.log_unreadable(cx);
         Ok(())
     }
 
@@ -142,9 +142,9 @@ impl Replica {
         !self.versions.fit.is_reading && (!is_directory || self.versions.reviews_at.is_none())
     }
 
-    fn log_unreadable(&self, around: &mut Surroundings<'_>) {
+    fn log_unreadable(&self, cx: &mut HostContext<'_>) {
         let (id, class) = (self.entry.id, &self.entry.class);
-        around.effects.extend(self.versions.fit.reason().map(|why| {
+        cx.effects.extend(self.versions.fit.reason().map(|why| {
             Effect::Note(format!(
                 "{id} ({class}): another program has changed its state so that this one cannot read it \
                  ({why}). This host only stores it. Start that program here, or go back to this one on \
@@ -158,7 +158,7 @@ impl Replica {
         &mut self,
         client: ClientId,
         request: &Request,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) -> Result<bool, String> {
         let (fit, named) = (&self.versions.fit, self.named(request.id));
         // Under `protocol logical`, only the program that has logged a request can execute it.
@@ -175,11 +175,11 @@ impl Replica {
             self.versions.fit.rolls_back = true;
             let mut inner = VecDeque::new();
             self.tell_whether_it_may_lead(&mut inner);
-            return self.drain(inner, around).map(|()| false);
+            return self.drain(inner, cx).map(|()| false);
         } else {
             let redirect = ToClient::Redirect {
                 request: named,
-                leader: self.leader().filter(|leader| *leader != around.me),
+                leader: self.leader().filter(|leader| *leader != cx.me),
                 hosts: self.entry.hosts.clone(),
                 is_untaken: true,
             };
@@ -188,7 +188,7 @@ impl Replica {
         };
         let to = client;
         let answers = answers.map(|message| Effect::ToClient { to, message });
-        around.effects.extend(answers);
+        cx.effects.extend(answers);
         Ok(true)
     }
 

@@ -7,7 +7,7 @@
 //! the *incumbent* goes on: the program that changed the state last.
 
 use super::unreadable::Fit;
-use super::{Inner, Replica, Surroundings};
+use super::{HostContext, Inner, Replica};
 use crate::kernel::host::Effect;
 use crate::kernel::membership::Share;
 use crate::object::Service;
@@ -81,12 +81,12 @@ impl Replica {
     pub(in crate::kernel) fn set_share(
         &mut self,
         share: Share,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) -> Result<(), String> {
         self.versions.share = share;
         let mut inner = VecDeque::new();
         self.tell_whether_it_may_lead(&mut inner);
-        self.drain(inner, around)
+        self.drain(inner, cx)
     }
 
     /// Notes whether this program has changed the state last. A state of an earlier release does
@@ -119,57 +119,48 @@ impl Replica {
     }
 
     /// Logs, once, that calls of release 0.2.0 are replayed.
-    pub(super) fn note_assumption(&mut self, around: &mut Surroundings<'_>) {
+    pub(super) fn note_assumption(&mut self, cx: &mut HostContext<'_>) {
         if !std::mem::replace(&mut self.versions.has_noted_assumption, true) {
-            around.effects.push(Effect::Note(format!(
+            cx.effects.push(Effect::Note(format!(
         "{} ({}): replays calls that release 0.2.0 stored, and assumes that the program text is unchanged",
         self.entry.id, self.entry.class)));
         }
     }
 
     /// Lets it lead again although an interrupted method waits: that is to be abandoned.
-    pub(super) fn retry_interrupted(
-        &mut self,
-        around: &mut Surroundings<'_>,
-    ) -> Result<(), String> {
+    pub(super) fn retry_interrupted(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
         self.versions.waits_after = None;
         let mut inner = VecDeque::new();
         self.tell_whether_it_may_lead(&mut inner);
-        self.drain(inner, around)
+        self.drain(inner, cx)
     }
 
     /// This host is about to stop: another replica is to lead.
-    pub(in crate::kernel) fn hand_over(
-        &mut self,
-        around: &mut Surroundings<'_>,
-    ) -> Result<(), String> {
+    pub(in crate::kernel) fn hand_over(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
         self.versions.hands_over = true;
         let mut inner = VecDeque::new();
         self.tell_whether_it_may_lead(&mut inner);
-        self.drain(inner, around)
+        self.drain(inner, cx)
     }
 
     /// Stops leading while the disk is full, and may lead again afterwards.
-    pub(in crate::kernel) fn watch_disk(
-        &mut self,
-        around: &mut Surroundings<'_>,
-    ) -> Result<(), String> {
+    pub(in crate::kernel) fn watch_disk(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
         let mut inner = VecDeque::new();
-        self.note_disk(around, &mut inner);
-        self.drain(inner, around)
+        self.note_disk(cx, &mut inner);
+        self.drain(inner, cx)
     }
 
-    pub(super) fn note_disk(&mut self, around: &Surroundings<'_>, inner: &mut VecDeque<Inner>) {
+    pub(super) fn note_disk(&mut self, cx: &HostContext<'_>, inner: &mut VecDeque<Inner>) {
         // Under `protocol logical`, the other members exclude one whose writes take too long.
         self.versions.is_disk_full =
-            around.is_disk_full && !self.volatile && self.entry.group.is_none();
+            cx.is_disk_full && !self.volatile && self.entry.group.is_none();
         self.tell_whether_it_may_lead(inner);
     }
 
     /// Checks that a state which another program may have written means the same in this one.
     pub(super) fn review(
         &mut self,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
         inner: &mut VecDeque<Inner>,
     ) -> Result<(), String> {
         let Some(service) = self
@@ -180,29 +171,29 @@ impl Replica {
             return Ok(());
         };
         let result = service.review();
-        self.log_warnings(around);
-        self.reads(result, around, inner)
+        self.log_warnings(cx);
+        self.reads(result, cx, inner)
     }
 
     /// Reviews the state if that is due since the start, and logs the warnings of the service.
     pub(super) fn after_work(
         &mut self,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
         inner: &mut VecDeque<Inner>,
     ) -> Result<(), String> {
         let is_due = |at: &mut u64| *at <= self.committed && self.service.is_some();
         if self.versions.reviews_at.take_if(is_due).is_some() {
-            return self.review(around, inner);
+            return self.review(cx, inner);
         }
-        self.log_warnings(around);
+        self.log_warnings(cx);
         Ok(())
     }
 
-    fn log_warnings(&mut self, around: &mut Surroundings<'_>) {
+    fn log_warnings(&mut self, cx: &mut HostContext<'_>) {
         let (id, class) = (self.entry.id, &self.entry.class);
         let warnings = self.service.iter_mut().flat_map(|it| it.take_warnings());
         let notes = warnings.map(|warning| Effect::Note(format!("{id} ({class}): {warning}")));
-        around.effects.extend(notes);
+        cx.effects.extend(notes);
     }
 
     /// A method was interrupted after it had called other servers, and this program has it no more
@@ -210,10 +201,10 @@ impl Replica {
     pub(super) fn cannot_end_a_method(
         &mut self,
         method: Option<Running>,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) -> Result<(), String> {
         self.versions.waits_after = Some((self.committed, method));
-        around.effects.push(Effect::Note(format!(
+        cx.effects.push(Effect::Note(format!(
             "{} ({}): a method was interrupted after it had called other servers, and this program has \
              it no more as it was. Start a host with the former program: that ends the method, and \
              then the server goes on. Or give the method up with `kernel abandon`",
@@ -221,7 +212,7 @@ impl Replica {
         )));
         let mut inner = VecDeque::new();
         self.tell_whether_it_may_lead(&mut inner);
-        self.drain(inner, around)
+        self.drain(inner, cx)
     }
 
     /// Tells the protocol, if that is news.

@@ -1,7 +1,7 @@
 //! What somebody who looks at a replica wants to know of its work: which method runs and since
 //! when, and what waits for the disk.
 
-use super::{Replica, Surroundings};
+use super::{HostContext, Replica};
 use crate::call::Call;
 use crate::clock::Time;
 use crate::identity::{HostId, RequestId, ServerId};
@@ -50,11 +50,11 @@ impl Watched {
     }
 
     /// That is durable, and what was written before.
-    pub(super) fn is_durable(&mut self, durable: WriteSequence, around: &mut Surroundings<'_>) {
+    pub(super) fn is_durable(&mut self, durable: WriteSequence, cx: &mut HostContext<'_>) {
         while let Some((_, since, bytes)) = self.writes.pop_front_if(|write| write.0 <= durable) {
             self.write_bytes -= bytes;
-            let took = around.now.since(since);
-            around.tally.writes.note(took, around.now);
+            let took = cx.now.since(since);
+            cx.tally.writes.note(took, cx.now);
         }
     }
 }
@@ -106,20 +106,20 @@ impl Replica {
     pub(super) fn log_call(
         &self,
         id: RequestId,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
         what: impl FnOnce(ServerId) -> String,
     ) {
-        if around.logs_calls {
+        if cx.logs_calls {
             let line = format!("call {id}: {}", what(self.entry.id));
-            around.effects.push(Effect::Log(Level::Info, line));
+            cx.effects.push(Effect::Log(Level::Info, line));
         }
     }
 
     /// A method begins.
-    pub(super) fn watch(&mut self, call: &Bytes, id: RequestId, around: &mut Surroundings<'_>) {
+    pub(super) fn watch(&mut self, call: &Bytes, id: RequestId, cx: &mut HostContext<'_>) {
         let method = Call::decode(call).map_or(0, |call| call.method());
-        self.watched.running = Some((method, id, around.now));
-        self.log_call(id, around, |server| {
+        self.watched.running = Some((method, id, cx.now));
+        self.log_call(id, cx, |server| {
             let (name, committed) = (self.name_of(method), self.committed);
             format!("{server} runs {name} after command {committed}")
         });

@@ -1,6 +1,6 @@
 //! What concerns the service: performed in order, one method at a time.
 
-use super::{Inner, Replica, Surroundings};
+use super::{HostContext, Inner, Replica};
 use crate::call::Call;
 use crate::clock::Time;
 use crate::identity::{HostId, RequestId, ServerId};
@@ -106,15 +106,15 @@ impl Replica {
     /// Performs queued work for as long as the service is here.
     pub(super) fn perform(
         &mut self,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
         inner: &mut VecDeque<Inner>,
     ) -> Result<(), String> {
         if self.begins {
             self.versions.reviews_at = Some(self.machine.status().voted.0);
-            self.read_aside(around);
+            self.read_aside(cx);
         }
         while !self.work.is_empty() {
-            self.prepare(around, inner)?;
+            self.prepare(cx, inner)?;
             let Some(mut service) = self.service.take() else {
                 return Ok(());
             };
@@ -132,10 +132,10 @@ impl Replica {
                 Work::Apply(_) | Work::Undo | Work::DiscardUndo if self.versions.fit.is_unfit() => {
                 }
                 Work::Execute(execute) => {
-                    self.execute(execute, service, around, inner);
+                    self.execute(execute, service, cx, inner);
                     continue;
                 }
-                Work::Apply(delta) => self.reads(service.apply(&delta), around, inner)?,
+                Work::Apply(delta) => self.reads(service.apply(&delta), cx, inner)?,
                 Work::Undo => {
                     self.versions.fit.undoes(self.committed);
                     service.undo();
@@ -144,38 +144,38 @@ impl Replica {
                 Work::Committed(number) => {
                     self.committed = number.0;
                     self.tell_whether_it_may_lead(inner);
-                    self.compare_if_due(service.as_ref(), around);
+                    self.compare_if_due(service.as_ref(), cx);
                 }
                 Work::Install { number, state } => {
-                    self.restores(service.restore(&state), around, inner)?;
+                    self.restores(service.restore(&state), cx, inner)?;
                     self.committed = number.0;
                 }
-                Work::TakeSnapshot(number) => self.write_aside(number, service.as_ref(), around),
+                Work::TakeSnapshot(number) => self.write_aside(number, service.as_ref(), cx),
             }
-            self.note_surplus(service.as_ref(), around, inner);
+            self.note_surplus(service.as_ref(), cx, inner);
             self.service = Some(service);
         }
         if let Some(service) = self.service.take() {
-            self.note_incumbent(service.as_ref(), around.program, inner);
+            self.note_incumbent(service.as_ref(), cx.program, inner);
             self.service = Some(service);
         }
-        self.watch_time(around);
-        self.after_work(around, inner)
+        self.watch_time(cx);
+        self.after_work(cx, inner)
     }
 
     /// Does what must precede the next piece of work.
     fn prepare(
         &mut self,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
         inner: &mut VecDeque<Inner>,
     ) -> Result<(), String> {
         match self.work.front() {
             Some(Work::Install { .. }) => {
                 self.hashes.forget();
-                self.read_aside(around);
+                self.read_aside(cx);
                 Ok(())
             }
-            Some(Work::Execute { .. }) => self.review(around, inner),
+            Some(Work::Execute { .. }) => self.review(cx, inner),
             _ => Ok(()),
         }
     }
@@ -185,18 +185,18 @@ impl Replica {
         &mut self,
         execute: Execute,
         mut service: Box<dyn Service>,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
         inner: &mut VecDeque<Inner>,
     ) {
         let Execute { ticket, id, .. } = execute;
-        self.note_incumbent(service.as_ref(), around.program, inner);
+        self.note_incumbent(service.as_ref(), cx.program, inner);
         if !execute.is_open() && self.yields(inner) {
             // An empty delta fits every state, and pushes the record that is undone next.
             let _ = service.apply(&[]);
             self.service = Some(service);
             return inner.push_back(Inner::Executed(ticket, nothing()));
         }
-        let mut job = self.job(&execute, service, around);
+        let mut job = self.job(&execute, service, cx);
         self.make_repeatable(&mut job, execute.journaled, execute.stamped);
         if self.entry.id == ServerId::DIRECTORY {
             let finished = job.run();
@@ -204,8 +204,8 @@ impl Replica {
             self.service = Some(finished.service);
             inner.push_back(Inner::Executed(ticket, finished.execution));
         } else {
-            self.watch(&job.call, id, around);
-            around.effects.push(Effect::Run(Box::new(job)));
+            self.watch(&job.call, id, cx);
+            cx.effects.push(Effect::Run(Box::new(job)));
         }
     }
 
@@ -213,7 +213,7 @@ impl Replica {
         &mut self,
         execute: &Execute,
         service: Box<dyn Service>,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) -> Job {
         let Execute {
             ticket,
@@ -236,7 +236,7 @@ impl Replica {
             .flatten()
             .map_or_else(|| Bytes::clone(&execute.call), Bytes::from);
         let method = Call::decode(&call).map_or(0, |call| call.method());
-        let (now, timing) = self.timing(time, stamped, around);
+        let (now, timing) = self.timing(time, stamped, cx);
         let interrupt = self.interrupts.begin(ticket, id);
         if mode == Some(Mode::Abandoned) {
             interrupt.raise();
@@ -251,9 +251,9 @@ impl Replica {
             environment: Environment {
                 now: now.nanos(),
                 timing,
-                program: self.entry.group.is_none().then_some(around.program),
-                seed: around.seeds.recorded_value(),
-                host: around.me,
+                program: self.entry.group.is_none().then_some(cx.program),
+                seed: cx.seeds.recorded_value(),
+                host: cx.me,
                 server: self.entry.id,
                 connector: self.may_block.then(|| self.connector.clone()),
                 limits: CallLimits::default(),
@@ -266,7 +266,7 @@ impl Replica {
             calls_rust: self.calls_rust,
             code: self.code,
             outcome,
-            assumes_unchanged: around.assumes_unchanged,
+            assumes_unchanged: cx.assumes_unchanged,
             interrupt,
         }
     }
@@ -302,7 +302,7 @@ impl Replica {
     pub(super) fn bound_replay(
         &mut self,
         took: Duration,
-        around: &mut Surroundings<'_>,
+        cx: &mut HostContext<'_>,
     ) -> Result<(), String> {
         self.replay += took;
         if self.entry.group.is_none() || self.replay < REPLAY_MAX {
@@ -318,7 +318,7 @@ impl Replica {
             return Ok(());
         }
         self.replay = Duration::ZERO;
-        self.step(Input::WantSnapshot, around)
+        self.step(Input::WantSnapshot, cx)
     }
 
     /// A draw counts, for a method that runs or is about to.
