@@ -54,7 +54,7 @@ impl fmt::Display for HostId {
 /// How far a host has come in belonging to a cluster, as its data folder says. The cluster is named
 /// by a number that is drawn when it is founded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Standing {
+pub enum JoinState {
     /// Its data folder is empty.
     New,
     /// It has stored which cluster is being founded, and has not voted.

@@ -11,7 +11,7 @@ pub use digest::{Digest, StateMark};
 pub use piece::{BackupPiece, StateHere};
 
 use crate::clock::Time;
-use crate::identity::{HostId, HostInfo, RequestId, ServerId, Standing};
+use crate::identity::{HostId, HostInfo, JoinState, RequestId, ServerId};
 use crate::status::{DiskSpace, HostStatus};
 use crate::transport::KIND_MIN;
 use crate::wire::{Reader, Wire, WireError, Writer};
@@ -252,7 +252,7 @@ pub enum ToPeer<'a> {
         /// The sessions connected to it that own servers.
         owners: Vec<u128>,
         /// What the host has stored of the cluster that it belongs to.
-        standing: Standing,
+        join_state: JoinState,
         /// The fingerprint of the program that it runs.
         program: String,
         /// A hash of that fingerprint and of the code of its server classes.
@@ -290,7 +290,7 @@ impl<'a> ToPeer<'a> {
             Self::Heartbeat {
                 incarnation,
                 owners,
-                standing,
+                join_state,
                 program,
                 code,
                 clock,
@@ -301,7 +301,7 @@ impl<'a> ToPeer<'a> {
                 to.u8(0);
                 to.u64(incarnation);
                 to.sequence(&owners, |to, session| to.u128(*session));
-                standing.write(to);
+                join_state.write(to);
                 to.str(&program);
                 to.u64(code);
                 to.i64(clock.nanos());
@@ -350,7 +350,7 @@ impl<'a> ToPeer<'a> {
             0 => Self::Heartbeat {
                 incarnation: from.u64()?,
                 owners: from.sequence(16, Reader::u128)?,
-                standing: from.value()?,
+                join_state: from.value()?,
                 program: from.value()?,
                 code: from.u64()?,
                 clock: Time::from_nanos(from.i64()?),
@@ -412,7 +412,7 @@ impl Wire for Sender {
     }
 }
 
-impl Wire for Standing {
+impl Wire for JoinState {
     const BYTES_MIN: usize = 1;
     fn write(&self, to: &mut Writer) {
         match self {

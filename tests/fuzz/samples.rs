@@ -11,7 +11,7 @@ use cmsl_runtime::call::directory::{Admission, DirectoryCall, DirectoryReply};
 use cmsl_runtime::call::{Call, method, read_only};
 use cmsl_runtime::client::{Model, ServerSpec};
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::identity::{HostId, HostInfo, PublicKey, ServerId, Standing};
+use cmsl_runtime::identity::{HostId, HostInfo, JoinState, PublicKey, ServerId};
 use cmsl_runtime::kernel::directory::{Catalogue, Change, Coming, Entry, Members, Moves};
 use cmsl_runtime::message::{
     BackupPiece, Digest, Refusal, ServerRequest, StateHere, StateMark, Stop, ToClient, ToKernel,
@@ -207,7 +207,7 @@ fn peers() -> Vec<Vec<u8>> {
     let heartbeat = encoded(ToPeer::Heartbeat {
         incarnation: 77,
         owners: vec![1, 1 << 90],
-        standing: Standing::Member(3),
+        join_state: JoinState::Member(3),
         program: "96d98a9a12ee5c66".to_owned(),
         code: 5,
         clock: Time::from_nanos(6),

@@ -7,7 +7,7 @@
 //! number. One whose folder is empty while another is a member must have lost its data: it may have
 //! voted before, and takes no part.
 
-use crate::identity::{HostId, Standing};
+use crate::identity::{HostId, JoinState};
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -19,11 +19,11 @@ const FIRST: HostId = HostId(0);
 pub struct Bootstrap {
     me: HostId,
     hosts: usize,
-    standing: Standing,
+    join_state: JoinState,
     /// What is on its way to the disk.
-    storing: Option<Standing>,
+    storing: Option<JoinState>,
     /// What the hosts that are heard have stored.
-    heard: BTreeMap<HostId, Standing>,
+    heard: BTreeMap<HostId, JoinState>,
     excluded: Option<Excluded>,
 }
 
@@ -53,11 +53,11 @@ impl fmt::Display for Excluded {
 impl Bootstrap {
     /// A host among so many, with what its data folder says.
     #[must_use]
-    pub fn new(me: HostId, hosts: usize, standing: Standing) -> Self {
+    pub fn new(me: HostId, hosts: usize, join_state: JoinState) -> Self {
         Self {
             me,
             hosts,
-            standing,
+            join_state,
             storing: None,
             heard: BTreeMap::new(),
             excluded: None,
@@ -66,16 +66,16 @@ impl Bootstrap {
 
     /// What this host has stored.
     #[must_use]
-    pub fn standing(&self) -> Standing {
-        self.standing
+    pub fn join_state(&self) -> JoinState {
+        self.join_state
     }
 
     /// The cluster, if this host is a member.
     #[must_use]
     pub fn cluster(&self) -> Option<u128> {
-        match self.standing {
-            Standing::Member(cluster) => Some(cluster),
-            Standing::New | Standing::Bootstrap(_) => None,
+        match self.join_state {
+            JoinState::Member(cluster) => Some(cluster),
+            JoinState::New | JoinState::Bootstrap(_) => None,
         }
     }
 
@@ -99,8 +99,8 @@ impl Bootstrap {
     }
 
     /// Another host says what it has stored.
-    pub fn heard(&mut self, from: HostId, standing: Standing) {
-        self.heard.insert(from, standing);
+    pub fn heard(&mut self, from: HostId, join_state: JoinState) {
+        self.heard.insert(from, join_state);
     }
 
     /// That host is not heard any more.
@@ -110,7 +110,7 @@ impl Bootstrap {
 
     /// What this host is to store now, if anything; then [`Bootstrap::stored`]. `generate` gives the
     /// number of a new cluster.
-    pub fn store(&mut self, generate: impl FnOnce() -> u128) -> Option<Standing> {
+    pub fn store(&mut self, generate: impl FnOnce() -> u128) -> Option<JoinState> {
         if self.storing.is_some() || self.excluded.is_some() {
             return None;
         }
@@ -120,48 +120,48 @@ impl Bootstrap {
 
     /// What was to be stored is durable.
     pub fn stored(&mut self) {
-        if let Some(standing) = self.storing.take() {
+        if let Some(join_state) = self.storing.take() {
             assert!(
                 self.cluster().is_none(),
                 "a member belongs to its cluster for ever"
             );
-            self.standing = standing;
+            self.join_state = join_state;
         }
     }
 
-    fn next(&mut self, generate: impl FnOnce() -> u128) -> Option<Standing> {
+    fn next(&mut self, generate: impl FnOnce() -> u128) -> Option<JoinState> {
         if self.cluster().is_some() {
             return None;
         }
-        let member = self.heard.values().find_map(|standing| match standing {
-            Standing::Member(cluster) => Some(*cluster),
-            Standing::New | Standing::Bootstrap(_) => None,
+        let member = self.heard.values().find_map(|join_state| match join_state {
+            JoinState::Member(cluster) => Some(*cluster),
+            JoinState::New | JoinState::Bootstrap(_) => None,
         });
         if let Some(cluster) = member {
-            if self.standing == Standing::Bootstrap(cluster) {
-                return Some(Standing::Member(cluster));
+            if self.join_state == JoinState::Bootstrap(cluster) {
+                return Some(JoinState::Member(cluster));
             }
-            self.excluded = Some(match self.standing {
-                Standing::New => Excluded::LostData,
-                Standing::Bootstrap(_) | Standing::Member(_) => Excluded::OtherCluster,
+            self.excluded = Some(match self.join_state {
+                JoinState::New => Excluded::LostData,
+                JoinState::Bootstrap(_) | JoinState::Member(_) => Excluded::OtherCluster,
             });
             return None;
         }
         if self.me != FIRST {
             let first = *self.heard.get(&FIRST)?;
-            let follows = matches!(first, Standing::Bootstrap(_)) && first != self.standing;
+            let follows = matches!(first, JoinState::Bootstrap(_)) && first != self.join_state;
             return follows.then_some(first);
         }
         if self.heard.len() + 1 < self.hosts {
             return None;
         }
-        match self.standing {
-            Standing::Bootstrap(cluster) => {
-                let agreed = self.heard.values().all(|other| *other == self.standing);
-                agreed.then_some(Standing::Member(cluster))
+        match self.join_state {
+            JoinState::Bootstrap(cluster) => {
+                let agreed = self.heard.values().all(|other| *other == self.join_state);
+                agreed.then_some(JoinState::Member(cluster))
             }
             // 0 stands for no cluster.
-            Standing::New | Standing::Member(_) => Some(Standing::Bootstrap(generate().max(1))),
+            JoinState::New | JoinState::Member(_) => Some(JoinState::Bootstrap(generate().max(1))),
         }
     }
 }

@@ -9,7 +9,7 @@ use super::options::KernelOptions;
 use super::rollback::Confirmation;
 use super::watching::{LOG, METRICS, Watching};
 use crate::contact::Contact;
-use crate::identity::{HostId, Secret, Standing};
+use crate::identity::{HostId, JoinState, Secret};
 use crate::storage::{Folder, Tenant, read_invitation};
 use arguments::Arguments;
 use running::contact;
@@ -243,12 +243,12 @@ fn place(arguments: &[String]) -> Result<Command, String> {
 }
 
 /// Whose a data folder is.
-fn whose(data: &Path) -> Result<Option<(Tenant, Standing)>, String> {
+fn whose(data: &Path) -> Result<Option<(Tenant, JoinState)>, String> {
     Folder::whose(data).map_err(|error| error.to_string())
 }
 
 /// The same of a folder that must be a host's.
-fn whose_here(data: &Path) -> Result<(Tenant, Standing), String> {
+fn whose_here(data: &Path) -> Result<(Tenant, JoinState), String> {
     whose(data)?.ok_or_else(|| {
         format!(
             "{} has no data of a host. Is its disk mounted? If the data is lost, replace the host: \
@@ -392,7 +392,7 @@ fn join(program: &str, arguments: &[String]) -> Result<KernelOptions, String> {
     match whose(&data)? {
         None => host(&arguments, data, &invited, Some(cluster)),
         // Started again: it has joined, or had begun to.
-        Some((tenant, Standing::Member(of)))
+        Some((tenant, JoinState::Member(of)))
             if (of, tenant.number) == (cluster, invited.number) =>
         {
             host(&arguments, data, &tenant, None)

@@ -28,7 +28,7 @@ pub use super::machine::Configure;
 use super::membership::{Membership, ProgramId};
 use super::replica::{ClientId, Done, ForHost, HostContext, Replica, Seeds};
 use crate::clock::Time;
-use crate::identity::{HostId, Secret, ServerId, Standing};
+use crate::identity::{HostId, JoinState, Secret, ServerId};
 use crate::message::ToPeer;
 use crate::program::ServerClass;
 use crate::protocol::{Input, ReplicaId};
@@ -70,7 +70,7 @@ pub struct HostOptions {
     /// Nothing is kept on disk.
     pub volatile: bool,
     /// How far it has come in belonging to a cluster.
-    pub standing: Standing,
+    pub join_state: JoinState,
     /// The number of the cluster, if this host founds one.
     pub new_cluster: u128,
     /// Drawn anew at each start: the life of this host, and the source of its randomness.
@@ -148,7 +148,7 @@ impl Host {
         let peers = options.peers.clone();
         let membership = Membership::new(options.me, peers.keys().copied(), incarnation, now);
         let seeds = Seeds(options.incarnation);
-        let bootstrap = Bootstrap::new(options.me, hosts, options.standing);
+        let bootstrap = Bootstrap::new(options.me, hosts, options.join_state);
         let mut host = Self {
             record: Record::of(program, &options),
             options,
@@ -333,7 +333,7 @@ impl Host {
         match message {
             ToPeer::NameTaken => self.name_is_taken(from, effects),
             ToPeer::Removed => self.is_removed(from, effects),
-            ToPeer::Heartbeat { standing, .. } if !belongs => self.peer_stands(from, standing),
+            ToPeer::Heartbeat { join_state, .. } if !belongs => self.peer_stands(from, join_state),
             ToPeer::Group { .. } | ToPeer::Directory(_) | ToPeer::State(_) if !belongs => {}
             ToPeer::Group { .. } if self.space.is_disk_behind() => {}
             ToPeer::Directory(call) => self.ask_directory(call, now, effects)?,
@@ -341,7 +341,7 @@ impl Host {
             ToPeer::Heartbeat {
                 incarnation,
                 owners,
-                standing,
+                join_state,
                 program: fingerprint,
                 code,
                 clock,
@@ -353,7 +353,7 @@ impl Host {
                 self.disks.heard(from, short_disk);
                 self.peer_clock(from, clock, now, effects)?;
                 changed |= at.is_some_and(|at| self.peer_is_at(from, &at, effects));
-                self.peer_stands(from, standing);
+                self.peer_stands(from, join_state);
                 owners
                     .into_iter()
                     .for_each(|session| self.presence.seen(session, now));

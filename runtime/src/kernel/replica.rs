@@ -540,7 +540,7 @@ impl Replica {
         let state_hash = self.state_hash();
         ReplicaStatus {
             state_hash,
-            ..self.standing(now)
+            ..self.join_state(now)
         }
     }
 

@@ -72,7 +72,7 @@ pub use record::Record;
 pub use stale_recovery::{Answered, PeerState};
 
 use self::candidate::Candidate;
-use self::election::{Election, Standing};
+use self::election::{Election, Eligibility};
 use self::execution::Executor;
 use self::held::Held;
 use self::leader::Leader;

@@ -20,7 +20,7 @@ use super::replicas::{Kept, Replicas};
 use super::whose::{self, Stored, Tenant};
 use super::{Log, Owner, Recovered, Room, StorageError, log_name};
 use super::{private, shared};
-use crate::identity::{Facts, Known, Standing, read_key_file};
+use crate::identity::{Facts, JoinState, Known, read_key_file};
 
 /// A data folder that this process alone uses.
 #[derive(Debug)]
@@ -43,7 +43,7 @@ impl Folder {
     ///
     /// # Errors
     /// If it cannot be used, another process uses it, or it is another cluster's or host's.
-    pub fn open(path: &Path, tenant: Tenant) -> Result<(Self, Standing), StorageError> {
+    pub fn open(path: &Path, tenant: Tenant) -> Result<(Self, JoinState), StorageError> {
         let failed = |action, at: &Path| {
             let at = at.display().to_string();
             move |error: io::Error| StorageError::io(action, at, &error)
@@ -84,16 +84,16 @@ impl Folder {
             room,
             _lock: lock,
         };
-        let standing = match found {
-            None => Standing::New,
+        let join_state = match found {
+            None => JoinState::New,
             // A copy of a folder that was not finished may be older than its host's votes.
             Some(stored)
-                if matches!(stored.standing, Standing::Bootstrap(_))
+                if matches!(stored.join_state, JoinState::Bootstrap(_))
                     && stored.place != Some(place) =>
             {
-                Standing::New
+                JoinState::New
             }
-            Some(stored) => stored.standing,
+            Some(stored) => stored.join_state,
         };
         // An edited program may have been taken for the one that wrote this, before it was named.
         let tenant = folder.tenant().clone();
@@ -102,10 +102,10 @@ impl Folder {
             folder.write(CLASSES, &tenant.classes.join(BETWEEN_CLASSES))?;
         }
         // Earlier releases must refuse what this one is about to store.
-        if converts || (standing != Standing::New && has_earlier_format(path)) {
-            folder.store(standing)?;
+        if converts || (join_state != JoinState::New && has_earlier_format(path)) {
+            folder.store(join_state)?;
         }
-        Ok((folder, standing))
+        Ok((folder, join_state))
     }
 
     /// The classes of the program that wrote what the first release left; none if there is nothing
@@ -163,9 +163,9 @@ impl Folder {
     ///
     /// # Errors
     /// If the disk fails.
-    pub fn store(&self, standing: Standing) -> Result<(), StorageError> {
+    pub fn store(&self, join_state: JoinState) -> Result<(), StorageError> {
         let text = self.tenant().text(Stored {
-            standing,
+            join_state,
             place: Some(self.place),
             began: Some(self.began),
         });
@@ -176,7 +176,7 @@ impl Folder {
     ///
     /// # Errors
     /// If the disk fails.
-    pub fn listens(&self, standing: Standing) -> Result<(), StorageError> {
+    pub fn listens(&self, join_state: JoinState) -> Result<(), StorageError> {
         let before = Self::whose(&self.path)?;
         match before {
             Some((before, _)) => {
@@ -184,7 +184,11 @@ impl Folder {
                     let tenant = self.tenant();
                     (&before.listen, &before.key) == (&tenant.listen, &tenant.key)
                 };
-                if is_so { Ok(()) } else { self.store(standing) }
+                if is_so {
+                    Ok(())
+                } else {
+                    self.store(join_state)
+                }
             }
             None => Ok(()),
         }
@@ -194,12 +198,12 @@ impl Folder {
     ///
     /// # Errors
     /// If the disk fails.
-    pub fn knows(&self, standing: Standing, hosts: Vec<Known>) -> Result<(), StorageError> {
+    pub fn knows(&self, join_state: JoinState, hosts: Vec<Known>) -> Result<(), StorageError> {
         if self.tenant().known == hosts {
             return Ok(());
         }
         self.tenant().known = hosts;
-        self.store(standing)
+        self.store(join_state)
     }
 
     /// Tells this folder from others, and not from copies of it.
@@ -212,7 +216,7 @@ impl Folder {
     ///
     /// # Errors
     /// If that cannot be read.
-    pub fn whose(path: &Path) -> Result<Option<(Tenant, Standing)>, StorageError> {
+    pub fn whose(path: &Path) -> Result<Option<(Tenant, JoinState)>, StorageError> {
         whose_file(&path.join(WHOSE))
     }
 
@@ -415,8 +419,8 @@ pub fn read_invitation(path: &Path) -> Result<(Tenant, u128), String> {
         let (path, known) = (shown, whose::FORMAT);
         return Err(StorageError::Newer { path, found, known }.to_string());
     }
-    match Tenant::parse(&text).map(|(tenant, stored)| (tenant, stored.standing)) {
-        Some((tenant, Standing::Member(cluster))) => Ok((tenant, cluster)),
+    match Tenant::parse(&text).map(|(tenant, stored)| (tenant, stored.join_state)) {
+        Some((tenant, JoinState::Member(cluster))) => Ok((tenant, cluster)),
         Some(_) | None => Err(format!("{shown} is no invitation")),
     }
 }
@@ -425,7 +429,7 @@ pub fn read_invitation(path: &Path) -> Result<(Tenant, u128), String> {
 ///
 /// # Errors
 /// If it cannot be read or says nothing of the kind.
-pub fn whose_file(path: &Path) -> Result<Option<(Tenant, Standing)>, StorageError> {
+pub fn whose_file(path: &Path) -> Result<Option<(Tenant, JoinState)>, StorageError> {
     let shown = path.display().to_string();
     let text = match fs::read_to_string(path) {
         Ok(text) => text,
@@ -437,7 +441,7 @@ pub fn whose_file(path: &Path) -> Result<Option<(Tenant, Standing)>, StorageErro
         return Err(StorageError::Newer { path, found, known });
     }
     match Tenant::parse(&text) {
-        Some((tenant, stored)) => Ok(Some((tenant, stored.standing))),
+        Some((tenant, stored)) => Ok(Some((tenant, stored.join_state))),
         None => Err(StorageError::damaged(
             shown,
             0,
@@ -449,9 +453,9 @@ pub fn whose_file(path: &Path) -> Result<Option<(Tenant, Standing)>, StorageErro
 /// What makes a data folder that of a new host of a cluster.
 #[must_use]
 pub fn invitation(tenant: &Tenant, cluster: u128) -> String {
-    let standing = Standing::Member(cluster);
+    let join_state = JoinState::Member(cluster);
     tenant.text(Stored {
-        standing,
+        join_state,
         place: None,
         began: None,
     })

@@ -5,7 +5,7 @@
 //! hosts; it is converted when it is opened.
 
 use super::StorageError;
-use crate::identity::{Facts, Known, Secret, Standing};
+use crate::identity::{Facts, JoinState, Known, Secret};
 use std::fmt::Write as _;
 
 pub use crate::identity::FORMAT;
@@ -44,7 +44,7 @@ pub struct Tenant {
 /// What the file says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Stored {
-    pub standing: Standing,
+    pub join_state: JoinState,
     /// Where the folder was when that was written; none in the first format.
     pub place: Option<u64>,
     /// Where it was at first: a copy says the same. None in an invitation.
@@ -54,14 +54,14 @@ pub(super) struct Stored {
 impl Tenant {
     /// The text of the file.
     pub(super) fn text(&self, stored: Stored) -> String {
-        let (cluster, standing) = match stored.standing {
-            Standing::New => (0, "new"),
-            Standing::Bootstrap(cluster) => (cluster, "founding"),
-            Standing::Member(cluster) => (cluster, "member"),
+        let (cluster, join_state) = match stored.join_state {
+            JoinState::New => (0, "new"),
+            JoinState::Bootstrap(cluster) => (cluster, "founding"),
+            JoinState::Member(cluster) => (cluster, "member"),
         };
         let place = stored.place.unwrap_or(0);
         let mut text = format!(
-            "format {FORMAT}\ncluster {cluster:032x}\nstanding {standing}\nplace {place:016x}\n\
+            "format {FORMAT}\ncluster {cluster:032x}\nstanding {join_state}\nplace {place:016x}\n\
              program {}\nhost {}\n",
             self.program, self.host
         );
@@ -119,9 +119,9 @@ impl Tenant {
         let cluster = u128::from_str_radix(fact("cluster")?, 16).ok()?;
         let number_of = |name| fact(name).and_then(|text| u64::from_str_radix(text, 16).ok());
         let (place, began) = (number_of("place"), number_of("began"));
-        let standing = match fact("standing")? {
-            "founding" => Standing::Bootstrap(cluster),
-            "member" => Standing::Member(cluster),
+        let join_state = match fact("standing")? {
+            "founding" => JoinState::Bootstrap(cluster),
+            "member" => JoinState::Member(cluster),
             _ => return None,
         };
         let hosts: Vec<String> = facts.all("of").map(str::to_owned).collect();
@@ -145,7 +145,7 @@ impl Tenant {
             is_named: false,
         };
         let stored = Stored {
-            standing,
+            join_state,
             place,
             began,
         };
@@ -181,7 +181,7 @@ impl Tenant {
         }
         // What the first release had begun to write it voted on.
         Ok(Stored {
-            standing: Standing::Member(cluster),
+            join_state: JoinState::Member(cluster),
             place: None,
             began: None,
         })

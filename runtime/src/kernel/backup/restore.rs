@@ -6,7 +6,7 @@
 
 use super::file::Whole;
 use super::{Failed, counted};
-use crate::identity::{HostId, ServerId, Standing};
+use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::driver::{new_cluster, tenant};
 use crate::kernel::options::KernelOptions;
@@ -154,5 +154,7 @@ fn write(
         };
         save(entry.id, parts).map_err(Failed::new)?;
     }
-    folder.store(Standing::Member(cluster)).map_err(Failed::new)
+    folder
+        .store(JoinState::Member(cluster))
+        .map_err(Failed::new)
 }

@@ -4,7 +4,7 @@ use super::{BEGINNING, LOOK_AGAIN, Shown, whose_here};
 use crate::call::directory::Admission;
 use crate::client::{CallError, Client};
 use crate::contact::Contact;
-use crate::identity::{HostId, HostInfo, Known, Secret, Standing};
+use crate::identity::{HostId, HostInfo, JoinState, Known, Secret};
 use crate::status;
 use crate::storage::{Tenant, invitation};
 use std::path::Path;
@@ -36,7 +36,7 @@ fn member(data: &Path) -> Result<(Tenant, u128), String> {
     loop {
         // A host that was started this moment is about to write it down.
         match whose_here(data) {
-            Ok((tenant, Standing::Member(cluster))) => return Ok((tenant, cluster)),
+            Ok((tenant, JoinState::Member(cluster))) => return Ok((tenant, cluster)),
             Ok(_) if Instant::now() > deadline => {
                 return Err("the cluster has not begun yet: are all of its hosts there?".to_owned());
             }

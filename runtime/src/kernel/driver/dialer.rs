@@ -3,7 +3,7 @@
 
 use super::Driver;
 use super::connections::Connections;
-use crate::identity::{HostId, Known, Standing};
+use crate::identity::{HostId, JoinState, Known};
 use crate::kernel::host::{Event, Peer};
 use crate::thread;
 use crate::transport::tcp::Tcp;
@@ -121,7 +121,7 @@ impl Driver {
             dialer.follow(&driver, &peers);
             if let Some(folder) = &driver.folder {
                 let known = known(&peers);
-                if let Err(error) = folder.knows(Standing::Member(cluster), known) {
+                if let Err(error) = folder.knows(JoinState::Member(cluster), known) {
                     driver.fail(&error.to_string());
                 }
             }

@@ -2,7 +2,7 @@
 
 use super::dialer::known;
 use super::{Core, Driver};
-use crate::identity::{HostId, ServerId, Standing};
+use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::host::{Effect, Event, Peer, Stored};
 use crate::kernel::replica::Aside;
 use crate::message::{BETWEEN_KERNELS, Sender, ToPeer};
@@ -99,7 +99,7 @@ impl Driver {
                 }
                 Effect::Votes { server, again } => self.votes(server, again),
                 Effect::RecordProgram(id) => self.store(move |folder| folder.record_program(id)),
-                Effect::Found(standing) => self.found(standing),
+                Effect::Found(join_state) => self.found(join_state),
                 Effect::Note(line) => self.note(line),
                 Effect::Log(level, line) => self.say(level, line),
                 Effect::Hash(job) => self.hash(job),
@@ -218,11 +218,11 @@ impl Driver {
     }
 
     /// Makes it durable how far this host has come in belonging to a cluster.
-    fn found(self: &Arc<Self>, standing: Standing) {
+    fn found(self: &Arc<Self>, join_state: JoinState) {
         let driver = Arc::clone(self);
         self.store(move |folder| {
-            folder.store(standing)?;
-            if let Standing::Member(cluster) = standing {
+            folder.store(join_state)?;
+            if let JoinState::Member(cluster) = join_state {
                 // Once: a member belongs to its cluster for ever.
                 let _ = driver.bootstrapped.set(cluster);
             }

@@ -16,7 +16,7 @@ use super::turns::Turns;
 use super::{BLOCKING_THREADS_MAX, Core, Driver};
 use crate::clock::Time;
 use crate::contact::address;
-use crate::identity::{HostId, ServerId, Standing};
+use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::host::{Host, HostOptions, Peer};
 use crate::kernel::log::Level;
 use crate::kernel::options::KernelOptions;
@@ -84,13 +84,13 @@ pub(super) fn launch(
     limits: LimitSettings,
 ) -> Result<(Runtime, Running), StartError> {
     let limits = limits.of_calls().map_err(StartError::Setting)?;
-    let (folder, standing) = match &options.data {
+    let (folder, join_state) = match &options.data {
         Some(path) => {
             let opened = Folder::open(path, tenant(program, options)?);
-            let (folder, mut standing) = opened.map_err(StartError::Storage)?;
-            if let (Some(cluster), Standing::New) = (options.joins, standing) {
-                standing = Standing::Member(cluster);
-                folder.store(standing).map_err(StartError::Storage)?;
+            let (folder, mut join_state) = opened.map_err(StartError::Storage)?;
+            if let (Some(cluster), JoinState::New) = (options.joins, join_state) {
+                join_state = JoinState::Member(cluster);
+                folder.store(join_state).map_err(StartError::Storage)?;
             }
             if options.written_by.is_some() && first_classes(Some(&folder))?.is_empty() {
                 let (name, path) = (&options.name, path.display());
@@ -98,9 +98,9 @@ pub(super) fn launch(
                     "kernel {name}: --written-by is ignored: {path} has no data of release 0.1.0"
                 ));
             }
-            (Some(folder), standing)
+            (Some(folder), join_state)
         }
-        None => (None, Standing::Member(new_cluster())),
+        None => (None, JoinState::Member(new_cluster())),
     };
     let owner = Arc::clone(&ending);
     let runtime = Builder::new_multi_thread()
@@ -118,7 +118,7 @@ pub(super) fn launch(
     match start(
         program,
         options,
-        (folder, standing),
+        (folder, join_state),
         &runtime,
         (Arc::clone(&ending), limits),
     ) {
@@ -139,16 +139,16 @@ pub(super) struct Running {
 }
 
 /// How a host introduces itself.
-fn identity(program: &Program, options: &KernelOptions, standing: Standing) -> Identity {
+fn identity(program: &Program, options: &KernelOptions, join_state: JoinState) -> Identity {
     let names: Vec<&[u8]> = options
         .initial_hosts
         .iter()
         .flat_map(|name| [name.as_bytes(), &[0]])
         .collect();
     Identity {
-        cluster: match standing {
-            Standing::Member(cluster) => cluster,
-            Standing::New | Standing::Bootstrap(_) => 0,
+        cluster: match join_state {
+            JoinState::Member(cluster) => cluster,
+            JoinState::New | JoinState::Bootstrap(_) => 0,
         },
         program: program.name.to_owned(),
         number: options.me.0,
@@ -187,7 +187,7 @@ fn offer_here(
 fn start(
     program: &'static Program,
     options: &KernelOptions,
-    (folder, standing): (Option<Folder>, Standing),
+    (folder, join_state): (Option<Folder>, JoinState),
     runtime: &Runtime,
     (ending, limits): (Arc<Ending>, CallLimits),
 ) -> Result<Running, StartError> {
@@ -196,7 +196,7 @@ fn start(
     let access = Access::new(options.key.clone(), listed(options), None);
     let access = Arc::new(access);
     let identity = Introduction::new(
-        identity(program, options, standing),
+        identity(program, options, join_state),
         Arc::clone(&bootstrapped),
         Arc::clone(&access),
     );
@@ -205,7 +205,7 @@ fn start(
         .listen(&options.listen, identity.clone(), Arc::clone(&late) as _)
         .map_err(StartError::Listen)?;
     if let Some(folder) = &folder {
-        folder.listens(standing).map_err(StartError::Storage)?;
+        folder.listens(join_state).map_err(StartError::Storage)?;
     }
     offer_here(&tcp, options, &identity, &late, runtime);
     let mut peers = options.peers.clone();
@@ -218,7 +218,7 @@ fn start(
     if let Some(own) = peers.get_mut(&options.me) {
         own.said = options.announces;
     }
-    let data = (folder, standing, bootstrapped);
+    let data = (folder, join_state, bootstrapped);
     let carriers = Carriers::new(listening.address()).map_err(StartError::Setting)?;
     let network = (&peers, access, carriers);
     let driver = driver(program, options, network, data, runtime, (ending, limits))?;
@@ -227,7 +227,7 @@ fn start(
     driver.introduce(program, options)?;
     driver.measure_disk();
     late.set(Arc::new(Connections(Arc::clone(&driver))));
-    if let Standing::Member(_) = standing {
+    if let JoinState::Member(_) = join_state {
         driver.open(ServerId::DIRECTORY, options.data.is_none());
         driver.clean();
     }
@@ -253,7 +253,7 @@ fn host(
     program: &'static Program,
     options: &KernelOptions,
     peers: &BTreeMap<HostId, Peer>,
-    (folder, standing): (Option<&Folder>, Standing),
+    (folder, join_state): (Option<&Folder>, JoinState),
     now: Time,
 ) -> Result<Host, StartError> {
     let mut host = Host::new(
@@ -269,7 +269,7 @@ fn host(
             programs: programs(folder)?,
 
             volatile: options.data.is_none(),
-            standing,
+            join_state,
             new_cluster: new_cluster(),
             incarnation: random_bits() | 1,
             orphan_after: orphan_after(),
@@ -293,7 +293,7 @@ fn driver(
     program: &'static Program,
     options: &KernelOptions,
     (peers, access, carriers): (&BTreeMap<HostId, Peer>, Arc<Access>, Carriers),
-    (folder, standing, bootstrapped): (Option<Folder>, Standing, Arc<OnceLock<u128>>),
+    (folder, join_state, bootstrapped): (Option<Folder>, JoinState, Arc<OnceLock<u128>>),
     runtime: &Runtime,
     (ending, limits): (Arc<Ending>, CallLimits),
 ) -> Result<Arc<Driver>, StartError> {
@@ -302,7 +302,7 @@ fn driver(
         program,
         options,
         peers,
-        (folder.as_ref(), standing),
+        (folder.as_ref(), join_state),
         clock.now(),
     )?;
     let driver = Arc::new(Driver {

@@ -2,7 +2,7 @@
 
 use super::{Effect, Host};
 use crate::clock::Time;
-use crate::identity::{HostId, ServerId, Standing};
+use crate::identity::{HostId, JoinState, ServerId};
 use crate::message::{Sender, ToPeer};
 use crate::wire::{Wire as _, Writer};
 use std::time::Duration;
@@ -42,9 +42,9 @@ impl Host {
     }
 
     /// Another host says what it has stored.
-    pub(super) fn peer_stands(&mut self, from: HostId, standing: Standing) {
+    pub(super) fn peer_stands(&mut self, from: HostId, join_state: JoinState) {
         self.told.name_taken = false;
-        self.bootstrap.heard(from, standing);
+        self.bootstrap.heard(from, join_state);
     }
 
     /// Another host hears a process that has this host's name.
@@ -61,8 +61,8 @@ impl Host {
     /// Stores what is to be stored next, and says why this host takes no part, if it does not.
     pub(super) fn belong(&mut self, effects: &mut Vec<Effect>) {
         let new = self.options.new_cluster;
-        if let Some(standing) = self.bootstrap.store(|| new) {
-            effects.push(Effect::Found(standing));
+        if let Some(join_state) = self.bootstrap.store(|| new) {
+            effects.push(Effect::Found(join_state));
         }
         if self.bootstrap.excluded().is_some() && !std::mem::replace(&mut self.told.excluded, true)
         {
@@ -138,7 +138,7 @@ impl Host {
         ToPeer::Heartbeat {
             incarnation,
             owners,
-            standing: self.bootstrap.standing(),
+            join_state: self.bootstrap.join_state(),
             program: self.options.fingerprint.to_owned(),
             code: self.program,
             clock: self.clocks.system_time(self.seen.now),

@@ -376,7 +376,7 @@ impl Host {
             protocol: replica.entry.protocol(),
             hosts: replica.entry.hosts.len(),
             behind: replica.follows().2,
-            replica: replica.standing(self.seen.now),
+            replica: replica.join_state(self.seen.now),
         };
         self.replicas.values().map(listed).collect()
     }

@@ -1,7 +1,7 @@
 //! What the core of a host is told, and what it asks for.
 
 use super::{Kept, Peer, Stored};
-use crate::identity::{HostId, ServerId, Standing};
+use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::job::{Finished, Job};
 use crate::kernel::log::Level;
 use crate::kernel::replica::{Aside, ClientId, Done, HashJob, Hashed};
@@ -183,7 +183,7 @@ pub enum Effect {
         again: bool,
     },
     /// Make durable how far this host has come in belonging to a cluster; then [`Event::Bootstrapped`].
-    Found(Standing),
+    Found(JoinState),
     /// Make durable that the program with this id has run on this data.
     RecordProgram(u64),
     /// The hosts of the cluster are these from now on: connect to them, and to no others.

@@ -120,7 +120,7 @@ impl Host {
 
     /// How a replica stands in its group, for the log.
     pub(super) fn membership_text(&self, replica: &Replica, now: Time) -> String {
-        let status = replica.standing(now);
+        let status = replica.join_state(now);
         let members: Vec<_> = replica
             .group()
             .into_iter()

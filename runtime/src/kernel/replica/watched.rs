@@ -72,7 +72,7 @@ impl Replica {
     }
 
     /// What it is at this moment; with the hash of its state, if that was computed before.
-    pub(in crate::kernel) fn standing(&self, now: Time) -> ReplicaStatus {
+    pub(in crate::kernel) fn join_state(&self, now: Time) -> ReplicaStatus {
         let status = self.machine.status();
         ReplicaStatus {
             server: self.entry.id,

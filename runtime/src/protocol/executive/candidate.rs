@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use super::command::{Ballot, Command, Vote};
 use super::configuration::ReplicaSet;
-use super::election::Standing;
+use super::election::Eligibility;
 use super::held::Held;
 use super::history::initial_history;
 use super::message::{Frontier, Message};
@@ -250,7 +250,7 @@ impl Executive {
         if alive {
             // Its owner is at it: give it the time to succeed.
             self.start_election_timer();
-        } else if self.standing() == Standing::Can {
+        } else if self.eligibility() == Eligibility::Can {
             self.stand(Reason::HigherBallot, out);
         }
     }

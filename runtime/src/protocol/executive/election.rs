@@ -96,7 +96,7 @@ impl Peer {
 
 /// Whether a device may stand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum Eligibility {
     /// It may.
     Can,
     /// It is not connected to a quorum, or no voter.
@@ -359,12 +359,12 @@ impl Executive {
     }
 
     /// Whether this device can be heard as a leader now.
-    pub(super) fn standing(&self) -> Standing {
+    pub(super) fn eligibility(&self) -> Eligibility {
         let connected = self.election.connected(&self.config, self.now);
         if self.votes() && self.configuration().is_quorum(connected) {
-            Standing::Can
+            Eligibility::Can
         } else {
-            Standing::Cannot
+            Eligibility::Cannot
         }
     }
 
@@ -486,7 +486,7 @@ impl Executive {
             return;
         }
         let stands = matches!(self.role, RoleState::Following)
-            && self.standing() == Standing::Can
+            && self.eligibility() == Eligibility::Can
             && self.dares_to_stand();
         match &self.role {
             RoleState::Following if self.election.pre_vote.is_asking() => {
@@ -549,7 +549,7 @@ impl Executive {
 
     /// A leader without a quorum stops serving.
     fn notice_loneliness(&mut self, out: &mut Vec<Output>) {
-        let lonely = self.standing() == Standing::Cannot;
+        let lonely = self.eligibility() == Eligibility::Cannot;
         let (now, patience) = (self.now, self.election_range().1);
         let RoleState::Leading(leader) = &mut self.role else {
             return;

@@ -14,7 +14,7 @@ mod tests;
 use std::time::Duration;
 
 use super::heartbeat::Advice;
-use super::{Executive, RoleState, Standing};
+use super::{Eligibility, Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::{MayLead, Output, Reason, ReplicaId};
 
@@ -43,7 +43,7 @@ pub(super) struct Handover {
 impl Executive {
     /// The round trip to a quorum that this device would have as a leader; none if it may not lead.
     pub(super) fn round_trip_as_leader(&self) -> Option<Duration> {
-        if self.may_lead() != MayLead::Yes || self.standing() == Standing::Cannot {
+        if self.may_lead() != MayLead::Yes || self.eligibility() == Eligibility::Cannot {
             return None;
         }
         let gave_way = self.election.handover.gave_way;

@@ -10,7 +10,7 @@
 mod tests;
 
 use super::heartbeat::{Advice, Heartbeat, Stands};
-use super::{Executive, RoleState, Standing};
+use super::{Eligibility, Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::{Output, Reason, ReplicaId};
 
@@ -73,7 +73,7 @@ impl Executive {
     fn pre_votes(&self, to: ReplicaId) -> bool {
         let (patience, _) = self.election_range();
         let leads_or_tries =
-            !matches!(self.role, RoleState::Following) && self.standing() == Standing::Can;
+            !matches!(self.role, RoleState::Following) && self.eligibility() == Eligibility::Can;
         let PreVote { asks, given } = self.election.pre_vote;
         let prefers_another = asks.is_some() && self.config.replica_id < to
             || given

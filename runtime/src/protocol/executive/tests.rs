@@ -87,7 +87,7 @@ fn a_replica_stops_when_an_invariant_does_not_hold() {
         },
         |replica_id| replica_id.executor.note_unissued(id(1)),
     ];
-    let standing: [fn(&mut Executive); 2] = [
+    let eligibility: [fn(&mut Executive); 2] = [
         |replica_id| replica_id.next_ballot = replica_id.next_ballot.above(ReplicaId(1)),
         |replica_id| replica_id.last_tried = Ballot::ZERO,
     ];
@@ -95,8 +95,8 @@ fn a_replica_stops_when_an_invariant_does_not_hold() {
         .map(|damage| (begin[0], damage))
         .into_iter()
         .chain([(begin[1], following[2])])
-        .chain(standing.map(|damage| (begin[1], damage)))
-        .chain(standing.map(|damage| (begin[2], damage)));
+        .chain(eligibility.map(|damage| (begin[1], damage)))
+        .chain(eligibility.map(|damage| (begin[2], damage)));
     for (at, (begin, damage)) in cases.enumerate() {
         assert!(!stops(begin(), |_| ()), "{at}");
         assert!(stops(begin(), damage), "{at}");

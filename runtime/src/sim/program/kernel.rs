@@ -9,7 +9,7 @@ use super::record::Happened;
 use super::shared::{Inner, Shared};
 use crate::client::{LinkEvent, LinkId};
 use crate::clock::Time;
-use crate::identity::{HostId, ServerId, Standing};
+use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::host::{Effect, Event as KernelEvent, Host, HostOptions, Kept, Peer};
 use crate::kernel::job::Job;
 use crate::kernel::replica::{Aside, ClientId};
@@ -116,7 +116,7 @@ impl SimulatedHost {
             fingerprint: program.fingerprint,
             volatile: false,
             // It was founded before the run began.
-            standing: Standing::Member(CLUSTER),
+            join_state: JoinState::Member(CLUSTER),
             new_cluster: CLUSTER,
             incarnation: inner.random.bits() | 1,
             orphan_after: ORPHAN_AFTER,

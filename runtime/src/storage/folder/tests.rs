@@ -21,15 +21,15 @@ fn tenant(host: &str) -> Tenant {
     }
 }
 
-fn open(folder: &Path, host: &str) -> Result<(Folder, Standing), StorageError> {
+fn open(folder: &Path, host: &str) -> Result<(Folder, JoinState), StorageError> {
     Folder::open(folder, tenant(host))
 }
 
 /// The folder of host a, which is a member.
 fn member(folder: &Path) -> Folder {
-    let (host, standing) = open(folder, "a").unwrap();
-    if standing == Standing::New {
-        host.store(Standing::Member(CLUSTER)).unwrap();
+    let (host, join_state) = open(folder, "a").unwrap();
+    if join_state == JoinState::New {
+        host.store(JoinState::Member(CLUSTER)).unwrap();
     }
     host
 }
@@ -63,14 +63,14 @@ fn two_kernels_never_use_one_folder() {
 #[test]
 fn a_folder_says_how_far_its_host_has_come_and_whose_it_is() {
     let folder = tempfile::tempdir().unwrap();
-    let (host, standing) = open(folder.path(), "a").unwrap();
-    assert_eq!(standing, Standing::New);
-    for standing in [Standing::Bootstrap(5), Standing::Member(CLUSTER)] {
-        host.store(standing).unwrap();
+    let (host, join_state) = open(folder.path(), "a").unwrap();
+    assert_eq!(join_state, JoinState::New);
+    for join_state in [JoinState::Bootstrap(5), JoinState::Member(CLUSTER)] {
+        host.store(join_state).unwrap();
     }
     drop(host);
-    let (_host, standing) = open(folder.path(), "a").unwrap();
-    assert_eq!(standing, Standing::Member(CLUSTER));
+    let (_host, join_state) = open(folder.path(), "a").unwrap();
+    assert_eq!(join_state, JoinState::Member(CLUSTER));
     drop(_host);
     let others = [
         tenant("b"),
@@ -103,8 +103,8 @@ fn the_folder_of_the_first_release_is_converted() {
     let other = open(folder.path(), "b").unwrap_err();
     assert!(matches!(other, StorageError::WrongOwner { .. }), "{other}");
     let mut named = false;
-    let (host, standing) = open(folder.path(), "a").unwrap();
-    assert_eq!(standing, Standing::Member(0xabc));
+    let (host, join_state) = open(folder.path(), "a").unwrap();
+    assert_eq!(join_state, JoinState::Member(0xabc));
     assert_eq!(host.first_classes().unwrap(), tenant("a").classes);
     assert_eq!(host.open_log(0xabc, "server-3", 3).unwrap().2, Kept::All);
     drop(host);
@@ -122,8 +122,8 @@ fn the_folder_of_the_first_release_is_converted() {
         assert_eq!(host.first_classes().unwrap(), expected);
     }
     fs::remove_dir_all(folder.path().join("server-3")).unwrap();
-    let (host, standing) = open(folder.path(), "a").unwrap();
-    assert_eq!(standing, Standing::Member(0xabc));
+    let (host, join_state) = open(folder.path(), "a").unwrap();
+    assert_eq!(join_state, JoinState::Member(0xabc));
     assert_eq!(host.open_log(0xabc, "server-3", 3).unwrap().2, Kept::Lost);
 }
 
@@ -202,12 +202,12 @@ fn a_copy_of_a_folder_is_known_as_one_until_the_replica_votes() {
     // One that was copied while its cluster was founded may have voted since.
     let bootstrap = folder.path().join("founding");
     let (host, _) = open(&bootstrap, "a").unwrap();
-    host.store(Standing::Bootstrap(5)).unwrap();
+    host.store(JoinState::Bootstrap(5)).unwrap();
     drop(host);
     let copied = folder.path().join("copied");
     copy(&bootstrap, &copied);
-    assert_eq!(open(&bootstrap, "a").unwrap().1, Standing::Bootstrap(5));
-    assert_eq!(open(&copied, "a").unwrap().1, Standing::New);
+    assert_eq!(open(&bootstrap, "a").unwrap().1, JoinState::Bootstrap(5));
+    assert_eq!(open(&copied, "a").unwrap().1, JoinState::New);
 }
 
 /// An emptied folder is none; and one whose removal was interrupted is removed.
