@@ -19,11 +19,11 @@ pub mod disk;
 mod error;
 mod folder;
 pub mod log;
+mod owner;
 pub(crate) mod private;
 mod replicas;
 mod room;
 mod shared;
-mod whose;
 
 use crate::wire::Part;
 use disk::DiskFile;
@@ -31,11 +31,11 @@ use std::sync::Arc;
 
 pub use commit::{Completed, GroupCommit, StoreId};
 pub use error::StorageError;
-pub use folder::{Folder, invitation, read_invitation, whose_file};
+pub use folder::{Folder, invitation, owner_file, read_invitation};
 pub use log::Log;
+pub use owner::{FORMAT, NodeIdentity};
 pub use replicas::Kept;
 pub use room::Room;
-pub use whose::{FORMAT, Tenant};
 
 /// What the folders of replicas are called: this, and a number.
 pub const LOG_PREFIX: &str = "server-";

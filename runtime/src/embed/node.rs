@@ -201,7 +201,7 @@ impl HostBuilder {
             flags.extend([format!("--{flag}"), text(value)?]);
         }
         let data = Path::new(self.flags.get("data").ok_or("--data is missing")?);
-        let is_new = Folder::whose(data)
+        let is_new = Folder::owner(data)
             .map_err(|why| why.to_string())?
             .is_none();
         let command = match (

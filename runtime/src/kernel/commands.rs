@@ -10,7 +10,7 @@ use super::rollback::Confirmation;
 use super::watching::{LOG, METRICS, Watching};
 use crate::contact::Contact;
 use crate::identity::{HostId, JoinState, Secret};
-use crate::storage::{Folder, Tenant, read_invitation};
+use crate::storage::{Folder, NodeIdentity, read_invitation};
 use arguments::Arguments;
 use running::contact;
 pub use running::{admit, invite, remove, require_keys, status};
@@ -243,13 +243,13 @@ fn place(arguments: &[String]) -> Result<Command, String> {
 }
 
 /// Whose a data folder is.
-fn whose(data: &Path) -> Result<Option<(Tenant, JoinState)>, String> {
-    Folder::whose(data).map_err(|error| error.to_string())
+fn owner(data: &Path) -> Result<Option<(NodeIdentity, JoinState)>, String> {
+    Folder::owner(data).map_err(|error| error.to_string())
 }
 
 /// The same of a folder that must be a host's.
-fn whose_here(data: &Path) -> Result<(Tenant, JoinState), String> {
-    whose(data)?.ok_or_else(|| {
+fn owner_here(data: &Path) -> Result<(NodeIdentity, JoinState), String> {
+    owner(data)?.ok_or_else(|| {
         format!(
             "{} has no data of a host. Is its disk mounted? If the data is lost, replace the host: \
              `invite NAME --replaces NAME` on another one, then `join` here",
@@ -262,7 +262,7 @@ fn whose_here(data: &Path) -> Result<(Tenant, JoinState), String> {
 fn cluster(arguments: &Arguments<'_>) -> Result<Contact, String> {
     match (arguments.text("--cluster"), arguments.text("--data")) {
         (Some(named), None) => Contact::named(&named),
-        (None, Some(data)) => Ok(contact(&whose_here(Path::new(&data))?.0)),
+        (None, Some(data)) => Ok(contact(&owner_here(Path::new(&data))?.0)),
         (None, None) => Err("--data or --cluster is missing".to_owned()),
         (Some(_), Some(_)) => Err("--data and --cluster exclude each other".to_owned()),
     }
@@ -327,7 +327,7 @@ fn init(arguments: &[String]) -> Result<KernelOptions, String> {
 /// The options of the host that founds a cluster.
 fn first(arguments: &Arguments<'_>) -> Result<KernelOptions, String> {
     let data = PathBuf::from(arguments.needed("--data")?);
-    if whose(&data)?.is_some() {
+    if owner(&data)?.is_some() {
         let data = data.display();
         return Err(format!(
             "{data} is a host's data folder already: `run` starts it"
@@ -371,8 +371,8 @@ fn run(arguments: &[String]) -> Result<KernelOptions, String> {
     let arguments = Arguments::parse(arguments, &FLAGS)?;
     arguments.no_words()?;
     let data = PathBuf::from(arguments.needed("--data")?);
-    let (tenant, _) = whose_here(&data)?;
-    host(&arguments, data, &tenant, None)
+    let (node_identity, _) = owner_here(&data)?;
+    host(&arguments, data, &node_identity, None)
 }
 
 fn join(program: &str, arguments: &[String]) -> Result<KernelOptions, String> {
@@ -389,18 +389,18 @@ fn join(program: &str, arguments: &[String]) -> Result<KernelOptions, String> {
         ));
     }
     let data = PathBuf::from(arguments.needed("--data")?);
-    match whose(&data)? {
+    match owner(&data)? {
         None => host(&arguments, data, &invited, Some(cluster)),
         // Started again: it has joined, or had begun to.
-        Some((tenant, JoinState::Member(of)))
-            if (of, tenant.number) == (cluster, invited.number) =>
+        Some((node_identity, JoinState::Member(of)))
+            if (of, node_identity.number) == (cluster, invited.number) =>
         {
-            host(&arguments, data, &tenant, None)
+            host(&arguments, data, &node_identity, None)
         }
-        Some((tenant, _)) => Err(format!(
+        Some((node_identity, _)) => Err(format!(
             "{} is the data folder of host {} already: `run` starts it, or remove the folder first",
             data.display(),
-            tenant.host
+            node_identity.host
         )),
     }
 }
@@ -409,12 +409,12 @@ fn join(program: &str, arguments: &[String]) -> Result<KernelOptions, String> {
 fn host(
     arguments: &Arguments<'_>,
     data: PathBuf,
-    tenant: &Tenant,
+    node_identity: &NodeIdentity,
     joins: Option<u128>,
 ) -> Result<KernelOptions, String> {
-    let before = Some(tenant.listen.as_str()).filter(|listen| !listen.is_empty());
-    let me = HostId(tenant.number);
-    let known = tenant.known.iter();
+    let before = Some(node_identity.listen.as_str()).filter(|listen| !listen.is_empty());
+    let me = HostId(node_identity.number);
+    let known = node_identity.known.iter();
     let mut peers: BTreeMap<HostId, Peer> = known
         .map(|host| {
             let peer = Peer::new(&host.name, &host.address).with_key(host.key);
@@ -437,20 +437,20 @@ fn host(
     }
     // One of a cluster whose hosts had no keys has one from now on, when the directory has heard
     // it.
-    let key = tenant.key.clone().map_or_else(new_key, Ok)?;
-    let is_known = tenant.key.is_some() || joins.is_some();
+    let key = node_identity.key.clone().map_or_else(new_key, Ok)?;
+    let is_known = node_identity.key.is_some() || joins.is_some();
     let known = is_known.then(|| key.public());
-    peers.insert(me, Peer::new(&tenant.host, &at).with_key(known));
+    peers.insert(me, Peer::new(&node_identity.host, &at).with_key(known));
     Ok(KernelOptions {
         key: Some(key),
-        invitation: tenant.invitation.clone(),
+        invitation: node_identity.invitation.clone(),
         me,
         peers,
-        initial_hosts: tenant.hosts.clone(),
+        initial_hosts: node_identity.hosts.clone(),
         joins,
         announces: true,
         replace_after: arguments.replace_after()?,
-        name: tenant.host.clone(),
+        name: node_identity.host.clone(),
         listen,
         data: Some(data),
         written_by: None,

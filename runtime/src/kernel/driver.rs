@@ -33,7 +33,7 @@ pub(crate) use embedded::Embedded;
 pub(crate) use limits::LimitSettings;
 pub use process::run;
 pub use start::StartError;
-pub(super) use start::{new_cluster, tenant};
+pub(super) use start::{new_cluster, node_identity};
 
 use super::host::{Effect, Event, Host};
 use super::job::{Finished, Job};

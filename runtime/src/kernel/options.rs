@@ -162,10 +162,10 @@ impl KernelOptions {
     /// With the keys that the data folder has, if the host was given one.
     fn with_known_keys(mut self) -> Self {
         let data = self.data.as_deref();
-        let before = data.and_then(|data| Folder::whose(data).ok()?);
-        if let Some((whose, _)) = before {
-            self.key = whose.key;
-            for host in whose.known {
+        let before = data.and_then(|data| Folder::owner(data).ok()?);
+        if let Some((owner, _)) = before {
+            self.key = owner.key;
+            for host in owner.known {
                 if let Some(peer) = self.peers.get_mut(&HostId(host.number)) {
                     peer.key = host.key;
                 }

@@ -16,8 +16,8 @@ use std::time::UNIX_EPOCH;
 use super::descriptors::Descriptors;
 use super::disk::{Disk, RealDisk};
 use super::log::UNFINISHED_SNAPSHOT;
+use super::owner::{self, NodeIdentity, Stored};
 use super::replicas::{Kept, Replicas};
-use super::whose::{self, Stored, Tenant};
 use super::{Log, Owner, Recovered, Room, StorageError, log_name};
 use super::{private, shared};
 use crate::identity::{Facts, JoinState, Known, read_key_file};
@@ -26,7 +26,7 @@ use crate::identity::{Facts, JoinState, Known, read_key_file};
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
-    tenant: Mutex<Tenant>,
+    node_identity: Mutex<NodeIdentity>,
     /// Tells this folder from a copy of it.
     place: u64,
     /// Where it was at first.
@@ -43,7 +43,10 @@ impl Folder {
     ///
     /// # Errors
     /// If it cannot be used, another process uses it, or it is another cluster's or host's.
-    pub fn open(path: &Path, tenant: Tenant) -> Result<(Self, JoinState), StorageError> {
+    pub fn open(
+        path: &Path,
+        node_identity: NodeIdentity,
+    ) -> Result<(Self, JoinState), StorageError> {
         let failed = |action, at: &Path| {
             let at = at.display().to_string();
             move |error: io::Error| StorageError::io(action, at, &error)
@@ -57,7 +60,7 @@ impl Folder {
         let descriptors =
             Descriptors::reserve().map_err(failed("reserve descriptors for", path))?;
         let logs = logs(path, &descriptors)?;
-        let found = read_whose(path, &tenant, !logs.is_empty())?;
+        let found = read_owner(path, &node_identity, !logs.is_empty())?;
         for log in &logs {
             // It is of no use, and may take the room that a start needs.
             let _ = fs::remove_file(path.join(log).join(UNFINISHED_SNAPSHOT));
@@ -74,7 +77,7 @@ impl Folder {
         let folder = Self {
             // The process may change its working directory.
             path: std::path::absolute(path).map_err(failed("find", path))?,
-            tenant: Mutex::new(tenant),
+            node_identity: Mutex::new(node_identity),
             place,
             began: found
                 .and_then(|stored| stored.began.or(stored.place))
@@ -96,10 +99,10 @@ impl Folder {
             Some(stored) => stored.join_state,
         };
         // An edited program may have been taken for the one that wrote this, before it was named.
-        let tenant = folder.tenant().clone();
-        let renames = || Ok(tenant.is_named && !folder.first_classes()?.is_empty());
+        let node_identity = folder.node_identity().clone();
+        let renames = || Ok(node_identity.is_named && !folder.first_classes()?.is_empty());
         if converts || renames()? {
-            folder.write(CLASSES, &tenant.classes.join(BETWEEN_CLASSES))?;
+            folder.write(CLASSES, &node_identity.classes.join(BETWEEN_CLASSES))?;
         }
         // Earlier releases must refuse what this one is about to store.
         if converts || (join_state != JoinState::New && has_earlier_format(path)) {
@@ -164,12 +167,12 @@ impl Folder {
     /// # Errors
     /// If the disk fails.
     pub fn store(&self, join_state: JoinState) -> Result<(), StorageError> {
-        let text = self.tenant().text(Stored {
+        let text = self.node_identity().text(Stored {
             join_state,
             place: Some(self.place),
             began: Some(self.began),
         });
-        self.write(WHOSE, &text)
+        self.write(OWNER_FILE, &text)
     }
 
     /// The host listens: makes it durable where, and with which key, if that was otherwise before.
@@ -177,12 +180,12 @@ impl Folder {
     /// # Errors
     /// If the disk fails.
     pub fn listens(&self, join_state: JoinState) -> Result<(), StorageError> {
-        let before = Self::whose(&self.path)?;
+        let before = Self::owner(&self.path)?;
         match before {
             Some((before, _)) => {
                 let is_so = {
-                    let tenant = self.tenant();
-                    (&before.listen, &before.key) == (&tenant.listen, &tenant.key)
+                    let node_identity = self.node_identity();
+                    (&before.listen, &before.key) == (&node_identity.listen, &node_identity.key)
                 };
                 if is_so {
                     Ok(())
@@ -199,10 +202,10 @@ impl Folder {
     /// # Errors
     /// If the disk fails.
     pub fn knows(&self, join_state: JoinState, hosts: Vec<Known>) -> Result<(), StorageError> {
-        if self.tenant().known == hosts {
+        if self.node_identity().known == hosts {
             return Ok(());
         }
-        self.tenant().known = hosts;
+        self.node_identity().known = hosts;
         self.store(join_state)
     }
 
@@ -216,12 +219,14 @@ impl Folder {
     ///
     /// # Errors
     /// If that cannot be read.
-    pub fn whose(path: &Path) -> Result<Option<(Tenant, JoinState)>, StorageError> {
-        whose_file(&path.join(WHOSE))
+    pub fn owner(path: &Path) -> Result<Option<(NodeIdentity, JoinState)>, StorageError> {
+        owner_file(&path.join(OWNER_FILE))
     }
 
-    fn tenant(&self) -> MutexGuard<'_, Tenant> {
-        self.tenant.lock().unwrap_or_else(PoisonError::into_inner)
+    fn node_identity(&self) -> MutexGuard<'_, NodeIdentity> {
+        self.node_identity
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Writes a file durably: it is the former one or the new one, whenever the power is cut.
@@ -380,14 +385,14 @@ const PROGRAMS: &str = "programs";
 const PROGRAMS_MAX: usize = 1000;
 
 /// The file that says whose a folder is.
-const WHOSE: &str = "cluster";
+const OWNER_FILE: &str = "cluster";
 
 /// Whether an entry of a data folder is one that a host writes.
 fn is_ours(name: &str) -> bool {
     let name = name.strip_suffix(".new").unwrap_or(name);
     let replica = name.strip_prefix(super::LOG_PREFIX);
     replica.is_some_and(|number| number.parse::<u128>().is_ok())
-        || ["lock", "replicas", SHARED, CLASSES, PROGRAMS, WHOSE].contains(&name)
+        || ["lock", "replicas", SHARED, CLASSES, PROGRAMS, OWNER_FILE].contains(&name)
 }
 
 /// Locks a data folder. Returns the lock file and the folder's [`place`].
@@ -412,15 +417,17 @@ fn lock(folder: &Path) -> Result<(File, u64), StorageError> {
 ///
 /// # Errors
 /// One line that says what is wrong with the file.
-pub fn read_invitation(path: &Path) -> Result<(Tenant, u128), String> {
+pub fn read_invitation(path: &Path) -> Result<(NodeIdentity, u128), String> {
     let shown = path.display().to_string();
     let text = read_key_file(path, "kernel invite NAME")?;
     if let Some(found) = Facts::of(&text).and_then(Facts::newer) {
-        let (path, known) = (shown, whose::FORMAT);
+        let (path, known) = (shown, owner::FORMAT);
         return Err(StorageError::Newer { path, found, known }.to_string());
     }
-    match Tenant::parse(&text).map(|(tenant, stored)| (tenant, stored.join_state)) {
-        Some((tenant, JoinState::Member(cluster))) => Ok((tenant, cluster)),
+    match NodeIdentity::parse(&text)
+        .map(|(node_identity, stored)| (node_identity, stored.join_state))
+    {
+        Some((node_identity, JoinState::Member(cluster))) => Ok((node_identity, cluster)),
         Some(_) | None => Err(format!("{shown} is no invitation")),
     }
 }
@@ -429,7 +436,7 @@ pub fn read_invitation(path: &Path) -> Result<(Tenant, u128), String> {
 ///
 /// # Errors
 /// If it cannot be read or says nothing of the kind.
-pub fn whose_file(path: &Path) -> Result<Option<(Tenant, JoinState)>, StorageError> {
+pub fn owner_file(path: &Path) -> Result<Option<(NodeIdentity, JoinState)>, StorageError> {
     let shown = path.display().to_string();
     let text = match fs::read_to_string(path) {
         Ok(text) => text,
@@ -437,11 +444,11 @@ pub fn whose_file(path: &Path) -> Result<Option<(Tenant, JoinState)>, StorageErr
         Err(error) => return Err(StorageError::io("read", shown, &error)),
     };
     if let Some(found) = Facts::of(&text).and_then(Facts::newer) {
-        let (path, known) = (shown, whose::FORMAT);
+        let (path, known) = (shown, owner::FORMAT);
         return Err(StorageError::Newer { path, found, known });
     }
-    match Tenant::parse(&text) {
-        Some((tenant, stored)) => Ok(Some((tenant, stored.join_state))),
+    match NodeIdentity::parse(&text) {
+        Some((node_identity, stored)) => Ok(Some((node_identity, stored.join_state))),
         None => Err(StorageError::damaged(
             shown,
             0,
@@ -452,9 +459,9 @@ pub fn whose_file(path: &Path) -> Result<Option<(Tenant, JoinState)>, StorageErr
 
 /// What makes a data folder that of a new host of a cluster.
 #[must_use]
-pub fn invitation(tenant: &Tenant, cluster: u128) -> String {
+pub fn invitation(node_identity: &NodeIdentity, cluster: u128) -> String {
     let join_state = JoinState::Member(cluster);
-    tenant.text(Stored {
+    node_identity.text(Stored {
         join_state,
         place: None,
         began: None,
@@ -479,8 +486,8 @@ fn logs(path: &Path, descriptors: &Descriptors) -> Result<Vec<String>, StorageEr
 
 /// Whether an earlier release wrote the file that says whose this folder is.
 fn has_earlier_format(folder: &Path) -> bool {
-    let text = fs::read_to_string(folder.join(WHOSE)).unwrap_or_default();
-    !text.starts_with(&format!("format {}\n", whose::FORMAT))
+    let text = fs::read_to_string(folder.join(OWNER_FILE)).unwrap_or_default();
+    !text.starts_with(&format!("format {}\n", owner::FORMAT))
 }
 
 /// Whether a replica has a log in its folder: an empty one is as good as none. A folder that cannot
@@ -540,12 +547,12 @@ fn sync_up_to(known: &Path, folder: &Path) -> io::Result<()> {
 }
 
 /// What the folder says of whose it is; nothing in a new one.
-fn read_whose(
+fn read_owner(
     folder: &Path,
-    tenant: &Tenant,
+    node_identity: &NodeIdentity,
     has_logs: bool,
 ) -> Result<Option<Stored>, StorageError> {
-    let path = folder.join(WHOSE);
+    let path = folder.join(OWNER_FILE);
     let shown = path.display().to_string();
     let file = match File::open(&path) {
         Ok(file) => file,
@@ -556,8 +563,8 @@ fn read_whose(
         Err(error) => return Err(StorageError::io("open", shown, &error)),
     };
     let mut text = String::new();
-    match file.take(whose::BYTES_MAX).read_to_string(&mut text) {
-        Ok(_) => tenant.read(&text, &shown).map(Some),
+    match file.take(owner::BYTES_MAX).read_to_string(&mut text) {
+        Ok(_) => node_identity.read(&text, &shown).map(Some),
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
             Err(StorageError::damaged(shown, 0, "it is no text"))
         }

@@ -268,9 +268,9 @@ fn a_call_is_settled_under_its_own_number() {
         out.clear();
         let (call, since) = unknown(&session, ticket).unwrap();
         session.connected(HERE, at(20_000), &mut out);
-        let whose = (call.server, call.id.session);
+        let target = (call.server, call.id.session);
         let number = (call.id.sequence, since - 1);
-        let again = session.settle(whose, number, b"nothing".to_vec(), at(20_000), &mut out);
+        let again = session.settle(target, number, b"nothing".to_vec(), at(20_000), &mut out);
         session.tick(at(20_100), &mut out);
         assert!(out.drain(..).filter_map(request_of).all(|id| id == call.id));
         let reply = ToClient::Reply {
@@ -295,8 +295,8 @@ fn settling_a_call_leaves_others_of_its_session_in_flight() {
     let (mut session, mut out) = (session(), Vec::new());
     let before = invoke(&mut session, &mut out);
 
-    let whose = (SERVER, request(2).id.session);
-    let settled = session.settle(whose, (2, 0), b"nothing".to_vec(), at(1), &mut out);
+    let target = (SERVER, request(2).id.session);
+    let settled = session.settle(target, (2, 0), b"nothing".to_vec(), at(1), &mut out);
     session.handle(HERE, reply(2), at(2), &mut out);
     assert!(session.outcome(settled).unwrap().is_some());
     session.end_settling();

@@ -8,7 +8,7 @@ use super::file::Whole;
 use super::{Failed, counted};
 use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
-use crate::kernel::driver::{new_cluster, tenant};
+use crate::kernel::driver::{new_cluster, node_identity};
 use crate::kernel::options::KernelOptions;
 use crate::program::Program;
 use crate::protocol::ReplicaId;
@@ -60,9 +60,9 @@ pub fn restore(
     let catalogue = catalogue.alone(host.me, &servers);
     let state = Part::from(catalogue.to_bytes());
     let directory = directory.with_state(state);
-    let written = tenant(program, host)
+    let written = node_identity(program, host)
         .map_err(Failed::from)
-        .and_then(|tenant| Ok(Folder::open(data, tenant).map_err(Failed::new)?.0))
+        .and_then(|node_identity| Ok(Folder::open(data, node_identity).map_err(Failed::new)?.0))
         .and_then(|folder| write((&whole, &catalogue), directory, host.me, &folder));
     if let Err(why) = written {
         // Of a folder that is no host's nothing is left, if the disk allows it.

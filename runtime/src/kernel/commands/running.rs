@@ -1,12 +1,12 @@
 //! What an operator asks of a cluster that runs, through the data folder of one of its hosts.
 
-use super::{BEGINNING, LOOK_AGAIN, Shown, whose_here};
+use super::{BEGINNING, LOOK_AGAIN, Shown, owner_here};
 use crate::call::directory::Admission;
 use crate::client::{CallError, Client};
 use crate::contact::Contact;
 use crate::identity::{HostId, HostInfo, JoinState, Known, Secret};
 use crate::status;
-use crate::storage::{Tenant, invitation};
+use crate::storage::{NodeIdentity, invitation};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -14,16 +14,20 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 const ADMISSION: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// How the cluster of a data folder is reached: through its own host first, which is the nearest.
-pub(super) fn contact(tenant: &Tenant) -> Contact {
-    Contact::of(tenant.number, &tenant.known, tenant.key.clone())
+pub(super) fn contact(node_identity: &NodeIdentity) -> Contact {
+    Contact::of(
+        node_identity.number,
+        &node_identity.known,
+        node_identity.key.clone(),
+    )
 }
 
 /// Asks the directory of the cluster that a data folder here belongs to.
 fn ask<T>(
-    tenant: &Tenant,
+    node_identity: &NodeIdentity,
     question: impl FnOnce(&mut Client) -> Result<T, CallError>,
 ) -> Result<T, String> {
-    let connector = contact(tenant).connector();
+    let connector = contact(node_identity).connector();
     connector.with(question).map_err(|error| match error {
         CallError::Invalid(why) | CallError::ResourceExhausted(why) => why,
         error => error.to_string(),
@@ -31,12 +35,12 @@ fn ask<T>(
 }
 
 /// Whose a folder is whose cluster has begun.
-fn member(data: &Path) -> Result<(Tenant, u128), String> {
+fn member(data: &Path) -> Result<(NodeIdentity, u128), String> {
     let deadline = Instant::now() + BEGINNING;
     loop {
         // A host that was started this moment is about to write it down.
-        match whose_here(data) {
-            Ok((tenant, JoinState::Member(cluster))) => return Ok((tenant, cluster)),
+        match owner_here(data) {
+            Ok((node_identity, JoinState::Member(cluster))) => return Ok((node_identity, cluster)),
             Ok(_) if Instant::now() > deadline => {
                 return Err("the cluster has not begun yet: are all of its hosts there?".to_owned());
             }
@@ -62,11 +66,11 @@ fn known(hosts: Vec<HostInfo>) -> Vec<Known> {
 /// # Errors
 /// One line that says what is wrong.
 pub fn invite(data: &Path, name: &str, replaces: Option<&str>) -> Result<String, String> {
-    let (tenant, cluster) = member(data)?;
+    let (node_identity, cluster) = member(data)?;
     let secret = Secret::generate().map_err(|why| why.to_string())?;
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     let until = since.unwrap_or_default() + ADMISSION;
-    let (number, hosts) = ask(&tenant, |client| {
+    let (number, hosts) = ask(&node_identity, |client| {
         let admission = Admission {
             digest: secret.digest(),
             until: until.as_secs(),
@@ -74,14 +78,14 @@ pub fn invite(data: &Path, name: &str, replaces: Option<&str>) -> Result<String,
         let number = client.invite(name, replaces, Some(admission))?;
         Ok((number, client.hosts()?))
     })?;
-    let invited = Tenant {
+    let invited = NodeIdentity {
         host: name.to_owned(),
         number: number.0,
         listen: String::new(),
-        known: merged(tenant.known.clone(), known(hosts)),
+        known: merged(node_identity.known.clone(), known(hosts)),
         key: None,
         invitation: Some(secret),
-        ..tenant
+        ..node_identity
     };
     Ok(invitation(&invited, cluster))
 }
@@ -103,20 +107,20 @@ fn merged(mut known: Vec<Known>, now: Vec<Known>) -> Vec<Known> {
 /// # Errors
 /// One line that says what is wrong.
 pub fn admit(data: &Path, name: &str) -> Result<String, String> {
-    let (tenant, cluster) = member(data)?;
+    let (node_identity, cluster) = member(data)?;
     let key = Secret::generate().map_err(|why| why.to_string())?;
-    let hosts = ask(&tenant, |client| {
+    let hosts = ask(&node_identity, |client| {
         client.admit(name, key.public())?;
         client.hosts()
     })?;
-    let program = Tenant {
+    let program = NodeIdentity {
         host: name.to_owned(),
         number: u16::MAX,
         listen: String::new(),
-        known: merged(tenant.known.clone(), known(hosts)),
+        known: merged(node_identity.known.clone(), known(hosts)),
         key: Some(key),
         invitation: None,
-        ..tenant
+        ..node_identity
     };
     Ok(invitation(&program, cluster))
 }
@@ -126,14 +130,14 @@ pub fn admit(data: &Path, name: &str) -> Result<String, String> {
 /// # Errors
 /// One line that says what is wrong.
 pub fn status(data: &Path, shown: Shown) -> Result<String, String> {
-    let (tenant, _) = whose_here(data)?;
-    let contact = contact(&tenant);
+    let (node_identity, _) = owner_here(data)?;
+    let contact = contact(&node_identity);
     let status = status::ask_with(&contact.addresses, &contact.access());
     let status = status.map_err(|why| format!("no host answers: {why}"))?;
     Ok(match shown {
         Shown::Text => status.to_text(),
         Shown::Json => format!("{}\n", status.to_json()),
-        Shown::Ready => match status.lacks(HostId(tenant.number)) {
+        Shown::Ready => match status.lacks(HostId(node_identity.number)) {
             None => String::new(),
             Some(why) => return Err(why),
         },
@@ -145,8 +149,8 @@ pub fn status(data: &Path, shown: Shown) -> Result<String, String> {
 /// # Errors
 /// One line that says what is wrong.
 pub fn require_keys(data: &Path) -> Result<(), String> {
-    let (tenant, _) = whose_here(data)?;
-    ask(&tenant, Client::require_keys)
+    let (node_identity, _) = owner_here(data)?;
+    ask(&node_identity, Client::require_keys)
 }
 
 /// Lets another host go.
@@ -154,6 +158,6 @@ pub fn require_keys(data: &Path) -> Result<(), String> {
 /// # Errors
 /// One line that says what is wrong.
 pub fn remove(data: &Path, name: &str) -> Result<(), String> {
-    let (tenant, _) = whose_here(data)?;
-    ask(&tenant, |client| client.remove_host(name))
+    let (node_identity, _) = owner_here(data)?;
+    ask(&node_identity, |client| client.remove_host(name))
 }

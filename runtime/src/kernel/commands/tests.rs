@@ -29,7 +29,7 @@ fn a_backup_is_of_a_cluster_and_founds_one() {
 /// A host that says it is at 127.0.0.1 sends the others to themselves.
 #[test]
 fn hosts_of_several_machines_have_addresses_that_others_reach() {
-    let known = |at: &str| Tenant {
+    let known = |at: &str| NodeIdentity {
         program: "store".to_owned(),
         host: "b".to_owned(),
         number: 1,

@@ -24,7 +24,7 @@ use crate::limits::CallLimits;
 use crate::object::texts_of;
 use crate::program::Program;
 use crate::schema::Schema;
-use crate::storage::{Folder, GroupCommit, StorageError, Tenant};
+use crate::storage::{Folder, GroupCommit, NodeIdentity, StorageError};
 use crate::thread;
 use crate::transport::tcp::Tcp;
 use crate::transport::{Access, Identity, Introduction, ListenError, Listening, Role, Transport};
@@ -86,7 +86,7 @@ pub(super) fn launch(
     let limits = limits.of_calls().map_err(StartError::Setting)?;
     let (folder, join_state) = match &options.data {
         Some(path) => {
-            let opened = Folder::open(path, tenant(program, options)?);
+            let opened = Folder::open(path, node_identity(program, options)?);
             let (folder, mut join_state) = opened.map_err(StartError::Storage)?;
             if let (Some(cluster), JoinState::New) = (options.joins, join_state) {
                 join_state = JoinState::Member(cluster);
@@ -414,15 +414,15 @@ pub(in crate::kernel) fn new_cluster() -> u128 {
 }
 
 /// Whose the data folder is to be.
-pub(in crate::kernel) fn tenant(
+pub(in crate::kernel) fn node_identity(
     program: &Program,
     options: &KernelOptions,
-) -> Result<Tenant, StartError> {
+) -> Result<NodeIdentity, StartError> {
     let schema = options.written_by.as_deref().map(Schema::open);
     let schema = schema.transpose().map_err(StartError::Schema)?;
     let own = program.classes.first();
     let own = || own.map_or(Vec::new(), |class| (class.blank)().classes());
-    Ok(Tenant {
+    Ok(NodeIdentity {
         program: program.name.to_owned(),
         host: options.name.clone(),
         number: options.me.0,

@@ -26,7 +26,7 @@ pub(super) struct Stage {
 }
 
 struct Turn {
-    whose: Actor,
+    running: Actor,
     is_over: bool,
     doors: Vec<Arc<Condvar>>,
 }
@@ -34,7 +34,7 @@ struct Turn {
 impl Default for Turn {
     fn default() -> Self {
         Self {
-            whose: Actor::DIRECTOR,
+            running: Actor::DIRECTOR,
             is_over: false,
             doors: vec![Arc::default()],
         }
@@ -89,7 +89,7 @@ impl Stage {
 
     fn give(&self, to: Actor) {
         let mut turn = self.turn();
-        turn.whose = to;
+        turn.running = to;
         if let Some(door) = turn.doors.get(to.0) {
             door.notify_one();
         }
@@ -101,7 +101,7 @@ impl Stage {
         let Some(door) = turn.doors.get(me.0).map(Arc::clone) else {
             return;
         };
-        while turn.whose != me {
+        while turn.running != me {
             // Once: a program that catches it and waits again must not go round for ever.
             if turn.is_over && !IS_ENDING.replace(true) {
                 drop(turn);

@@ -5,8 +5,8 @@ use crate::storage::Store;
 
 const CLUSTER: u128 = 7;
 
-fn tenant(host: &str) -> Tenant {
-    Tenant {
+fn node_identity(host: &str) -> NodeIdentity {
+    NodeIdentity {
         number: 0,
         listen: "127.0.0.1:4000".to_owned(),
         known: Vec::new(),
@@ -22,7 +22,7 @@ fn tenant(host: &str) -> Tenant {
 }
 
 fn open(folder: &Path, host: &str) -> Result<(Folder, JoinState), StorageError> {
-    Folder::open(folder, tenant(host))
+    Folder::open(folder, node_identity(host))
 }
 
 /// The folder of host a, which is a member.
@@ -73,14 +73,14 @@ fn a_folder_says_how_far_its_host_has_come_and_whose_it_is() {
     assert_eq!(join_state, JoinState::Member(CLUSTER));
     drop(_host);
     let others = [
-        tenant("b"),
-        Tenant {
+        node_identity("b"),
+        NodeIdentity {
             program: "bank".to_owned(),
-            ..tenant("a")
+            ..node_identity("a")
         },
-        Tenant {
+        NodeIdentity {
             hosts: vec!["a".to_owned()],
-            ..tenant("a")
+            ..node_identity("a")
         },
     ];
     let expected = [
@@ -99,25 +99,25 @@ fn the_folder_of_the_first_release_is_converted() {
     let folder = tempfile::tempdir().unwrap();
     fs::create_dir(folder.path().join("server-3")).unwrap();
     let line = format!("cluster {:032x} host a\n", 0xabc);
-    fs::write(folder.path().join(WHOSE), line).unwrap();
+    fs::write(folder.path().join(OWNER_FILE), line).unwrap();
     let other = open(folder.path(), "b").unwrap_err();
     assert!(matches!(other, StorageError::WrongOwner { .. }), "{other}");
     let mut named = false;
     let (host, join_state) = open(folder.path(), "a").unwrap();
     assert_eq!(join_state, JoinState::Member(0xabc));
-    assert_eq!(host.first_classes().unwrap(), tenant("a").classes);
+    assert_eq!(host.first_classes().unwrap(), node_identity("a").classes);
     assert_eq!(host.open_log(0xabc, "server-3", 3).unwrap().2, Kept::All);
     drop(host);
     // Another program was taken for the one that wrote this, until that is named.
     for is_named in [false, true, false] {
-        let mut other = tenant("a");
+        let mut other = node_identity("a");
         (other.classes, other.is_named) = (vec!["bank".to_owned()], is_named);
         let (host, _) = Folder::open(folder.path(), other).unwrap();
         named |= is_named;
         let expected = if named {
             vec!["bank".to_owned()]
         } else {
-            tenant("a").classes
+            node_identity("a").classes
         };
         assert_eq!(host.first_classes().unwrap(), expected);
     }
@@ -131,7 +131,7 @@ fn the_folder_of_the_first_release_is_converted() {
 fn a_newer_or_damaged_folder_is_refused_and_not_touched() {
     let folder = tempfile::tempdir().unwrap();
     drop(member(folder.path()));
-    let path = folder.path().join(WHOSE);
+    let path = folder.path().join(OWNER_FILE);
     let text = fs::read_to_string(&path).unwrap();
     let newer = text.replace("format 3", "format 4");
     let changed = text.replace("host a", "host c");

@@ -28,7 +28,7 @@ pub(super) fn read(
     let bytes = disk.read(NAME).map_err(failed)?;
     record::check_header(&disk.describe(NAME), MARK, &bytes)?;
     let found = record::read_header(MARK, &bytes);
-    Ok(found.and_then(|(whose, durable)| (whose == owner).then_some(durable)))
+    Ok(found.and_then(|(found_owner, durable)| (found_owner == owner).then_some(durable)))
 }
 
 /// The file of the mark, with this number in it, durably.

@@ -15,7 +15,7 @@ pub(super) const BYTES_MAX: u64 = 1 << 20;
 
 /// The host whose a data folder is, as it is started.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Tenant {
+pub struct NodeIdentity {
     /// The name of the program.
     pub program: String,
     /// The name of the host.
@@ -51,7 +51,7 @@ pub(super) struct Stored {
     pub began: Option<u64>,
 }
 
-impl Tenant {
+impl NodeIdentity {
     /// The text of the file.
     pub(super) fn text(&self, stored: Stored) -> String {
         let (cluster, join_state) = match stored.join_state {
@@ -98,14 +98,14 @@ impl Tenant {
             });
         }
         let damaged = || StorageError::damaged(path.to_owned(), 0, "it does not say whose it is");
-        let (whose, stored) = Self::parse(text).ok_or_else(damaged)?;
-        self.compare(path, "program", &whose.program, &self.program)?;
-        self.compare(path, "host", &whose.host, &self.host)?;
+        let (owner, stored) = Self::parse(text).ok_or_else(damaged)?;
+        self.compare(path, "program", &owner.program, &self.program)?;
+        self.compare(path, "host", &owner.host, &self.host)?;
         let cluster = "a cluster of the hosts";
         self.compare(
             path,
             cluster,
-            &whose.hosts.join(", "),
+            &owner.hosts.join(", "),
             &self.hosts.join(", "),
         )?;
         Ok(stored)
@@ -131,7 +131,7 @@ impl Tenant {
             Some(number) => number.parse().ok()?,
             None => u16::try_from(place_of_host).ok()?,
         };
-        let whose = Self {
+        let owner = Self {
             program: text("program"),
             host,
             number,
@@ -149,7 +149,7 @@ impl Tenant {
             place,
             began,
         };
-        Some((whose, stored))
+        Some((owner, stored))
     }
 
     fn compare(
