@@ -294,8 +294,8 @@ impl Client {
                     hosts, generation, ..
                 }) => {
                     self.session.advance_to(generation);
-                    let home_is_heard = self.hosts.iter().any(|h| h.id == self.home && h.alive);
-                    if host == self.home || !home_is_heard {
+                    let home_is_reachable = self.hosts.iter().any(|h| h.id == self.home && h.alive);
+                    if host == self.home || !home_is_reachable {
                         self.set_hosts(hosts);
                     }
                 }

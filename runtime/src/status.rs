@@ -198,7 +198,7 @@ pub struct HostView {
     /// Space on its disk; none if it has no data folder.
     pub disk: Option<DiskSpace>,
     /// The hosts that answered as well, and do not hear it.
-    pub unheard_by: Vec<HostId>,
+    pub unreachable_from: Vec<HostId>,
     /// How it sends packets to each other host; empty until a server needs that.
     pub carriers: Vec<(HostId, Carrier)>,
 }

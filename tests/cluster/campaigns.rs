@@ -207,7 +207,7 @@ impl Scene {
     }
 
     /// All replicas are there and equal once nobody asks for anything.
-    pub fn is_level(&mut self) {
+    pub fn is_caught_up(&mut self) {
         self.unload();
         self.cluster.converged(self.server, self.hosts);
     }

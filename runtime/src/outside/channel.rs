@@ -11,7 +11,7 @@ struct State<T> {
     values: VecDeque<T>,
     limit: usize,
     senders: usize,
-    is_heard: bool,
+    is_reachable: bool,
     /// Those who wait until something changes.
     waiting: Vec<Arc<dyn Parker>>,
 }
@@ -54,7 +54,7 @@ pub(super) fn channel<T>(limit: usize) -> (Sender<T>, Receiver<T>) {
         values: VecDeque::new(),
         limit: limit.max(1),
         senders: 1,
-        is_heard: true,
+        is_reachable: true,
         waiting: Vec::new(),
     })));
     (Sender(Arc::clone(&queue)), Receiver(queue))
@@ -71,7 +71,7 @@ impl<T> Sender<T> {
     pub fn send(&self, value: T) -> Result<(), SendError<T>> {
         loop {
             let mut state = self.0.state();
-            if !state.is_heard {
+            if !state.is_reachable {
                 return Err(SendError(value));
             }
             if state.values.len() < state.limit {
@@ -149,7 +149,7 @@ impl<T> Receiver<T> {
 impl<T> Drop for Receiver<T> {
     fn drop(&mut self) {
         let mut state = self.0.state();
-        state.is_heard = false;
+        state.is_reachable = false;
         state.values.clear();
         Queue::tell(state);
     }

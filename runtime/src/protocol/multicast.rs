@@ -367,14 +367,14 @@ impl Protocol for Logical {
 
     fn status(&self) -> Status {
         let (me, active) = (self.me, &self.epochs.group.active);
-        let is_heard = |member: &&Member| {
+        let is_reachable = |member: &&Member| {
             **member == me
                 || (member.replica_id != me.replica_id && !self.epochs.is_gone(**member, self.now))
         };
         let connected: Vec<ReplicaId> = active
             .members
             .iter()
-            .filter(is_heard)
+            .filter(is_reachable)
             .map(|member| member.replica_id)
             .collect();
         let answers = self.takes_requests();

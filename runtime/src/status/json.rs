@@ -36,7 +36,7 @@ impl ClusterStatus {
             ",\"version\":{},\"unheard_by\":{},\"writes\":{},\"carriers\":{carriers},\"disk\":{},\
              \"clock_difference_seconds\":{}}}",
             or_null(answer.map(|answer| quoted(&answer.version))),
-            self.names_json(answer.map_or(&[], |answer| &answer.unheard_by)),
+            self.names_json(answer.map_or(&[], |answer| &answer.unreachable_from)),
             or_null(answer.map(|answer| writes_json(&answer.writes))),
             or_null(answer.and_then(|answer| answer.disk).map(disk_json)),
             or_null(answer.map(|answer| format!("{:.3}", answer.clock_difference as f64 / 1e9))),

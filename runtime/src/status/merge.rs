@@ -44,7 +44,7 @@ impl ClusterStatus {
                 writes: report.writes,
                 clock_difference: report.clock_difference,
                 disk: report.disk,
-                unheard_by: unheard_by(*id, &reports),
+                unreachable_from: unreachable_from(*id, &reports),
                 carriers: report.carriers.clone(),
             };
             (*id, view)
@@ -105,7 +105,7 @@ fn placed<'a>(known: &[HostInfo], reports: &'a [HostStatus]) -> (Vec<HostInfo>, 
 }
 
 /// Who takes part and does not hear that host.
-fn unheard_by(id: HostId, reports: &Placed<'_>) -> Vec<HostId> {
+fn unreachable_from(id: HostId, reports: &Placed<'_>) -> Vec<HostId> {
     let others = reports.iter();
     let others = others.filter(|(other, report)| *other != id && report.absence.is_none());
     let deaf = others.filter(|(_, report)| {

@@ -82,8 +82,12 @@ fn up(status: &ClusterStatus, answer: &HostView) -> String {
         let millis = answer.writes.usual.as_secs_f64() * 1000.0;
         let _ = write!(text, ", writes take {millis:.1} ms");
     }
-    if !answer.unheard_by.is_empty() {
-        let _ = write!(text, ", not heard by {}", status.names(&answer.unheard_by));
+    if !answer.unreachable_from.is_empty() {
+        let _ = write!(
+            text,
+            ", not heard by {}",
+            status.names(&answer.unreachable_from)
+        );
     }
     for carrier in Carrier::ALL {
         let served = answer.carriers.iter().filter(|(_, by)| *by == carrier);

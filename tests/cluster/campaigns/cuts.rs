@@ -18,7 +18,7 @@ enum Cut {
     /// One that does not lead, with a client, from all others.
     FollowerAlone,
     /// Nobody hears the leader, who hears all.
-    LeaderUnheard,
+    LeaderUnreachable,
     /// The leader hears nobody, and all hear it.
     LeaderDeaf,
 }
@@ -36,7 +36,7 @@ pub fn sides(rounds: u32) -> Option<Reached> {
         Cut::LeaderAlone,
         Cut::LeaderInMinority,
         Cut::LeaderDeaf,
-        Cut::LeaderUnheard,
+        Cut::LeaderUnreachable,
         Cut::FollowerAlone,
     ];
     let mut scene = Scene::on_network(HOSTS, 1)?;
@@ -49,7 +49,7 @@ pub fn sides(rounds: u32) -> Option<Reached> {
         let leader = scene.cluster.leader(scene.server);
         let other = (leader + 1 + pick(round, HOSTS - 1)) % HOSTS;
         let side: BTreeSet<usize> = match cut {
-            Cut::LeaderAlone | Cut::LeaderUnheard | Cut::LeaderDeaf => [leader].into(),
+            Cut::LeaderAlone | Cut::LeaderUnreachable | Cut::LeaderDeaf => [leader].into(),
             Cut::LeaderInMinority => [leader, other].into(),
             Cut::FollowerAlone => [other].into(),
         };
@@ -94,7 +94,7 @@ fn ways(side: &BTreeSet<usize>, hosts: usize, cut: Cut) -> Vec<(usize, usize)> {
             if cut != Cut::LeaderDeaf {
                 ways.push((*one, other));
             }
-            if cut != Cut::LeaderUnheard {
+            if cut != Cut::LeaderUnreachable {
                 ways.push((other, *one));
             }
         }

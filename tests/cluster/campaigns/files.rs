@@ -71,7 +71,7 @@ fn logs(data: &Path) -> Vec<PathBuf> {
 fn take_down(scene: &mut Scene, round: u32) -> PathBuf {
     let host = round as usize % HOSTS;
     (0..3).for_each(|_| scene.probe.append_and_count());
-    scene.is_level();
+    scene.is_caught_up();
     scene.cluster.kill(host);
     let mut logs = logs(&scene.cluster.data(host));
     let turn = round as usize / HOSTS % logs.len();
@@ -107,7 +107,7 @@ pub fn cut(rounds: u32) -> Reached {
         let said = scene.cluster.log(host);
         scene.cluster.restart(host);
         scene.is_healed();
-        scene.is_level();
+        scene.is_caught_up();
         let says = scene.cluster.log(host);
         assert!(!says[said.len()..].contains("damaged"), "{says}");
     }
@@ -146,7 +146,7 @@ pub fn changed(rounds: u32) -> Reached {
         reached.away.push(scene.soon_back());
         scene.cluster.restart(host);
         scene.is_healed();
-        scene.is_level();
+        scene.is_caught_up();
     }
     assert!(reached.effective.0 > 0, "no change was seen");
     reached.answered = scene.end();

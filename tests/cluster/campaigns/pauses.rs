@@ -30,7 +30,7 @@ pub fn run(rounds: u32, stands_still: &[Duration]) -> Reached {
         let mut devoted = Recorder::new(&scene.cluster.addresses[leader..=leader], scene.server);
         devoted.append_and_count();
         if is_quiet {
-            scene.is_level();
+            scene.is_caught_up();
         } else {
             scene.load(LIGHT);
         }

@@ -59,7 +59,7 @@ pub fn slow_link(rounds: u32, allowance: Allowance) -> Option<Reached> {
         assert!(waited > 0, "nothing met the slow link");
         reached.effective.0 += waited;
         scene.is_healed();
-        scene.is_level();
+        scene.is_caught_up();
     }
     let [mut others, mut leaders] = beside;
     let (healthy, others, leaders) = (
@@ -102,7 +102,7 @@ pub fn slow_link_at_rest(rounds: u32, factor: u32, more: Duration) -> Option<Rea
         let waited = scene.network().quicken(slow);
         assert!(waited > 0, "nothing met the slow link");
         reached.effective.0 += waited;
-        scene.is_level();
+        scene.is_caught_up();
     }
     let (healthy, beside) = (middle(&mut healthy), middle(&mut beside));
     eprintln!("99 % of requests within {healthy:?}, and {beside:?} beside a slow host");

@@ -31,7 +31,7 @@ pub fn kills(rounds: u32) -> Reached {
         reached.effective.0 += u64::from(host == leader);
         scene.cluster.restart(host);
         scene.is_healed();
-        scene.is_level();
+        scene.is_caught_up();
     }
     assert!(reached.effective.0 > 0, "no leader was killed");
     reached.answered = scene.end();

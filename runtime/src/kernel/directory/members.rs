@@ -181,7 +181,7 @@ impl Directory {
         }
     }
 
-    fn is_heard(&self, host: HostId) -> bool {
+    fn is_reachable(&self, host: HostId) -> bool {
         let hosts = &self.shared().hosts;
         hosts.iter().any(|known| known.id == host && known.alive)
     }
@@ -199,7 +199,7 @@ impl Directory {
             None => None,
             Some(old) => match members.named(old) {
                 None => return invalid(format!("there is no host {old} to replace")),
-                Some(id) if self.is_heard(id) => {
+                Some(id) if self.is_reachable(id) => {
                     return invalid(format!(
                         "host {old} is there: `remove {old}` lets it go in order, after another joined"
                     ));
@@ -308,7 +308,7 @@ impl Directory {
             .filter(|entry| entry.hosts.contains(&id))
         {
             let others = members.joined().filter(|(other, member)| {
-                !member.leaves && !entry.hosts.contains(other) && self.is_heard(*other)
+                !member.leaves && !entry.hosts.contains(other) && self.is_reachable(*other)
             });
             if others.count() == 0 {
                 let (server, class) = (entry.id, &entry.class);

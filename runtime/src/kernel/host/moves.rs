@@ -238,8 +238,8 @@ fn directory_group(
     let hosts = members.joined().filter(|(_, member)| !member.leaves);
     let mut hosts: Vec<HostId> = hosts.map(|(id, _)| id).collect();
     hosts.sort_by_key(|host| {
-        let (is_silent, is_unheard) = lost(*host);
-        (is_silent, !group.contains(host), is_unheard, *host)
+        let (is_silent, is_unreachable) = lost(*host);
+        (is_silent, !group.contains(host), is_unreachable, *host)
     });
     let count = hosts.len() - usize::from(hosts.len().is_multiple_of(2));
     hosts.truncate(count);

@@ -76,7 +76,7 @@ struct Peer {
 
 impl Peer {
     /// Whether it was heard lately: within this time, or longer if the way to it is long.
-    fn is_heard(&self, least: Duration, now: Time) -> bool {
+    fn is_reachable(&self, least: Duration, now: Time) -> bool {
         let silence = self.link.silence(least);
         self.heard.is_some_and(|heard| now.since(heard) < silence)
     }
@@ -154,7 +154,7 @@ impl Election {
     pub(super) fn is_gone(&self, replica_id: ReplicaId, least: Duration, now: Time) -> bool {
         let position = self.configuration.position(replica_id);
         let peer = position.and_then(|position| self.peers.get(position));
-        peer.is_some_and(|peer| !peer.is_heard(least, now))
+        peer.is_some_and(|peer| !peer.is_reachable(least, now))
     }
 
     /// Something is sent to a device again.
@@ -291,13 +291,13 @@ impl Election {
 
     /// The devices that were heard lately, this one included.
     pub(super) fn hears(&self, silence: Duration, now: Time) -> ReplicaSet {
-        self.replica_ids(|peer| peer.is_heard(silence, now))
+        self.replica_ids(|peer| peer.is_reachable(silence, now))
     }
 
     /// The devices with a vote to which there is a connection both ways, and this one.
     pub(super) fn connected(&self, config: &Config, now: Time) -> ReplicaSet {
         self.replica_ids(|peer| {
-            peer.hears_me && peer.votes && peer.is_heard(config.election_min, now)
+            peer.hears_me && peer.votes && peer.is_reachable(config.election_min, now)
         })
     }
 
@@ -394,7 +394,7 @@ impl Executive {
             .and_then(|position| self.election.peers.get(position))
             .is_some_and(|peer| {
                 matches!(peer.stands, Stands::Tries | Stands::Leads)
-                    && peer.is_heard(silence, self.now)
+                    && peer.is_reachable(silence, self.now)
             })
     }
 

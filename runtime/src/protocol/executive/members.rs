@@ -87,9 +87,9 @@ impl Executive {
     pub(super) fn learners(&self) -> impl Iterator<Item = ReplicaId> + '_ {
         let silence = self.config.election_max;
         let learners = self.members.learners.iter();
-        let is_heard = move |learner: &Learner| self.now.since(learner.heard) < silence;
+        let is_reachable = move |learner: &Learner| self.now.since(learner.heard) < silence;
         learners
-            .filter(move |(_, learner)| is_heard(learner))
+            .filter(move |(_, learner)| is_reachable(learner))
             .map(|(replica_id, _)| *replica_id)
     }
 
