@@ -491,7 +491,7 @@ impl Host {
             seeds: &mut self.seeds,
             effects,
             for_host: &mut self.for_host,
-            tally: &mut self.seen.tally,
+            counters: &mut self.seen.counters,
             logs_calls: self.options.logs_calls,
             clocks: &self.clocks,
             program: self.program,

@@ -1,7 +1,7 @@
 //! What a host has counted, in the text format of Prometheus.
 
+use super::counters::{CLASSES, Counters, Times};
 use super::host::ListedReplica;
-use super::tally::{CLASSES, Tally, Times};
 use crate::identity::Replication;
 use crate::status::{DiskSpace, WriteTimes};
 use std::fmt::Write as _;
@@ -9,11 +9,11 @@ use std::time::Duration;
 
 /// What is shown, as it was at one moment.
 #[derive(Clone, Debug)]
-pub struct Figures {
+pub struct Metrics {
     /// The program's fingerprint.
     pub program: &'static str,
     /// What took how long.
-    pub tally: Tally,
+    pub counters: Counters,
     /// How long the disk takes.
     pub writes: WriteTimes,
     /// Nanoseconds by which the system clock is ahead of the median of the hosts' clocks.
@@ -28,7 +28,7 @@ pub struct Figures {
 
 /// The metrics that come from the operating system. The core of the host cannot measure them.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct SystemFigures {
+pub struct SystemMetrics {
     /// Space on the file system of the data folder, if there is one.
     pub disk: Option<DiskSpace>,
     /// Lines of the log that were dropped because nobody read them.
@@ -37,7 +37,7 @@ pub struct SystemFigures {
     pub dropped_prints: u64,
 }
 
-impl SystemFigures {
+impl SystemMetrics {
     /// These metrics in the text format.
     #[must_use]
     pub fn render(&self) -> String {
@@ -149,7 +149,7 @@ const GAUGES: [Gauge; 10] = [
     ),
 ];
 
-impl Figures {
+impl Metrics {
     /// All of it; `data_bytes` is what the data folder takes, if there is one.
     #[must_use]
     pub fn render(&self, data_bytes: Option<u64>) -> String {
@@ -197,11 +197,11 @@ impl Figures {
         let means = "Age of the oldest write that is not durable yet.";
         head(&mut text, "cmsl_write_waiting_seconds", "gauge", means);
         let _ = writeln!(text, "cmsl_write_waiting_seconds {waiting}");
-        let Tally {
+        let Counters {
             writes,
             methods,
             calls,
-        } = &self.tally;
+        } = &self.counters;
         let means = "From a write to the moment when it is durable.";
         histogram(&mut text, "cmsl_write_seconds", means, writes);
         let means = "How long methods ran here.";
@@ -267,9 +267,9 @@ mod tests {
 
     #[test]
     fn figures_are_in_the_format_of_prometheus() {
-        let mut tally = Tally::default();
-        tally.calls.note(Duration::from_micros(250), Time::ZERO);
-        tally.calls.note(Duration::from_secs(20), Time::ZERO);
+        let mut counters = Counters::default();
+        counters.calls.note(Duration::from_micros(250), Time::ZERO);
+        counters.calls.note(Duration::from_secs(20), Time::ZERO);
         let listed = |server, leads| ListedReplica {
             protocol: Replication::Executive,
             class: "store".to_owned(),
@@ -285,9 +285,9 @@ mod tests {
                 ..ReplicaStatus::default()
             },
         };
-        let figures = Figures {
+        let figures = Metrics {
             program: "96d9",
-            tally,
+            counters,
             writes: WriteTimes::default(),
             clock_difference: 0,
             hosts: vec![("h2".to_owned(), false)],

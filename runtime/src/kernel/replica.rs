@@ -33,10 +33,10 @@ use watched::Watched;
 use work::Work;
 
 use super::clocks::Clocks;
+use super::counters::Counters;
 use super::directory::Entry;
 use super::host::Effect;
 use super::job::{Finished, Incarnation, Outcome, Quickness, StepGate};
-use super::tally::Tally;
 use crate::call::{Call, FirstCalls, is_read_only};
 use crate::client::Connector;
 use crate::clock::Time;
@@ -64,7 +64,7 @@ pub(super) struct HostContext<'a> {
     pub seeds: &'a mut Seeds,
     pub effects: &'a mut Vec<Effect>,
     pub for_host: &'a mut Vec<(ServerId, ForHost)>,
-    pub tally: &'a mut Tally,
+    pub counters: &'a mut Counters,
     pub logs_calls: bool,
     pub clocks: &'a Clocks,
     /// The id of the program that this host runs.
@@ -338,7 +338,7 @@ impl Replica {
             return Ok(());
         }
         self.quickness.note(finished.method, took);
-        cx.tally.methods.note(took, cx.now);
+        cx.counters.methods.note(took, cx.now);
         self.gate = None;
         let method = self.running(cx.now);
         self.watched.ends();

@@ -3,7 +3,7 @@
 
 use super::Driver;
 use crate::kernel::log::Level;
-use crate::kernel::metrics::SystemFigures;
+use crate::kernel::metrics::SystemMetrics;
 use crate::output;
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -56,7 +56,7 @@ impl Driver {
         let (status, body) = match requested(&head) {
             Ok(()) => {
                 let figures = self.core().host.figures();
-                let system = SystemFigures {
+                let system = SystemMetrics {
                     disk: self.disk_space(),
                     dropped_log_lines: super::logger::dropped_lines(),
                     dropped_prints: output::STDOUT.dropped(),

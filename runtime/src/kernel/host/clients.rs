@@ -5,7 +5,7 @@ use crate::call::directory::DirectoryCall;
 use crate::call::{Call, RESET_CLOCK, ROLL_BACK};
 use crate::clock::Time;
 use crate::identity::{Replication, ServerId};
-use crate::kernel::metrics::Figures;
+use crate::kernel::metrics::Metrics;
 use crate::kernel::replica::{ClientId, Replica};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
 use crate::protocol::Request;
@@ -337,20 +337,20 @@ impl Host {
         let waiting = self.replicas.values();
         let waiting = waiting.map(|replica| replica.waits_for_disk(self.seen.now));
         WriteTimes {
-            usual: self.seen.tally.writes.usual(),
-            slowest: self.seen.tally.writes.slowest(self.seen.now),
+            usual: self.seen.counters.writes.usual(),
+            slowest: self.seen.counters.writes.slowest(self.seen.now),
             waiting: waiting.max().unwrap_or_default(),
         }
     }
 
     /// What this host has counted.
     #[must_use]
-    pub fn figures(&self) -> Figures {
+    pub fn figures(&self) -> Metrics {
         let others = self.hosts().into_iter();
         let others = others.filter(|host| host.id != self.options.me);
-        Figures {
+        Metrics {
             program: self.options.fingerprint,
-            tally: self.seen.tally.clone(),
+            counters: self.seen.counters.clone(),
             writes: self.write_times(),
             clock_difference: self.clocks.difference(),
             hosts: others.map(|host| (host.name, host.alive)).collect(),

@@ -6,9 +6,9 @@ use super::refused::Refusals;
 use super::{Effect, Host};
 use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
+use crate::kernel::counters::Counters;
 use crate::kernel::log::Level;
 use crate::kernel::replica::Replica;
-use crate::kernel::tally::Tally;
 use crate::protocol::Reason;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,7 +27,7 @@ const NAMED_MAX: usize = 3;
 pub(super) struct Seen {
     /// The time of the last event.
     pub now: Time,
-    pub tally: Tally,
+    pub counters: Counters,
     pub refusals: Refusals,
     pub agreement: Agreement,
     noticed: Noticed,

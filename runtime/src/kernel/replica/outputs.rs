@@ -198,7 +198,7 @@ impl Replica {
                 *is_untaken = self.arriving == Some(id);
             }
             let took = cx.now.since(since);
-            cx.tally.calls.note(took, cx.now);
+            cx.counters.calls.note(took, cx.now);
             self.log_call(id, cx, |server| {
                 format!(
                     "{server} answers after {:.1} ms",

@@ -54,7 +54,7 @@ impl Watched {
         while let Some((_, since, bytes)) = self.writes.pop_front_if(|write| write.0 <= durable) {
             self.write_bytes -= bytes;
             let took = cx.now.since(since);
-            cx.tally.writes.note(took, cx.now);
+            cx.counters.writes.note(took, cx.now);
         }
     }
 }

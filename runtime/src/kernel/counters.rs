@@ -76,7 +76,7 @@ impl Times {
 
 /// What a host has counted since it started.
 #[derive(Clone, Debug, Default)]
-pub struct Tally {
+pub struct Counters {
     /// From a write to the moment when it is durable.
     pub writes: Times,
     /// Methods, as long as they ran here.
