@@ -79,7 +79,7 @@ fn with_faults(seed: u64, faults: &str, words: &[&str]) -> Showed {
 }
 
 /// Faults after which a host may be lost for good.
-const RUINOUS: [(&str, &str); 5] = [
+const LOSING_DISKS: [(&str, &str); 5] = [
     (
         "flipped bit",
         "ends and is started again with a flipped bit on its disk",
@@ -102,7 +102,7 @@ const RUINOUS: [(&str, &str); 5] = [
 #[test]
 #[ignore = "takes long"]
 fn a_program_outlives_a_disk_that_is_damaged_or_lost() {
-    for (kind, words) in RUINOUS {
+    for (kind, words) in LOSING_DISKS {
         let mut met = 0;
         for seed in 0..4 {
             let fault = format!("6.000000 s: host{} {words} after 0.500000 s", seed + 1);
@@ -151,7 +151,7 @@ fn among_more_faults_within_its_tolerance_a_program_comes_to_its_end() {
 #[test]
 #[ignore = "takes long"]
 fn beyond_its_tolerance_a_program_stops_and_is_never_wrong() {
-    let (mut stopped, mut booked, mut ruined) = (0, 0, 0);
+    let (mut stopped, mut booked, mut lost_disks) = (0, 0, 0);
     for seed in 0..30 {
         let showed = book(seed, &["--beyond", "yes"]);
         showed.holds(&format!("seed {seed}"));
@@ -165,13 +165,15 @@ fn beyond_its_tolerance_a_program_stops_and_is_never_wrong() {
         stopped += u64::from(stops);
         booked += u64::from(!stops);
         let effects = showed.effects();
-        let kinds = RUINOUS.iter().filter_map(|(kind, _)| effects.get(*kind));
-        ruined += kinds.sum::<u64>();
+        let kinds = LOSING_DISKS
+            .iter()
+            .filter_map(|(kind, _)| effects.get(*kind));
+        lost_disks += kinds.sum::<u64>();
     }
-    println!("{stopped} stopped, {booked} booked, {ruined} disks lost or damaged");
+    println!("{stopped} stopped, {booked} booked, {lost_disks} disks lost or damaged");
     assert!(
-        stopped >= 5 && booked >= 5 && ruined >= 20,
-        "{stopped} stopped, {booked} booked, {ruined} disks lost or damaged"
+        stopped >= 5 && booked >= 5 && lost_disks >= 20,
+        "{stopped} stopped, {booked} booked, {lost_disks} disks lost or damaged"
     );
 }
 

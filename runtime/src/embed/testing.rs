@@ -283,9 +283,9 @@ impl Drop for TestCluster {
         match self.report() {
             Ok(report) => {
                 report
-                    .struck
+                    .injected
                     .iter()
-                    .for_each(|struck| eprintln!("-- {}", struck.strike));
+                    .for_each(|injected| eprintln!("-- {}", injected.injection));
                 eprint!("{report}");
             }
             Err(why) => eprintln!("-- {why}"),

@@ -1,7 +1,9 @@
 //! `BIN sim …`: this program in the simulator.
 
 use super::Program;
-use crate::sim::program::{Faults, Moment, Options, Recordings, Report, Steps, Strike, run};
+use crate::sim::program::{
+    Faults, Moment, Options, Recordings, Report, ScheduledFault, Steps, run,
+};
 use std::io::Write;
 use std::time::Duration;
 
@@ -93,10 +95,10 @@ fn wish(arguments: &[String]) -> Result<Wish, String> {
             _ => return Err(format!("{word} is no option of a simulation")),
         }
     }
-    if let Faults::These(strikes) = &options.faults
-        && let Some(host) = strikes
+    if let Faults::These(injections) = &options.faults
+        && let Some(host) = injections
             .iter()
-            .flat_map(Strike::hosts)
+            .flat_map(ScheduledFault::hosts)
             .find(|host| host.0 >= options.hosts)
     {
         return Err(format!("--faults: there is no host{}", host.0 + 1));

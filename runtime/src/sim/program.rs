@@ -10,6 +10,7 @@ mod beyond;
 mod directed;
 mod drives;
 mod events;
+mod fault_injection;
 mod faults;
 mod files;
 mod kernel;
@@ -22,15 +23,14 @@ mod shared;
 mod sockets;
 mod stage;
 mod steps;
-mod trouble;
 
 pub(crate) use directed::Directed;
-pub use faults::{Fault, Kind, Strike};
+use fault_injection::DiskLoss;
+pub use fault_injection::{InjectedFault, effects};
+pub use faults::{Fault, Kind, ScheduledFault};
 pub use report::Report;
 pub use sockets::Recordings;
 pub use steps::{Moment, Steps};
-use trouble::Ruin;
-pub use trouble::{Struck, effects};
 
 use crate::client::{Connector, LinkEvent};
 use crate::clock::Time;
@@ -91,7 +91,7 @@ pub enum Faults {
     /// What the seed draws.
     Random,
     /// These.
-    These(Vec<Strike>),
+    These(Vec<ScheduledFault>),
 }
 
 /// The director.
@@ -100,15 +100,15 @@ struct Play {
     options: Options,
     shared: Arc<Shared>,
     hosts: Vec<SimulatedHost>,
-    struck: Vec<Struck>,
+    injected: Vec<InjectedFault>,
     /// Which of them last.
     failing: Vec<usize>,
     /// What there was to draw when main ended.
     ended: Option<(Record, Time)>,
     /// When the next fault is drawn.
-    trouble: Time,
+    fault_injection: Time,
     /// Which disks are struck for good.
-    ruin: Ruin,
+    disk_loss: DiskLoss,
     /// What draws them: of its own, so that the run is the same if they are given instead.
     chance: Random,
     progress: Progress,
@@ -162,11 +162,11 @@ impl Play {
             options: options.clone(),
             hosts,
             shared,
-            struck: Vec::new(),
+            injected: Vec::new(),
             failing: Vec::new(),
             ended: None,
-            trouble: BEGIN,
-            ruin: Ruin::new(options.seed),
+            fault_injection: BEGIN,
+            disk_loss: DiskLoss::new(options.seed),
             chance: Random::new(!options.seed),
             progress: Progress::NONE,
             has_stopped: false,
@@ -210,7 +210,7 @@ impl Play {
             lasted: now.since(BEGIN),
             events: self.events,
             trace: self.trace,
-            struck: self.struck.clone(),
+            injected: self.injected.clone(),
         }
     }
 
@@ -231,7 +231,7 @@ impl Play {
                 after.inner().status = Some(status);
             })
             .map_err(|error| format!("no thread for main: {error}"))?;
-        self.begin_trouble();
+        self.begin_fault();
         self.begin_to_look();
         Ok(())
     }
@@ -274,7 +274,10 @@ impl Play {
     }
 
     fn count(&mut self, event: &Event, now: Time) {
-        if !matches!(event, Event::Trouble | Event::Strike(_) | Event::Look) {
+        if !matches!(
+            event,
+            Event::FaultInjection | Event::ScheduledFault(_) | Event::Look
+        ) {
             self.events += 1;
             self.mark(now.nanos().unsigned_abs());
         }
@@ -308,10 +311,10 @@ impl Play {
                 sent,
             } => self.client(ends, link, connection, (what, sent)),
             Event::Socket(what) => self.shared.inner().socket(what),
-            Event::Trouble => return self.trouble(),
-            Event::Strike(strike) => return self.strike(strike),
+            Event::FaultInjection => return self.fault_injection(),
+            Event::ScheduledFault(injection) => return self.inject(injection),
             Event::Look => self.look(),
-            Event::Mend(strike) => self.mend(strike),
+            Event::Mend(injection) => self.mend(injection),
         }
         Ok(())
     }
@@ -334,7 +337,7 @@ impl Play {
     fn pause_of(&mut self, host: HostId) -> Option<Time> {
         let now = self.shared.inner().now;
         let host = self.host(host)?;
-        host.struck += u64::from(host.paused_until > now);
+        host.injected += u64::from(host.paused_until > now);
         let until = host.paused_until.max(host.busy_until);
         (until > now).then_some(until)
     }
@@ -478,7 +481,7 @@ impl Play {
         let Options { seed, hosts, .. } = self.options;
         let scene = Scene {
             record,
-            struck: &self.struck,
+            injected: &self.injected,
             hosts,
             end,
             title: format!("{}, seed {seed}, {hosts} hosts", self.program.name),

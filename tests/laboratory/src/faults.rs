@@ -97,7 +97,7 @@ impl Copies {
     }
 
     /// Whether it happens now.
-    pub fn strikes(&mut self) -> bool {
+    pub fn injections(&mut self) -> bool {
         self.one_in.is_some_and(|one_in| self.chance.one_in(one_in))
     }
 }

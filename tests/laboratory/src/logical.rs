@@ -8,10 +8,10 @@ mod check;
 mod clients;
 mod directory;
 mod effects;
+mod fault_injection;
 mod host;
 mod method;
 mod seeds;
-mod trouble;
 
 use std::fmt::Display;
 use std::time::Duration;

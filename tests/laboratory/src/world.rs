@@ -3,10 +3,10 @@
 mod clients;
 mod effects;
 mod event;
+mod fault_injection;
 mod members;
 mod outside;
 mod scripted;
-mod trouble;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! The director has a thread of its own, for methods need its stack. That thread and the one of the
 //! test never run at the same time.
 
-use super::faults::{Fault, Kind, Strike};
+use super::faults::{Fault, Kind, ScheduledFault};
 use super::shared::{Shared, SimulatedWorld};
 use super::{BEGIN, Options, Play, Report, SETTLING, links};
 use crate::clock::Time;
@@ -37,7 +37,7 @@ impl Directed {
         let hosts = options.hosts;
         thread::spawn("director", move || {
             let mut play = Play::new(program, &options, |_| {}, None);
-            play.begin_trouble();
+            play.begin_fault();
             let _ = tell.send(Arc::clone(&play.shared));
             given.into_iter().for_each(|order| order(&mut play));
             play.shared.stage.end();
@@ -100,7 +100,7 @@ impl Directed {
             let now = play.shared.inner().now;
             let (since, lasts) = (now.since(BEGIN), UNTIL_MENDED.since(now));
             let fault = Fault { host, kind, lasts };
-            play.fail(Strike { since, fault });
+            play.fail(ScheduledFault { since, fault });
             Ok(())
         })
     }
@@ -170,9 +170,9 @@ impl Play {
     /// The numbers of such faults of the test that are not mended.
     fn lasting(&self, is_such: impl Fn(Fault) -> bool) -> Vec<usize> {
         let lasts = |number: &usize| {
-            let struck = self.struck.get(*number);
-            struck.is_some_and(|struck| {
-                BEGIN + struck.until >= UNTIL_MENDED && is_such(struck.strike.fault)
+            let injected = self.injected.get(*number);
+            injected.is_some_and(|injected| {
+                BEGIN + injected.until >= UNTIL_MENDED && is_such(injected.injection.fault)
             })
         };
         self.failing.iter().copied().filter(lasts).collect()
@@ -181,9 +181,9 @@ impl Play {
     /// Notes that a fault has lasted until now.
     fn has_lasted(&mut self, number: usize) {
         let until: Duration = self.shared.inner().now.since(BEGIN);
-        if let Some(struck) = self.struck.get_mut(number) {
-            struck.until = until;
-            struck.strike.fault.lasts = until.saturating_sub(struck.strike.since);
+        if let Some(injected) = self.injected.get_mut(number) {
+            injected.until = until;
+            injected.injection.fault.lasts = until.saturating_sub(injected.injection.since);
         }
     }
 

@@ -1,6 +1,6 @@
 //! What happens in a simulated run.
 
-use super::faults::Strike;
+use super::faults::ScheduledFault;
 use super::sockets::ForSocket;
 use super::stage::Actor;
 use crate::client::{LinkEvent, LinkId};
@@ -36,9 +36,9 @@ pub(super) enum Event {
     /// For the connections of Rust code.
     Socket(ForSocket),
     /// The next fault is drawn.
-    Trouble,
+    FaultInjection,
     /// This fails, if the tolerances allow it.
-    Strike(Strike),
+    ScheduledFault(ScheduledFault),
     /// Somebody looks whether anything still happens.
     Look,
     /// What that one of the run's faults did is over.

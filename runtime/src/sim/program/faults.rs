@@ -136,7 +136,7 @@ impl Fault {
     }
 
     /// There and as long, but one of those after which the host may be lost for good.
-    pub(super) fn ruinous(self, random: &mut Random) -> Fault {
+    pub(super) fn loses_disks(self, random: &mut Random) -> Fault {
         let kinds = KINDS.get(PASSING..).unwrap_or(&[]);
         let place = random.below((kinds.len() as u64).max(1));
         let drawn = usize::try_from(place)
@@ -270,14 +270,14 @@ fn seconds(text: &str) -> Option<Duration> {
 
 /// When something fails, since the beginning of the run, and what.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Strike {
+pub struct ScheduledFault {
     /// When.
     pub since: Duration,
     /// What.
     pub fault: Fault,
 }
 
-impl Strike {
+impl ScheduledFault {
     /// The hosts that it names.
     pub fn hosts(&self) -> impl Iterator<Item = HostId> + use<> {
         let other = match self.fault.kind {
@@ -288,21 +288,21 @@ impl Strike {
     }
 }
 
-impl fmt::Display for Strike {
+impl fmt::Display for ScheduledFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:.6} s: {}", self.since.as_secs_f64(), self.fault)
     }
 }
 
-impl FromStr for Strike {
+impl FromStr for ScheduledFault {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Strike, String> {
+    fn from_str(text: &str) -> Result<ScheduledFault, String> {
         let (since, fault) = text
             .split_once(": ")
             .ok_or_else(|| format!("\"{text}\" is no fault"))?;
         let since = seconds(since).ok_or_else(|| format!("\"{since}\" is no time"))?;
-        Ok(Strike {
+        Ok(ScheduledFault {
             since,
             fault: fault.parse()?,
         })
@@ -319,18 +319,18 @@ mod tests {
         let mut kinds = std::collections::BTreeSet::new();
         for since in 0..500 {
             let mut fault = Fault::generate(5, &mut random);
-            let ruins = |fault: Fault| fault.kind == Kind::LostDisk || fault.kind.damages();
-            assert!(!ruins(fault));
+            let disk_losses = |fault: Fault| fault.kind == Kind::LostDisk || fault.kind.damages();
+            assert!(!disk_losses(fault));
             if random.one_in(3) {
-                fault = fault.ruinous(&mut random);
-                assert!(ruins(fault));
+                fault = fault.loses_disks(&mut random);
+                assert!(disk_losses(fault));
             }
             kinds.insert(fault.kind.name());
-            let strike = Strike {
+            let injection = ScheduledFault {
                 since: Duration::from_micros(since * 1_234_567),
                 fault,
             };
-            assert_eq!(strike.to_string().parse(), Ok(strike));
+            assert_eq!(injection.to_string().parse(), Ok(injection));
         }
         assert_eq!(kinds.len(), KINDS.len());
     }
@@ -359,7 +359,7 @@ mod tests {
             "18446744073709551616.000000 s: host1 is cut off for 1.000000 s",
             "1.000000 s: host1 is cut off for 18446744073709551616.000000 s",
         ] {
-            assert!(text.parse::<Strike>().is_err(), "{text}");
+            assert!(text.parse::<ScheduledFault>().is_err(), "{text}");
         }
     }
 }

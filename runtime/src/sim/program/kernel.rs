@@ -68,9 +68,9 @@ pub(super) struct SimulatedHost {
     pub slow_until: Time,
     pub busy_until: Time,
     /// How often the fault that it has met something.
-    pub struck: u64,
+    pub injected: u64,
     /// Its disk is not what it was: the number of the fault that did it.
-    pub ruined: Option<usize>,
+    pub lost_disks: Option<usize>,
     /// It is not started again.
     pub is_gone: bool,
 }
@@ -89,8 +89,8 @@ impl SimulatedHost {
             slow_disk: (Time::ZERO, Duration::ZERO),
             slow_until: Time::ZERO,
             busy_until: Time::ZERO,
-            struck: 0,
-            ruined: None,
+            injected: 0,
+            lost_disks: None,
             is_gone: false,
         }
     }
@@ -142,7 +142,7 @@ impl SimulatedHost {
     pub(super) fn crash(&mut self, power: bool, shared: &Arc<Shared>) {
         // Its clients hang up, which takes the lock.
         self.core = None;
-        self.struck += 1;
+        self.injected += 1;
         let mut inner = shared.inner();
         let inner = &mut *inner;
         inner.record.mark(self.me, inner.now, Happened::Ended);
@@ -178,7 +178,7 @@ impl SimulatedHost {
             let mut inner = shared.inner();
             let now = inner.now;
             if now < self.slow_until {
-                self.struck += 1;
+                self.injected += 1;
                 self.busy_until = now + inner.random.between(SLOW.0, SLOW.1);
             }
             now
@@ -527,7 +527,7 @@ impl SimulatedHost {
     fn write_time(&mut self, inner: &mut Inner) -> Duration {
         let (until, slow) = self.slow_disk;
         let more = if inner.now < until {
-            self.struck += 1;
+            self.injected += 1;
             slow
         } else {
             Duration::ZERO

@@ -184,9 +184,9 @@ impl Links for Simulated {
         {
             let (host, now) = (link.host, inner.now);
             let to = Some(host);
-            let Arrival { at, struck } = inner.network.arrival(from, to, now, &mut inner.random);
+            let Arrival { at, injected } = inner.network.arrival(from, to, now, &mut inner.random);
             let content = |names: &_| record::of_client(message, names);
-            let sent = inner.record.sent((from, to), now, struck, content);
+            let sent = inner.record.sent((from, to), now, injected, content);
             let message = message.to_bytes();
             let what = ForKernel::ClientSays {
                 client,

@@ -41,7 +41,7 @@ struct Cut {
     ways: Ways,
     until: Time,
     /// Which fault it is, in the order of the run.
-    strike: usize,
+    injection: usize,
 }
 
 /// When a message arrives.
@@ -49,14 +49,14 @@ struct Cut {
 pub(super) struct Arrival {
     pub at: Time,
     /// It met a fault.
-    pub struck: bool,
+    pub injected: bool,
 }
 
 /// When the copies of a message arrive.
 pub(super) struct Copies {
     pub at: [Option<Time>; 2],
     /// It met a fault.
-    pub struck: bool,
+    pub injected: bool,
 }
 
 /// The ways between hosts.
@@ -69,7 +69,7 @@ pub(super) struct Network {
     /// Hosts with bad ways to other hosts, until when, and by which fault.
     bad: BTreeMap<HostId, (Time, usize)>,
     /// How many messages and attempts to connect met each fault.
-    struck: BTreeMap<usize, u64>,
+    injected: BTreeMap<usize, u64>,
 }
 
 /// The machine of a place.
@@ -88,7 +88,7 @@ impl Network {
             last: BTreeMap::new(),
             cuts: Vec::new(),
             bad: BTreeMap::new(),
-            struck: BTreeMap::new(),
+            injected: BTreeMap::new(),
         }
     }
 
@@ -99,7 +99,7 @@ impl Network {
         if from == to || last.until <= now {
             return None;
         }
-        *self.struck.entry(last.strike).or_default() += 1;
+        *self.injected.entry(last.injection).or_default() += 1;
         Some(last.until)
     }
 
@@ -109,8 +109,8 @@ impl Network {
     }
 
     /// How often a fault met something so far.
-    pub(super) fn struck(&self, strike: usize) -> u64 {
-        self.struck.get(&strike).copied().unwrap_or(0)
+    pub(super) fn injected(&self, injection: usize) -> u64 {
+        self.injected.get(&injection).copied().unwrap_or(0)
     }
 
     /// When a message that leaves now arrives; what meets a cut waits until that is over.
@@ -132,7 +132,7 @@ impl Network {
         *last = arrival;
         Arrival {
             at: arrival,
-            struck: cut.is_some(),
+            injected: cut.is_some(),
         }
     }
 
@@ -144,14 +144,14 @@ impl Network {
         now: Time,
         random: &mut Random,
     ) -> Copies {
-        let Arrival { at, struck } = self.arrival(Some(from), Some(to), now, random);
+        let Arrival { at, injected } = self.arrival(Some(from), Some(to), now, random);
         let one = Copies {
             at: [Some(at), None],
-            struck,
+            injected,
         };
         let ends = [from, to];
         let mut bad = ends.iter().filter_map(|host| self.bad.get(host));
-        let Some((_, strike)) = bad.find(|(until, _)| *until > now).copied() else {
+        let Some((_, injection)) = bad.find(|(until, _)| *until > now).copied() else {
             return one;
         };
         let late = at + random.between(Duration::ZERO, self.most * 20);
@@ -161,20 +161,20 @@ impl Network {
             2 => [Some(late), None],
             _ => return one,
         };
-        *self.struck.entry(strike).or_default() += 1;
+        *self.injected.entry(injection).or_default() += 1;
         Copies {
             at: copies,
-            struck: true,
+            injected: true,
         }
     }
 
     /// These ways are cut until then.
-    pub(super) fn cut(&mut self, ways: Ways, until: Time, strike: usize, now: Time) {
+    pub(super) fn cut(&mut self, ways: Ways, until: Time, injection: usize, now: Time) {
         self.cuts.retain(|cut| cut.until > now);
         self.cuts.push(Cut {
             ways,
             until,
-            strike,
+            injection,
         });
     }
 
@@ -187,7 +187,7 @@ impl Network {
     }
 
     /// The ways between this host and others are bad until then.
-    pub(super) fn spoil(&mut self, host: HostId, until: Time, strike: usize) {
-        self.bad.insert(host, (until, strike));
+    pub(super) fn spoil(&mut self, host: HostId, until: Time, injection: usize) {
+        self.bad.insert(host, (until, injection));
     }
 }

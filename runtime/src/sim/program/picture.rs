@@ -8,10 +8,10 @@ mod axis;
 mod svg;
 
 use super::BEGIN;
-use super::faults::{Kind, Strike};
+use super::fault_injection::InjectedFault;
+use super::faults::{Kind, ScheduledFault};
 use super::network::End;
 use super::record::{Fate, Happened, Mark, Passed, Record, Sort};
-use super::trouble::Struck;
 use crate::clock::Time;
 use crate::identity::HostId;
 use axis::Axis;
@@ -36,7 +36,7 @@ const HEAD: f64 = 44.0;
 pub(super) struct Scene<'a> {
     pub record: Record,
     /// Everything that failed.
-    pub struck: &'a [Struck],
+    pub injected: &'a [InjectedFault],
     pub hosts: u16,
     /// Where the picture ends.
     pub end: Time,
@@ -102,8 +102,8 @@ impl Scene<'_> {
             }
         }
         moments.extend(self.record.marks.iter().map(|mark| mark.at));
-        for struck in self.struck {
-            moments.extend([BEGIN + struck.strike.since, BEGIN + struck.until]);
+        for injected in self.injected {
+            moments.extend([BEGIN + injected.injection.since, BEGIN + injected.until]);
         }
         moments
     }
@@ -113,18 +113,18 @@ impl Scene<'_> {
         if let Some(found) = &self.found {
             svg.say("violation", &format!("found: {}", cut(found, 120)));
         }
-        let before: Vec<&Strike> = self
-            .struck
+        let before: Vec<&ScheduledFault> = self
+            .injected
             .iter()
-            .filter(|struck| BEGIN + struck.until < from)
-            .map(|struck| &struck.strike)
+            .filter(|injected| BEGIN + injected.until < from)
+            .map(|injected| &injected.injection)
             .collect();
         let skipped = before.len().saturating_sub(TOLD_MAX);
         if skipped > 0 {
             svg.say("word", &format!("before: {skipped} other faults"));
         }
-        for strike in before.iter().skip(skipped) {
-            svg.say("word", &format!("before: {strike}"));
+        for injection in before.iter().skip(skipped) {
+            svg.say("word", &format!("before: {injection}"));
         }
         svg.legend(&[
             ("call", "call"),
@@ -183,25 +183,27 @@ impl Scene<'_> {
     }
 
     fn bands(&self, from: Time, place: &Placed, svg: &mut Svg) {
-        for struck in self.struck {
-            let Struck { strike, times, .. } = struck;
-            let (begin, until) = (BEGIN + strike.since, BEGIN + struck.until);
+        for injected in self.injected {
+            let InjectedFault {
+                injection, times, ..
+            } = injected;
+            let (begin, until) = (BEGIN + injection.since, BEGIN + injected.until);
             if until < from || begin > self.end {
                 continue;
             }
             let (above, below) = (place.y(begin.max(from)), place.y(until.min(self.end)));
-            let title = format!("{strike}; it met something {times} times");
-            for host in strike.hosts() {
+            let title = format!("{injection}; it met something {times} times");
+            for host in injection.hosts() {
                 let left = x(Some(host)) - 17.0;
                 let size = (34.0, (below - above).max(3.0));
                 svg.add(
-                    Shape::rectangle(class_of(strike.fault.kind), (left, above), size),
+                    Shape::rectangle(class_of(injection.fault.kind), (left, above), size),
                     &title,
                 );
                 svg.text(
                     "band",
                     (left + 38.0, above + 11.0),
-                    strike.fault.kind.name(),
+                    injection.fault.kind.name(),
                 );
             }
         }
@@ -249,7 +251,7 @@ impl Scene<'_> {
             Fate::UnderWay => (self.end, "still on its way".to_owned()),
         };
         let end = (x(passed.to), place.y(until));
-        let late = if passed.struck {
+        let late = if passed.injected {
             ", struck by a fault"
         } else {
             ""
@@ -260,7 +262,7 @@ impl Scene<'_> {
             seconds(passed.sent)
         );
         let mut class = sort_of(passed.content.sort).to_owned();
-        if passed.struck {
+        if passed.injected {
             class.push_str(" struck");
         }
         match passed.fate {

@@ -41,7 +41,7 @@ pub(super) struct Passed {
     pub to: End,
     pub sent: Time,
     /// It met a cut or a bad way.
-    pub struck: bool,
+    pub injected: bool,
     pub fate: Fate,
     pub content: Content,
 }
@@ -108,7 +108,7 @@ impl Record {
         &mut self,
         (from, to): (End, End),
         sent: Time,
-        struck: bool,
+        injected: bool,
         content: impl FnOnce(&Names) -> Option<Content>,
     ) -> u64 {
         if !self.on || from == to {
@@ -128,7 +128,7 @@ impl Record {
             from,
             to,
             sent,
-            struck,
+            injected,
             fate: Fate::UnderWay,
             content,
         });

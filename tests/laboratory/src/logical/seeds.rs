@@ -11,7 +11,7 @@ use cmsl_runtime::protocol::multicast::Storage;
 use cmsl_runtime::protocol::{ReplicaId, Role};
 
 use super::Cluster;
-use super::trouble::MEMBERS_MAX;
+use super::fault_injection::MEMBERS_MAX;
 use crate::client::Client;
 use crate::faults::Swarm;
 use crate::{Observation, Violation};
@@ -176,7 +176,7 @@ impl Cluster {
             let pause = self.random.between(Duration::ZERO, most);
             self.copy_disk();
             self.advance(pause);
-            self.strike();
+            self.inject();
         }
     }
 

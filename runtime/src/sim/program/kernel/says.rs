@@ -18,9 +18,9 @@ impl SimulatedHost {
         let mut inner = shared.inner();
         let inner = &mut *inner;
         let (now, incarnation) = (inner.now, self.incarnation);
-        self.struck += inner.sockets_reset(self.me);
+        self.injected += inner.sockets_reset(self.me);
         for (client, (ends, link)) in self.clients.clone() {
-            self.struck += 1;
+            self.injected += 1;
             let what = LinkEvent::Down;
             let connection = Some(client);
             inner.at(
@@ -36,7 +36,7 @@ impl SimulatedHost {
             inner.for_kernel(now, (self.me, incarnation), ForKernel::ClientLeft(client));
         }
         for (from, connection) in self.peers.clone() {
-            self.struck += 1;
+            self.injected += 1;
             let lost = |from| ForKernel::PeerLost { from, connection };
             inner.for_kernel(now, (self.me, 0), lost(from));
             inner.for_kernel(now, (from, 0), lost(self.me));
@@ -50,10 +50,10 @@ impl SimulatedHost {
             return;
         };
         let (from, now, random) = (self.me, inner.now, &mut inner.random);
-        let Copies { at, struck } = inner.network.arrivals(from, to, now, random);
+        let Copies { at, injected } = inner.network.arrivals(from, to, now, random);
         let content = |names: &_| record::of_peer(&message, names);
         let ends = (Some(from), Some(to));
-        let sent = inner.record.sent(ends, now, struck, content);
+        let sent = inner.record.sent(ends, now, injected, content);
         if at == [None, None] {
             inner.record.lost(sent, now);
         }
@@ -92,9 +92,9 @@ impl SimulatedHost {
         };
         let (now, random) = (inner.now, &mut inner.random);
         let from = Some(self.me);
-        let Arrival { at, struck } = inner.network.arrival(from, to, now, random);
+        let Arrival { at, injected } = inner.network.arrival(from, to, now, random);
         let content = |names: &_| record::of_link(&what, names);
-        let sent = inner.record.sent((from, to), now, struck, content);
+        let sent = inner.record.sent((from, to), now, injected, content);
         let connection = Some(client);
         inner.at(
             at,

@@ -98,12 +98,12 @@ impl World {
             return;
         };
         match host.copy.take() {
-            Some(copy) if !others && self.copies.strikes() => {
+            Some(copy) if !others && self.copies.injections() => {
                 host.replica.disk.go_back(copy);
                 host.is_copied = true;
                 self.faults.copies += 1;
             }
-            Some(copy) if !self.copies.strikes() => host.copy = Some(copy),
+            Some(copy) if !self.copies.injections() => host.copy = Some(copy),
             _ => host.copy = Some(host.replica.disk.clone()),
         }
     }
@@ -146,7 +146,7 @@ impl World {
         }
         self.change_members();
         let fault = self.swarm.fault(&mut self.random);
-        let done = self.strike(fault);
+        let done = self.inject(fault);
         // A schedule that leaves no room for requests relents in time, so that every run has its
         // commands.
         let mercy = 1 + u32::try_from(self.now.since(Time::ZERO).as_secs() / 4).unwrap_or(0);
@@ -157,7 +157,7 @@ impl World {
     }
 
     /// Makes a fault happen; until the time that it gives, nothing else shall.
-    fn strike(&mut self, fault: Fault) -> Time {
+    fn inject(&mut self, fault: Fault) -> Time {
         let victim = self.victim();
         let lasting = self
             .random

@@ -47,7 +47,7 @@ impl Cluster {
     }
 
     /// Makes the next fault happen.
-    pub(super) fn strike(&mut self) {
+    pub(super) fn inject(&mut self) {
         let (victim, lasting) = (self.victim(), self.lasting());
         let host = &self.hosts[victim];
         let runs = host.replica.replica_id.is_some() && host.paused_until <= self.now;
@@ -134,10 +134,10 @@ impl Cluster {
 
     /// Now and then the disk of a host that is down is lost, or replaced by an older copy.
     fn replace_disk(&mut self, index: usize) {
-        let strikes = self.may_forget(index) && self.random.one_in(self.setup.disks_one_in);
+        let injections = self.may_forget(index) && self.random.one_in(self.setup.disks_one_in);
         let latest = self.group().latest().number;
         let host = &mut self.hosts[index];
-        if !strikes {
+        if !injections {
             return;
         }
         let (disk, storage, kind) = match host.copy.clone().filter(|_| !self.random.one_in(3)) {

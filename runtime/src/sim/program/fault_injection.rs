@@ -2,7 +2,7 @@
 
 use super::directed::UNTIL_MENDED;
 use super::events::{Event, ForKernel};
-use super::faults::{BUSY, Fault, Kind, QUIET, Strike};
+use super::faults::{BUSY, Fault, Kind, QUIET, ScheduledFault};
 use super::kernel::Stop;
 use super::network::Ways;
 use super::shared::Skew;
@@ -17,9 +17,9 @@ use std::time::Duration;
 
 /// Something that failed in a run.
 #[derive(Clone, Copy, Debug)]
-pub struct Struck {
+pub struct InjectedFault {
     /// What, and when.
-    pub strike: Strike,
+    pub injection: ScheduledFault,
     /// Until when, since the beginning of the run.
     pub until: Duration,
     /// How often it met something: a cut that no message met was none.
@@ -28,13 +28,13 @@ pub struct Struck {
 
 /// What decides which disks are struck for good: of its own, so that whatever else fails is the
 /// same with and without.
-pub(super) struct Ruin {
+pub(super) struct DiskLoss {
     chance: Random,
     /// After so many other faults one strikes a disk.
     after: Option<u64>,
 }
 
-impl Ruin {
+impl DiskLoss {
     /// At most one such fault a run, and in most runs none: not much else may fail after it.
     pub(super) fn new(seed: u64) -> Self {
         let mut chance = Random::new(seed.rotate_left(32) ^ 0xd15c);
@@ -45,7 +45,7 @@ impl Ruin {
 
 /// Where more fails than tolerances promise to survive, one fault in so many strikes a disk for
 /// good.
-const RUINOUS_ONE_IN: u64 = 12;
+const DISK_LOSS_ONE_IN: u64 = 12;
 
 /// A wrong clock is up to so many nanoseconds off.
 const SKEW: i64 = 3_600_000_000_000;
@@ -61,54 +61,56 @@ fn keeps_a_member(view: &ServerView, away: &BTreeSet<HostId>) -> bool {
 
 impl Play {
     /// Sees to it that something will fail.
-    pub(super) fn begin_trouble(&mut self) {
+    pub(super) fn begin_fault(&mut self) {
         match &self.options.faults {
             Faults::None => {}
-            Faults::Random => self.next_trouble(),
-            Faults::These(strikes) => {
+            Faults::Random => self.next_fault(),
+            Faults::These(injections) => {
                 let mut inner = self.shared.inner();
-                for strike in strikes {
-                    inner.at(BEGIN + strike.since, Event::Strike(*strike));
+                for injection in injections {
+                    inner.at(BEGIN + injection.since, Event::ScheduledFault(*injection));
                 }
             }
         }
     }
 
-    fn next_trouble(&mut self) {
+    fn next_fault(&mut self) {
         let quiet = if self.options.beyond { BUSY } else { QUIET };
-        self.trouble = self.trouble + Fault::quiet(quiet, &mut self.chance);
-        self.shared.inner().at(self.trouble, Event::Trouble);
+        self.fault_injection = self.fault_injection + Fault::quiet(quiet, &mut self.chance);
+        self.shared
+            .inner()
+            .at(self.fault_injection, Event::FaultInjection);
     }
 
     /// Draws a fault, and when the next one is drawn.
-    pub(super) fn trouble(&mut self) -> Result<(), String> {
+    pub(super) fn fault_injection(&mut self) -> Result<(), String> {
         let mut fault = Fault::generate(self.options.hosts, &mut self.chance);
-        let since = self.trouble.since(BEGIN);
+        let since = self.fault_injection.since(BEGIN);
         if self.shared.inner().status.is_none() {
-            self.next_trouble();
+            self.next_fault();
         }
         if self.options.beyond {
-            if self.ruin.chance.one_in(RUINOUS_ONE_IN) {
-                fault = fault.ruinous(&mut self.ruin.chance);
+            if self.disk_loss.chance.one_in(DISK_LOSS_ONE_IN) {
+                fault = fault.loses_disks(&mut self.disk_loss.chance);
             }
-        } else if self.ruin.after == Some(0) {
-            fault = fault.ruinous(&mut self.ruin.chance);
+        } else if self.disk_loss.after == Some(0) {
+            fault = fault.loses_disks(&mut self.disk_loss.chance);
             if self.is_allowed(fault) {
-                self.ruin.after = None;
+                self.disk_loss.after = None;
             }
-        } else if let Some(after) = &mut self.ruin.after {
+        } else if let Some(after) = &mut self.disk_loss.after {
             *after -= 1;
         }
-        self.strike(Strike { since, fault })
+        self.inject(ScheduledFault { since, fault })
     }
 
     /// Something fails, if it may, and main still runs.
-    pub(super) fn strike(&mut self, strike: Strike) -> Result<(), String> {
+    pub(super) fn inject(&mut self, injection: ScheduledFault) -> Result<(), String> {
         self.check_agreement(false)?;
         let ended = self.shared.inner().status.is_some();
-        if !ended && self.is_allowed(strike.fault) {
-            self.fail(strike);
-            (self.tell)(&format!("-- {strike}"));
+        if !ended && self.is_allowed(injection.fault) {
+            self.fail(injection);
+            (self.tell)(&format!("-- {injection}"));
         }
         Ok(())
     }
@@ -130,7 +132,7 @@ impl Play {
         let hosts = self.hosts.iter().zip((0..).map(HostId));
         away.extend(
             hosts
-                .filter(|(host, _)| host.ruined.is_some())
+                .filter(|(host, _)| host.lost_disks.is_some())
                 .map(|(_, id)| id),
         );
         let statuses = self.statuses();
@@ -155,38 +157,38 @@ impl Play {
 
     /// What fails at this moment.
     pub(super) fn failing(&self) -> impl Iterator<Item = Fault> {
-        let struck = self
+        let injected = self
             .failing
             .iter()
-            .filter_map(|number| self.struck.get(*number));
-        struck.map(|struck| struck.strike.fault)
+            .filter_map(|number| self.injected.get(*number));
+        injected.map(|injected| injected.injection.fault)
     }
 
-    pub(super) fn fail(&mut self, strike: Strike) {
-        let Strike { fault, .. } = strike;
+    pub(super) fn fail(&mut self, injection: ScheduledFault) {
+        let ScheduledFault { fault, .. } = injection;
         let now = self.shared.inner().now;
         let over = now + fault.lasts;
-        let number = self.struck.len();
+        let number = self.injected.len();
         // What a test has made fail, it mends itself.
         if over < UNTIL_MENDED {
             self.shared.inner().at(over, Event::Mend(number));
         }
         self.failing.push(number);
-        self.struck.push(Struck {
-            strike,
+        self.injected.push(InjectedFault {
+            injection,
             until: over.since(BEGIN),
             times: 0,
         });
         let me = fault.host;
         if let Some(host) = self.host(me) {
-            host.struck = 0;
+            host.injected = 0;
         }
         let cut = |ways| self.shared.inner().network.cut(ways, over, number, now);
         match fault.kind {
             Kind::Crash | Kind::Clock => return self.end_kernel(me, false),
             Kind::Power => return self.end_kernel(me, true),
             Kind::Flip | Kind::Zeroed | Kind::Corrupt | Kind::Misdirected | Kind::LostDisk => {
-                return self.ruin(fault, number);
+                return self.disk_loss(fault, number);
             }
             Kind::Cut => return cut(Ways::All(me)),
             Kind::Deaf => return cut(Ways::To(me)),
@@ -219,31 +221,31 @@ impl Play {
     pub(super) fn count_effects(&mut self) {
         for number in self.failing.clone() {
             let Some(host) = self
-                .struck
+                .injected
                 .get(number)
-                .map(|struck| struck.strike.fault.host)
+                .map(|injected| injected.injection.fault.host)
             else {
                 continue;
             };
-            let there = self.host(host).map_or(0, |host| host.struck);
-            let on_the_way = self.shared.inner().network.struck(number);
-            if let Some(struck) = self.struck.get_mut(number) {
-                struck.times = there + on_the_way;
+            let there = self.host(host).map_or(0, |host| host.injected);
+            let on_the_way = self.shared.inner().network.injected(number);
+            if let Some(injected) = self.injected.get_mut(number) {
+                injected.times = there + on_the_way;
             }
         }
     }
 
     /// A kernel has stopped: as it should, if its disk was made to fail.
     pub(super) fn stopped(&mut self, me: HostId, why: Stop) -> Result<(), String> {
-        let ruined = self.host(me).and_then(|host| host.ruined);
+        let lost_disks = self.host(me).and_then(|host| host.lost_disks);
         let disk = |fault: &Fault| matches!(fault.kind, Kind::BadDisk | Kind::FullDisk);
         let expected = self.failing().any(|fault| fault.host == me && disk(&fault));
-        match (why, ruined) {
+        match (why, lost_disks) {
             // What it keeps is not what it wrote. It says so, and nobody starts it again.
             (Stop::Disk(error), Some(number)) if !expected => {
                 (self.tell)(&format!("-- host{} is given up: {error}", me.0 + 1));
-                if let Some(struck) = self.struck.get_mut(number) {
-                    struck.times += 1;
+                if let Some(injected) = self.injected.get_mut(number) {
+                    injected.times += 1;
                 }
                 self.end_kernel(me, false);
                 if let Some(host) = self.host(me) {
@@ -261,7 +263,7 @@ impl Play {
     }
 
     /// The kernel ends, and what its disk keeps is not what it wrote.
-    fn ruin(&mut self, fault: Fault, number: usize) {
+    fn disk_loss(&mut self, fault: Fault, number: usize) {
         self.end_kernel(fault.host, false);
         let shared = Arc::clone(&self.shared);
         let Some(host) = self.host(fault.host) else {
@@ -274,9 +276,9 @@ impl Play {
         } else {
             host.drives.damage(fault.kind, &mut shared.inner().random);
             // It counts once the kernel has met it.
-            host.struck = 0;
+            host.injected = 0;
         }
-        host.ruined = Some(number);
+        host.lost_disks = Some(number);
     }
 
     fn end_kernel(&mut self, me: HostId, power: bool) {
@@ -309,10 +311,10 @@ impl Play {
     pub(super) fn mend(&mut self, number: usize) {
         self.count_effects();
         self.failing.retain(|failing| *failing != number);
-        let Some(Struck { strike, .. }) = self.struck.get(number).copied() else {
+        let Some(InjectedFault { injection, .. }) = self.injected.get(number).copied() else {
             return;
         };
-        let fault = strike.fault;
+        let fault = injection.fault;
         if !fault.restarts() {
             return;
         }
@@ -341,10 +343,13 @@ impl Play {
 
 /// How many faults of each kind there were, and how many of them met something, by name.
 #[must_use]
-pub fn effects(struck: &[Struck]) -> BTreeMap<&'static str, (usize, usize)> {
+pub fn effects(injected: &[InjectedFault]) -> BTreeMap<&'static str, (usize, usize)> {
     let mut counts = BTreeMap::<_, (usize, usize)>::new();
-    for Struck { strike, times, .. } in struck {
-        let (all, effective) = counts.entry(strike.fault.kind.name()).or_default();
+    for InjectedFault {
+        injection, times, ..
+    } in injected
+    {
+        let (all, effective) = counts.entry(injection.fault.kind.name()).or_default();
         *all += 1;
         *effective += usize::from(*times > 0);
     }
@@ -370,14 +375,14 @@ impl Faults {
     /// Which line is none.
     pub fn of_text(text: &str) -> Result<Self, String> {
         let lines = text.lines().map(str::trim).zip(1..);
-        let strikes = lines
+        let injections = lines
             .filter(|(line, _)| !line.is_empty() && !line.starts_with('#'))
             .filter(|(line, _)| !SETTINGS.iter().any(|word| line.starts_with(word)))
             .map(|(line, number)| {
                 let line = line.strip_prefix("-- ").unwrap_or(line);
-                let strike: Result<Strike, String> = line.parse();
-                strike.map_err(|why| format!("line {number}: {why}"))
+                let injection: Result<ScheduledFault, String> = line.parse();
+                injection.map_err(|why| format!("line {number}: {why}"))
             });
-        strikes.collect::<Result<_, _>>().map(Faults::These)
+        injections.collect::<Result<_, _>>().map(Faults::These)
     }
 }
