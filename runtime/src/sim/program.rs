@@ -19,9 +19,9 @@ mod network;
 mod picture;
 mod record;
 mod report;
+mod scheduler;
 mod shared;
 mod sockets;
-mod stage;
 mod steps;
 
 pub(crate) use directed::Directed;
@@ -95,7 +95,7 @@ pub enum Faults {
 }
 
 /// The director.
-struct Play {
+struct Simulation {
     program: &'static Program,
     options: Options,
     shared: Arc<Shared>,
@@ -131,14 +131,14 @@ pub fn run(
     tell: fn(&str),
     steps: Option<Steps>,
 ) -> Report {
-    let mut play = Play::new(program, options, tell, steps);
-    let played = AssertUnwindSafe(|| play.begin().and_then(|()| play.go_on()));
+    let mut simulation = Simulation::new(program, options, tell, steps);
+    let played = AssertUnwindSafe(|| simulation.begin().and_then(|()| simulation.go_on()));
     let broken = || Err("an assertion of the runtime failed".to_owned());
     let violation = catch_unwind(played).unwrap_or_else(|_| broken()).err();
-    play.report(violation)
+    simulation.report(violation)
 }
 
-impl Play {
+impl Simulation {
     /// Hosts that have just started; this thread becomes their director.
     fn new(
         program: &'static Program,
@@ -157,7 +157,7 @@ impl Play {
         let hosts = (0..options.hosts)
             .map(|host| SimulatedHost::new(HostId(host), &mut shared.inner().random))
             .collect();
-        let mut play = Play {
+        let mut simulation = Simulation {
             program,
             options: options.clone(),
             hosts,
@@ -177,10 +177,10 @@ impl Play {
             steps,
             newly: Vec::new(),
         };
-        for host in &mut play.hosts {
-            host.start(program, options.hosts, &play.shared);
+        for host in &mut simulation.hosts {
+            host.start(program, options.hosts, &simulation.shared);
         }
-        play
+        simulation
     }
 
     fn report(&mut self, violation: Option<String>) -> Report {
@@ -319,7 +319,7 @@ impl Play {
         Ok(())
     }
 
-    fn resume(&mut self, actor: stage::Actor, wait: u64) {
+    fn resume(&mut self, actor: scheduler::Actor, wait: u64) {
         let place = self.shared.inner().threads.get(&actor).map(|t| t.place);
         if let Some(Some((host, _))) = place
             && let Some(until) = self.pause_of(host)
@@ -329,7 +329,7 @@ impl Play {
         }
         let resumes = self.shared.inner().resumes(actor, wait);
         if resumes {
-            self.shared.stage.let_run(actor);
+            self.shared.scheduler.let_run(actor);
         }
     }
 

@@ -1,10 +1,10 @@
 //! Whether the replicas of each server agree.
 
-use super::Play;
+use super::Simulation;
 use crate::identity::{HostId, ServerId};
 use std::collections::BTreeMap;
 
-impl Play {
+impl Simulation {
     /// Replicas that have issued the same number have the same state, whenever it is looked; in the
     /// end all have issued the same.
     pub(super) fn check_agreement(&mut self, in_the_end: bool) -> Result<(), String> {

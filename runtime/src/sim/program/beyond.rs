@@ -2,7 +2,7 @@
 //! not be wrong.
 
 use super::events::Event;
-use super::{BEGIN, Play};
+use super::{BEGIN, Simulation};
 use crate::clock::Time;
 use crate::identity::HostId;
 use std::time::Duration;
@@ -35,7 +35,7 @@ impl Progress {
     };
 }
 
-impl Play {
+impl Simulation {
     /// Sees to it that somebody looks.
     pub(super) fn begin_to_look(&mut self) {
         if self.options.beyond {

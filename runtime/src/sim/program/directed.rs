@@ -5,7 +5,7 @@
 
 use super::faults::{Fault, Kind, ScheduledFault};
 use super::shared::{Shared, SimulatedWorld};
-use super::{BEGIN, Options, Play, Report, SETTLING, links};
+use super::{BEGIN, Options, Report, SETTLING, Simulation, links};
 use crate::clock::Time;
 use crate::identity::HostId;
 use crate::program::Program;
@@ -21,7 +21,7 @@ use std::time::Duration;
 /// What a test makes fail lasts until then, unless it is mended: no run gets there.
 pub(super) const UNTIL_MENDED: Time = Time::from_nanos(i64::MAX / 2);
 
-type Order = Box<dyn FnOnce(&mut Play) + Send>;
+type Order = Box<dyn FnOnce(&mut Simulation) + Send>;
 
 /// Simulated hosts. They end when this is dropped.
 pub(crate) struct Directed {
@@ -36,13 +36,13 @@ impl Directed {
         let (tell, started) = channel();
         let hosts = options.hosts;
         thread::spawn("director", move || {
-            let mut play = Play::new(program, &options, |_| {}, None);
-            play.begin_fault();
-            let _ = tell.send(Arc::clone(&play.shared));
-            given.into_iter().for_each(|order| order(&mut play));
-            play.shared.stage.end();
+            let mut simulation = Simulation::new(program, &options, |_| {}, None);
+            simulation.begin_fault();
+            let _ = tell.send(Arc::clone(&simulation.shared));
+            given.into_iter().for_each(|order| order(&mut simulation));
+            simulation.shared.scheduler.end();
             // Events hold what they are in, and take its lock when they are dropped.
-            let events = play.shared.inner().take_events_from(Time::ZERO);
+            let events = simulation.shared.inner().take_events_from(Time::ZERO);
             drop(events);
         })
         .map_err(|why| format!("no thread for a simulation: {why}"))?;
@@ -56,11 +56,11 @@ impl Directed {
 
     fn order<T: Send + 'static>(
         &self,
-        order: impl FnOnce(&mut Play) -> Result<T, String> + Send + 'static,
+        order: impl FnOnce(&mut Simulation) -> Result<T, String> + Send + 'static,
     ) -> Result<T, String> {
         let (tell, done) = channel();
-        let _ = self.orders.send(Box::new(move |play| {
-            if let Ok(outcome) = catch_unwind(AssertUnwindSafe(|| order(play))) {
+        let _ = self.orders.send(Box::new(move |simulation| {
+            if let Ok(outcome) = catch_unwind(AssertUnwindSafe(|| order(simulation))) {
                 let _ = tell.send(outcome);
             }
         }));
@@ -90,62 +90,62 @@ impl Directed {
         until: Time,
         interrupted: impl Fn() -> bool + Send + 'static,
     ) -> Result<(), String> {
-        self.order(move |play| play.run_until(until, interrupted))
+        self.order(move |simulation| simulation.run_until(until, interrupted))
     }
 
     /// Something fails, whatever the servers tolerate, until it is mended.
     pub(crate) fn fail(&self, host: HostId, kind: Kind) -> Result<(), String> {
-        self.order(move |play| {
-            play.check_agreement(false)?;
-            let now = play.shared.inner().now;
+        self.order(move |simulation| {
+            simulation.check_agreement(false)?;
+            let now = simulation.shared.inner().now;
             let (since, lasts) = (now.since(BEGIN), UNTIL_MENDED.since(now));
             let fault = Fault { host, kind, lasts };
-            play.fail(ScheduledFault { since, fault });
+            simulation.fail(ScheduledFault { since, fault });
             Ok(())
         })
     }
 
     /// Starts a host again that the test has ended.
     pub(crate) fn restart(&self, host: HostId) -> Result<(), String> {
-        self.order(move |play| {
-            play.mend_all(|fault| fault.host == host && fault.restarts());
+        self.order(move |simulation| {
+            simulation.mend_all(|fault| fault.host == host && fault.restarts());
             Ok(())
         })
     }
 
     /// Ends all cuts of the test.
     pub(crate) fn heal(&self) -> Result<(), String> {
-        self.order(|play| {
-            play.heal();
+        self.order(|simulation| {
+            simulation.heal();
             Ok(())
         })
     }
 
     /// What the hosts that run say.
     pub(crate) fn statuses(&self) -> Result<Vec<HostStatus>, String> {
-        self.order(|play| Ok(play.statuses()))
+        self.order(|simulation| Ok(simulation.statuses()))
     }
 
     /// Mends everything, and looks whether all replicas come to the same state.
     pub(crate) fn settle(&self) -> Result<(), String> {
-        self.order(|play| {
-            play.shared.inner().status = Some(0);
-            play.heal();
-            play.mend_all(Fault::restarts);
-            let until = play.shared.inner().now + SETTLING;
-            play.run_until(until, || false)?;
-            play.check_agreement(true)
+        self.order(|simulation| {
+            simulation.shared.inner().status = Some(0);
+            simulation.heal();
+            simulation.mend_all(Fault::restarts);
+            let until = simulation.shared.inner().now + SETTLING;
+            simulation.run_until(until, || false)?;
+            simulation.check_agreement(true)
         })
     }
 
     /// What the run has shown so far.
     pub(crate) fn report(&self, found: Option<String>) -> Result<Report, String> {
-        self.order(|play| {
-            let lasting = play.lasting(|_| true);
+        self.order(|simulation| {
+            let lasting = simulation.lasting(|_| true);
             lasting
                 .into_iter()
-                .for_each(|number| play.has_lasted(number));
-            Ok(play.report(found))
+                .for_each(|number| simulation.has_lasted(number));
+            Ok(simulation.report(found))
         })
     }
 }
@@ -154,7 +154,7 @@ fn broken() -> String {
     "an assertion of the runtime failed".to_owned()
 }
 
-impl Play {
+impl Simulation {
     fn run_until(&mut self, until: Time, interrupted: impl Fn() -> bool) -> Result<(), String> {
         while !interrupted() {
             let Some(event) = self.shared.inner().next_event_until(until) else {

@@ -1,8 +1,8 @@
 //! What happens in a simulated run.
 
 use super::faults::ScheduledFault;
+use super::scheduler::Actor;
 use super::sockets::ForSocket;
-use super::stage::Actor;
 use crate::client::{LinkEvent, LinkId};
 use crate::identity::{HostId, ServerId};
 use crate::kernel::job::{Finished, Job};

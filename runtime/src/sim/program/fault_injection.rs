@@ -6,7 +6,7 @@ use super::faults::{BUSY, Fault, Kind, QUIET, ScheduledFault};
 use super::kernel::Stop;
 use super::network::Ways;
 use super::shared::Skew;
-use super::{BEGIN, Faults, Play};
+use super::{BEGIN, Faults, Simulation};
 use crate::identity::{HostId, Replication};
 use crate::kernel::host::Host;
 use crate::protocol::executive::Random;
@@ -59,7 +59,7 @@ fn keeps_a_member(view: &ServerView, away: &BTreeSet<HostId>) -> bool {
     view.about.protocol != Replication::Logical || members.any(|(host, _)| !away.contains(host))
 }
 
-impl Play {
+impl Simulation {
     /// Sees to it that something will fail.
     pub(super) fn begin_fault(&mut self) {
         match &self.options.faults {

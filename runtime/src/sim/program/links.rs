@@ -3,8 +3,8 @@
 use super::events::{Event, ForKernel};
 use super::network::{Arrival, end};
 use super::record;
+use super::scheduler::{Actor, Scheduler};
 use super::shared::{Inner, Place, Shared};
-use super::stage::{Actor, Stage};
 use crate::client::{LinkEvent, LinkId, Links};
 use crate::clock::Time;
 use crate::identity::HostId;
@@ -232,7 +232,7 @@ impl Links for Simulated {
                 if !ends.events.is_empty() || deadline.is_some_and(|at| at <= now) {
                     return;
                 }
-                ends.waiter = Some(Stage::me());
+                ends.waiter = Some(Scheduler::me());
             }
             self.shared.wait(deadline);
         }

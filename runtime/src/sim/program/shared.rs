@@ -7,8 +7,8 @@ use super::files::{Overlays, SimulatedFiles};
 use super::links::{Ends, Simulated};
 use super::network::Network;
 use super::record::Record;
+use super::scheduler::{Actor, Scheduler};
 use super::sockets::{SimulatedNetwork, Sockets};
-use super::stage::{Actor, Stage};
 use crate::client::Links;
 use crate::clock::Time;
 use crate::identity::HostId;
@@ -171,7 +171,7 @@ impl Inner {
 
 /// The same for all threads.
 pub(super) struct Shared {
-    pub stage: Arc<Stage>,
+    pub scheduler: Arc<Scheduler>,
     inner: Mutex<Inner>,
 }
 
@@ -179,7 +179,7 @@ impl Shared {
     pub(super) fn new(seed: u64, now: Time) -> Self {
         let mut random = Random::new(seed);
         Self {
-            stage: Arc::default(),
+            scheduler: Arc::default(),
             inner: Mutex::new(Inner {
                 now,
                 queue: BTreeMap::new(),
@@ -209,7 +209,7 @@ impl Shared {
 
     /// The thread that runs waits, at most until that time.
     pub(super) fn wait(&self, until: Option<Time>) {
-        let actor = Stage::me();
+        let actor = Scheduler::me();
         {
             let mut inner = self.inner();
             let Some(thread) = inner.threads.get_mut(&actor) else {
@@ -221,7 +221,7 @@ impl Shared {
                 inner.at(until, Event::Resume { actor, wait });
             }
         }
-        self.stage.pause();
+        self.scheduler.pause();
     }
 
     /// Starts a thread there, now.
@@ -234,13 +234,13 @@ impl Shared {
             shared: Arc::clone(self),
             place,
         };
-        let actor = self.stage.hire(move || {
+        let actor = self.scheduler.hire(move || {
             let shared = Arc::clone(&world.shared);
             crate::world::enter(Arc::new(world));
             // A panic has been reported; it ends this thread, not the run.
             let _ = catch_unwind(AssertUnwindSafe(run));
             // What still wants to wake it comes too late.
-            shared.inner().threads.remove(&Stage::me());
+            shared.inner().threads.remove(&Scheduler::me());
         })?;
         let mut inner = self.inner();
         inner.threads.insert(actor, Thread { place, wait: 0 });
@@ -275,7 +275,7 @@ impl World for SimulatedWorld {
     }
 
     fn sleep(&self, pause: Duration) {
-        if Stage::me() == Actor::DIRECTOR {
+        if Scheduler::me() == Actor::DIRECTOR {
             // It runs a method that waits for nobody; its result comes later by that much.
             let mut inner = self.shared.inner();
             inner.slept = inner.slept.saturating_add(pause);
@@ -307,7 +307,7 @@ impl World for SimulatedWorld {
     fn parker(&self) -> Arc<dyn Parker> {
         Arc::new(Waiting {
             shared: Arc::clone(&self.shared),
-            actor: Stage::me(),
+            actor: Scheduler::me(),
             called: AtomicBool::new(false),
         })
     }

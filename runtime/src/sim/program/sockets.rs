@@ -10,8 +10,8 @@ pub(super) use held::SimulatedNetwork;
 
 use super::events::Event;
 use super::network::{End, end};
+use super::scheduler::Actor;
 use super::shared::{Inner, Place};
-use super::stage::Actor;
 use crate::clock::Time;
 use crate::identity::HostId;
 use std::collections::{BTreeMap, VecDeque};
@@ -46,7 +46,7 @@ pub(super) enum ForSocket {
     /// The connection is broken.
     Break { to: u64 },
     /// More of a recording may be heard.
-    Play { end: u64 },
+    Simulation { end: u64 },
 }
 
 /// Who is at the other end.
@@ -162,7 +162,7 @@ impl Inner {
                 self.tell(to);
             }
             ForSocket::Break { to } => self.break_end(to),
-            ForSocket::Play { end } => self.play_out(end),
+            ForSocket::Simulation { end } => self.deliver_next(end),
         }
     }
 
@@ -230,7 +230,7 @@ impl Inner {
     }
 
     /// The next piece of a recording is heard, if what was heard is read.
-    fn play_out(&mut self, number: u64) {
+    fn deliver_next(&mut self, number: u64) {
         let piece = usize::try_from(1 + self.random.below(PIECE_BYTES_MAX)).unwrap_or(1);
         let pause = self.random.between(BETWEEN_PIECES.0, BETWEEN_PIECES.1);
         let now = self.now;
@@ -248,7 +248,10 @@ impl Inner {
                     socket.unread.extend(piece);
                     *place += piece.len();
                 }
-                self.at(now + pause, Event::Socket(ForSocket::Play { end: number }));
+                self.at(
+                    now + pause,
+                    Event::Socket(ForSocket::Simulation { end: number }),
+                );
             }
         }
         self.tell(number);

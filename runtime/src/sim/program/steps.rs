@@ -1,7 +1,7 @@
 //! A run that is walked command by command: where it stops, and what is seen there.
 
 use super::record::Record;
-use super::{BEGIN, Play};
+use super::{BEGIN, Simulation};
 use crate::identity::{HostId, Replication, ServerId};
 use crate::status::{ClusterStatus, HostStatus, ServerView};
 use std::time::Duration;
@@ -28,7 +28,7 @@ pub struct Moment {
     pub all: Vec<String>,
 }
 
-impl Play {
+impl Simulation {
     /// Stops if it is time to.
     pub(super) fn stop_for_steps(&mut self) {
         let (count, newly) = {

@@ -2,8 +2,8 @@
 
 use super::super::events::Event;
 use super::super::network::end;
+use super::super::scheduler::Scheduler;
 use super::super::shared::SimulatedWorld;
-use super::super::stage::Stage;
 use super::{ANY_PORT, BETWEEN_PIECES, ForSocket, Listening, Peer, Time, WINDOW_BYTES, name_of};
 use crate::outside::{Accept, Network, Stream};
 use std::collections::VecDeque;
@@ -36,7 +36,10 @@ impl Network for SimulatedNetwork {
             let sockets = &mut inner.sockets;
             sockets.new_end(number, self.world.place, peer, address.to_owned());
             let delay = inner.random.between(BETWEEN_PIECES.0, BETWEEN_PIECES.1);
-            inner.at(now + delay, Event::Socket(ForSocket::Play { end: number }));
+            inner.at(
+                now + delay,
+                Event::Socket(ForSocket::Simulation { end: number }),
+            );
             drop(inner);
             return Ok(self.held(number));
         }
@@ -59,7 +62,7 @@ impl Network for SimulatedNetwork {
                 match (&socket.peer, socket.broken) {
                     (_, Some(ErrorKind::ConnectionRefused)) => return Err(refused(address)),
                     (_, Some(why)) => return Err(why.into()),
-                    (Peer::Sought, None) if now < deadline => socket.waiting.push(Stage::me()),
+                    (Peer::Sought, None) if now < deadline => socket.waiting.push(Scheduler::me()),
                     (Peer::Sought, None) => return Err(ErrorKind::TimedOut.into()),
                     _ => break,
                 }
@@ -151,7 +154,7 @@ impl HeldEnd {
                 if until.is_some_and(|until| until <= now) {
                     return Err(ErrorKind::TimedOut.into());
                 }
-                socket.waiting.push(Stage::me());
+                socket.waiting.push(Scheduler::me());
                 until
             };
             self.world.shared.wait(until);
@@ -265,7 +268,7 @@ impl Accept for HeldListener {
                         number,
                     }));
                 }
-                listening.waiting.push(Stage::me());
+                listening.waiting.push(Scheduler::me());
             }
             self.world.shared.wait(None);
         }

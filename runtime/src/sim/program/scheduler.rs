@@ -21,7 +21,7 @@ thread_local! {
 
 /// Whose turn it is.
 #[derive(Default)]
-pub(super) struct Stage {
+pub(super) struct Scheduler {
     turn: Mutex<Turn>,
 }
 
@@ -41,7 +41,7 @@ impl Default for Turn {
     }
 }
 
-impl Stage {
+impl Scheduler {
     /// The thread that runs.
     pub(super) fn me() -> Actor {
         ME.with(Cell::get)
@@ -58,12 +58,12 @@ impl Stage {
         let actor = Actor(turn.doors.len());
         turn.doors.push(Arc::default());
         drop(turn);
-        let stage = Arc::clone(self);
+        let scheduler = Arc::clone(self);
         crate::thread::spawn("simulated", move || {
             ME.with(|me| me.set(actor));
-            stage.wait();
+            scheduler.wait();
             run();
-            stage.give(Actor::DIRECTOR);
+            scheduler.give(Actor::DIRECTOR);
         })?;
         Ok(actor)
     }
