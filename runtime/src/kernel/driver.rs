@@ -199,7 +199,7 @@ impl Driver {
             }
             drop(core);
             let ready = self.handle(|host, now, effects| host.handle(Event::Tick, now, effects));
-            self.run_beside(ready);
+            self.run_in_background(ready);
             if self.worker_runs_methods.load(Ordering::Relaxed) {
                 // A thread that runs a method may be the one which waits for the network on behalf
                 // of all: something to do wakes another, which then takes over.
@@ -209,7 +209,7 @@ impl Driver {
     }
 
     /// Does something that may wait on another thread, unless the kernel has ended by then.
-    fn beside(&self, work: impl FnOnce() + Send + 'static) {
+    fn in_background(&self, work: impl FnOnce() + Send + 'static) {
         let ending = Arc::clone(&self.ending);
         self.runtime.spawn_blocking(move || {
             let _guard = thread::PanicGuard;
@@ -226,7 +226,7 @@ impl Driver {
         };
         self.turns.push(job.priority(), job);
         let driver = Arc::clone(self);
-        self.beside(move || {
+        self.in_background(move || {
             if let Some((job, turn)) = driver.turns.take() {
                 thread::keep_until_waiting(turn);
                 driver.run_blocking(job);

@@ -259,7 +259,7 @@ impl Host {
                     replica.finished(finished, took, cx)
                 })
             }
-            Event::Aside(done) => self.done_aside(*done, now, effects),
+            Event::BackgroundTask(done) => self.task_done(*done, now, effects),
             Event::Journal {
                 server,
                 ticket,
@@ -288,7 +288,7 @@ impl Host {
     }
 
     /// What a replica had done aside is done.
-    fn done_aside(
+    fn task_done(
         &mut self,
         done: Done,
         now: Time,
@@ -300,7 +300,7 @@ impl Host {
             return Ok(());
         }
         self.with_replica(server, now, effects, |replica, cx| {
-            replica.done_aside(done, cx)
+            replica.task_done(done, cx)
         })
     }
 

@@ -5,7 +5,7 @@
 //! the queue waits and the machine goes on.
 
 mod abandon;
-mod aside;
+mod background;
 mod backup;
 mod hash;
 mod outputs;
@@ -19,7 +19,7 @@ mod watched;
 mod work;
 
 use abandon::Interrupts;
-pub use aside::{Aside, Done};
+pub use background::{BackgroundTask, Done};
 use backup::Copied;
 use hash::Hashes;
 pub use hash::{HashJob, Hashed};
@@ -334,7 +334,8 @@ impl Replica {
         cx: &mut HostContext<'_>,
     ) -> Result<(), String> {
         if finished.incarnation != self.incarnation {
-            cx.effects.push(Aside::drop(self.entry.id, finished));
+            cx.effects
+                .push(BackgroundTask::drop(self.entry.id, finished));
             return Ok(());
         }
         self.quickness.note(finished.method, took);
@@ -476,7 +477,7 @@ impl Replica {
         for (client, _) in self.shown.iter().filter(|(_, shown)| shown.is_none()) {
             self.send_state(*client, None, effects);
         }
-        effects.push(Aside::drop(
+        effects.push(BackgroundTask::drop(
             server,
             (self.service, self.machine.snapshot(), self.shown),
         ));

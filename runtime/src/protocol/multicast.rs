@@ -207,7 +207,7 @@ impl Logical {
         match numbered.0 {
             _ if self.config.storage == Storage::Volatile => {}
             Record::Delivered(_) | Record::Adopted(_) => self.stable.write_lazily(&numbered),
-            Record::Held(_) | Record::Learnt(_) | Record::Aside { .. } | Record::Cut(_) => {
+            Record::Held(_) | Record::Learnt(_) | Record::PendingCut { .. } | Record::Cut(_) => {
                 self.stable.write(&numbered)
             }
         }

@@ -236,17 +236,17 @@ impl Folder {
             let shown = path.display().to_string();
             move |error: io::Error| StorageError::io(action, shown, &error)
         };
-        let beside = self.path.join(format!("{name}.new"));
+        let temporary = self.path.join(format!("{name}.new"));
         // One that was left there may be open to others.
-        let _ = fs::remove_file(&beside);
-        let create = || private::file().create_new(true).open(&beside);
+        let _ = fs::remove_file(&temporary);
+        let create = || private::file().create_new(true).open(&temporary);
         let file = self.room.run(|| self.descriptors.run(create));
         let file = file.map_err(failed("create"))?;
         let written = self.room.write_all(&file, text.as_bytes());
         written.map_err(failed("write"))?;
         file.sync_all().map_err(failed("sync"))?;
         self.descriptors.close(file);
-        let renamed = self.room.run(|| fs::rename(&beside, &path));
+        let renamed = self.room.run(|| fs::rename(&temporary, &path));
         renamed.map_err(failed("rename"))?;
         self.sync().map_err(failed("sync the folder of"))
     }

@@ -75,12 +75,15 @@ impl Replicas {
             let _ = writeln!(text, "{}", shown(name, *line));
             text
         });
-        let beside = folder.join("replicas.new");
+        let temporary = folder.join("replicas.new");
         let write = || -> io::Result<()> {
-            let mut file = private::file().create(true).truncate(true).open(&beside)?;
+            let mut file = private::file()
+                .create(true)
+                .truncate(true)
+                .open(&temporary)?;
             file.write_all(text.as_bytes())?;
             file.sync_all()?;
-            fs::rename(&beside, &path)?;
+            fs::rename(&temporary, &path)?;
             File::open(folder)?.sync_all()
         };
         write().map_err(|error| failed("write", &error))?;

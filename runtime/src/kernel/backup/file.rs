@@ -30,7 +30,7 @@ type Place = (ServerId, u64, u64);
 /// A backup that is being written.
 pub(super) struct Unfinished {
     path: PathBuf,
-    beside: PathBuf,
+    temporary: PathBuf,
     file: File,
     hasher: blake3::Hasher,
     /// How much is written that is not synced.
@@ -49,14 +49,14 @@ impl Unfinished {
     pub(super) fn create(path: &Path, cluster: u128, program: &str) -> Result<Self, Failed> {
         let mut name = path.file_name().unwrap_or_default().to_owned();
         name.push(".new");
-        let beside = path.with_file_name(name);
+        let temporary = path.with_file_name(name);
         // A file that was left there may be open to others.
-        let _ = fs::remove_file(&beside);
-        let file = private::file().create_new(true).open(&beside);
-        let file = file.map_err(failed("create", &beside))?;
+        let _ = fs::remove_file(&temporary);
+        let file = private::file().create_new(true).open(&temporary);
+        let file = file.map_err(failed("create", &temporary))?;
         let mut unfinished = Self {
             path: path.to_owned(),
-            beside,
+            temporary,
             file,
             hasher: blake3::Hasher::new(),
             unsynced: 0,
@@ -82,12 +82,12 @@ impl Unfinished {
     pub(super) fn append(&mut self, bytes: &[u8]) -> Result<(), Failed> {
         self.hasher.update(bytes);
         let written = self.file.write_all(bytes);
-        written.map_err(failed("write", &self.beside))?;
+        written.map_err(failed("write", &self.temporary))?;
         self.unsynced += bytes.len();
         if self.unsynced >= BYTES {
             self.unsynced = 0;
             let synced = self.file.sync_data();
-            synced.map_err(failed("sync", &self.beside))?;
+            synced.map_err(failed("sync", &self.temporary))?;
             self.steps.pause();
         }
         Ok(())
@@ -98,8 +98,10 @@ impl Unfinished {
         self.append(&END.0.to_le_bytes())?;
         let hash = *self.hasher.finalize().as_bytes();
         self.append(&hash)?;
-        self.file.sync_all().map_err(failed("sync", &self.beside))?;
-        fs::rename(&self.beside, &self.path).map_err(failed("rename", &self.beside))?;
+        self.file
+            .sync_all()
+            .map_err(failed("sync", &self.temporary))?;
+        fs::rename(&self.temporary, &self.path).map_err(failed("rename", &self.temporary))?;
         self.is_whole = true;
         let folder = self.path.parent().filter(|path| *path != Path::new(""));
         let folder = folder.unwrap_or(Path::new("."));
@@ -112,7 +114,7 @@ impl Drop for Unfinished {
     fn drop(&mut self) {
         if !self.is_whole {
             // Of a backup that failed nothing is left, if the disk allows it.
-            let _ = fs::remove_file(&self.beside);
+            let _ = fs::remove_file(&self.temporary);
         }
     }
 }

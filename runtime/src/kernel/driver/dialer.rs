@@ -108,7 +108,7 @@ impl Driver {
     pub(super) fn follow_peers(self: &Arc<Self>) {
         let driver = Arc::clone(self);
         // Connections end within, and tell the core.
-        self.beside(move || {
+        self.in_background(move || {
             let Some(dialer) = driver.dialer.get() else {
                 return;
             };

@@ -4,7 +4,7 @@ use super::dialer::known;
 use super::{Core, Driver};
 use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::host::{Effect, Event, Peer, Stored};
-use crate::kernel::replica::Aside;
+use crate::kernel::replica::BackgroundTask;
 use crate::message::{BETWEEN_KERNELS, Sender, ToPeer};
 use crate::protocol::{Bytes, WriteSequence};
 use crate::storage::{
@@ -87,7 +87,7 @@ impl Driver {
                     snapshot,
                 } => self.compact(core, server, write_sequence, snapshot),
                 Effect::Compacted { to, skipped } => self.answer_compaction(to, skipped),
-                Effect::Open(server) => self.open_beside(core, server),
+                Effect::Open(server) => self.open_in_background(core, server),
                 Effect::Remove(server) => self.remove(core, server),
                 Effect::Close(server) => self.close(core, server),
                 Effect::Peers(peers) => self.follow(core, &peers),
@@ -106,7 +106,7 @@ impl Driver {
                 Effect::Status { to, status, jobs } => self.answer_status(to, status, jobs),
                 Effect::Run(job) if job.is_inline() => core.ready.push(*job),
                 Effect::Run(job) => self.run_elsewhere(*job),
-                Effect::Aside(aside) => self.do_aside(*aside),
+                Effect::BackgroundTask(background) => self.run_task(*background),
                 Effect::Fail(why) => return self.fail(&why),
             }
         }
@@ -159,10 +159,10 @@ impl Driver {
         }
     }
 
-    fn open_beside(self: &Arc<Self>, core: &Core, server: ServerId) {
+    fn open_in_background(self: &Arc<Self>, core: &Core, server: ServerId) {
         let in_memory = core.host.keeps_in_memory(server);
         let driver = Arc::clone(self);
-        self.beside(move || driver.open(server, in_memory));
+        self.in_background(move || driver.open(server, in_memory));
     }
 
     /// The hosts are these from now on.
@@ -202,17 +202,17 @@ impl Driver {
     }
 
     /// Does what takes long on a thread of its own.
-    fn do_aside(self: &Arc<Self>, aside: Aside) {
+    fn run_task(self: &Arc<Self>, background: BackgroundTask) {
         let driver = Arc::clone(self);
-        self.beside(move || {
-            let done = if aside.can_wait() {
-                thread::at_leisure(move || aside.run())
+        self.in_background(move || {
+            let done = if background.can_wait() {
+                thread::at_leisure(move || background.run())
             } else {
-                aside.run()
+                background.run()
             };
             let done = Box::new(done);
             driver.dispatch(move |host, now, effects| {
-                host.handle(Event::Aside(done), now, effects);
+                host.handle(Event::BackgroundTask(done), now, effects);
             });
         });
     }
@@ -238,7 +238,7 @@ impl Driver {
     ) {
         let driver = Arc::clone(self);
         self.folder_writes.fetch_add(1, Ordering::Relaxed);
-        self.beside(move || {
+        self.in_background(move || {
             if let Some(folder) = &driver.folder
                 && let Err(error) = write(folder)
             {

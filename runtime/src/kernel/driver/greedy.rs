@@ -64,7 +64,7 @@ impl Driver {
             drop(state);
             // A thread that dispatches may serve the core for long, and an offered job would wait.
             let driver = Arc::clone(self);
-            self.beside(move || {
+            self.in_background(move || {
                 driver.dispatch(move |host, now, effects| {
                     host.handle(Event::Executed { finished, took }, now, effects);
                 });

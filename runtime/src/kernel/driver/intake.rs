@@ -75,7 +75,7 @@ impl Driver {
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) {
-        self.run_beside(self.bring(events));
+        self.run_in_background(self.bring(events));
     }
 
     /// The same on a thread that the host can do without: it runs quick methods itself.
@@ -97,7 +97,7 @@ impl Driver {
         if ready.is_empty() || tokio::task::try_id().is_none() {
             self.run_all(ready, Some(client));
         } else if self.worker_runs_methods.swap(true, Ordering::Relaxed) {
-            self.run_beside(ready);
+            self.run_in_background(ready);
         } else {
             self.run_all(ready, Some(client));
             self.worker_runs_methods.store(false, Ordering::Relaxed);
@@ -105,10 +105,10 @@ impl Driver {
     }
 
     /// Runs quick methods, each on another thread, without waiting for a turn.
-    pub(super) fn run_beside(self: &Arc<Self>, ready: impl IntoIterator<Item = Job>) {
+    pub(super) fn run_in_background(self: &Arc<Self>, ready: impl IntoIterator<Item = Job>) {
         for job in ready {
             let driver = Arc::clone(self);
-            self.beside(move || driver.run_all(vec![job], None));
+            self.in_background(move || driver.run_all(vec![job], None));
         }
     }
 
@@ -116,9 +116,9 @@ impl Driver {
     /// only its own calls, so that those of others cannot hold it up.
     fn run_all(self: &Arc<Self>, mut ready: Vec<Job>, client: Option<ClientId>) {
         while let Some(job) = ready.pop() {
-            self.run_beside(ready);
+            self.run_in_background(ready);
             if client.is_some() && job.caller != client {
-                return self.run_beside([job]);
+                return self.run_in_background([job]);
             }
             ready = self.run_inline(job);
         }

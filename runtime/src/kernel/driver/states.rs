@@ -18,7 +18,7 @@ const PATIENCE: Duration = Duration::from_millis(500);
 impl Driver {
     pub(super) fn hash(self: &Arc<Self>, job: HashJob) {
         let driver = Arc::clone(self);
-        self.beside(move || driver.is_hashed(thread::at_leisure(|| job.run())));
+        self.in_background(move || driver.is_hashed(thread::at_leisure(|| job.run())));
     }
 
     fn is_hashed(self: &Arc<Self>, hashed: Hashed) {
@@ -36,7 +36,7 @@ impl Driver {
         jobs.sort_by_key(HashJob::effort);
         let (sender, hashes) = channel();
         let hashing = Arc::clone(self);
-        self.beside(move || {
+        self.in_background(move || {
             thread::at_leisure(move || {
                 for job in jobs {
                     let hashed = job.run();
@@ -47,7 +47,7 @@ impl Driver {
             });
         });
         let driver = Arc::clone(self);
-        self.beside(move || {
+        self.in_background(move || {
             let deadline = Instant::now() + PATIENCE;
             let left = || deadline.saturating_duration_since(Instant::now());
             while let Ok(hashed) = hashes.recv_timeout(left()) {

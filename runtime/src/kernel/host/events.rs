@@ -4,7 +4,7 @@ use super::{Kept, Peer, Stored};
 use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::job::{Finished, Job};
 use crate::kernel::log::Level;
-use crate::kernel::replica::{Aside, ClientId, Done, HashJob, Hashed};
+use crate::kernel::replica::{BackgroundTask, ClientId, Done, HashJob, Hashed};
 use crate::message::ToClient;
 use crate::protocol::{Bytes, LogIndex, Step, Ticket, WriteSequence};
 use crate::status::{DiskSpace, HostStatus};
@@ -58,8 +58,8 @@ pub enum Event<'a> {
         /// How long it took.
         took: Duration,
     },
-    /// What [`Effect::Aside`] asked for is done.
-    Aside(Box<Done>),
+    /// What [`Effect::BackgroundTask`] asked for is done.
+    BackgroundTask(Box<Done>),
     /// A method that runs is about to call other servers.
     Journal {
         /// Whose.
@@ -216,8 +216,8 @@ pub enum Effect {
     /// Run a method; then [`Event::Executed`].
     Run(Box<Job>),
     /// Do work that takes long, and for which only this server has to wait, if any; then
-    /// [`Event::Aside`].
-    Aside(Box<Aside>),
+    /// [`Event::BackgroundTask`].
+    BackgroundTask(Box<BackgroundTask>),
     /// A broken invariant or damaged state: stop this kernel, saying so.
     Fail(String),
 }

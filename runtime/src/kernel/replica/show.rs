@@ -1,7 +1,7 @@
 //! Showing the issued state to whoever looks from outside. It is written down away from the core,
 //! and sent in pieces: a state may be larger than any message.
 
-use super::{Aside, ClientId, HostContext, Replica};
+use super::{BackgroundTask, ClientId, HostContext, Replica};
 use crate::kernel::host::Effect;
 use crate::message::{StateHere, ToClient};
 
@@ -37,7 +37,7 @@ impl Replica {
             self.send_piece(client, shown, offset, cx);
         } else if let Some(state) = self.committed_state() {
             self.shown.insert(client, None);
-            self.show_aside(client, state, cx);
+            self.show_in_background(client, state, cx);
         } else {
             self.send_state(client, None, cx.effects);
         }
@@ -54,7 +54,7 @@ impl Replica {
             Some(_) => self.send_piece(client, shown, 0, cx),
             None => {
                 self.unwanted -= 1;
-                cx.effects.push(Aside::drop(self.entry.id, shown));
+                cx.effects.push(BackgroundTask::drop(self.entry.id, shown));
             }
         }
     }
@@ -81,14 +81,14 @@ impl Replica {
         if end < total {
             self.shown.insert(client, Some(shown));
         } else {
-            cx.effects.push(Aside::drop(self.entry.id, shown));
+            cx.effects.push(BackgroundTask::drop(self.entry.id, shown));
         }
     }
 
     /// A client is gone.
     pub(super) fn stop_showing(&mut self, client: ClientId, effects: &mut Vec<Effect>) {
         match self.shown.remove(&client) {
-            Some(Some(shown)) => effects.push(Aside::drop(self.entry.id, shown)),
+            Some(Some(shown)) => effects.push(BackgroundTask::drop(self.entry.id, shown)),
             Some(None) => self.unwanted += 1,
             None => {}
         }

@@ -103,7 +103,7 @@ impl Replica {
             && replaceable_bytes(self.footprint(), is_idle) > WASTE_BYTES_MIN
             && let Some(service) = &self.service
         {
-            self.measure_aside(service.as_ref(), cx);
+            self.measure_in_background(service.as_ref(), cx);
             self.space.measured = Some((index, is_idle));
             self.space.is_measuring = true;
         }

@@ -111,7 +111,7 @@ impl Replica {
     ) -> Result<(), String> {
         if self.begins {
             self.versions.reviews_at = Some(self.machine.status().voted.0);
-            self.read_aside(cx);
+            self.read_in_background(cx);
         }
         while !self.work.is_empty() {
             self.prepare(cx, inner)?;
@@ -150,7 +150,9 @@ impl Replica {
                     self.restores(service.restore(&state), cx, inner)?;
                     self.committed = number.0;
                 }
-                Work::TakeSnapshot(number) => self.write_aside(number, service.as_ref(), cx),
+                Work::TakeSnapshot(number) => {
+                    self.write_in_background(number, service.as_ref(), cx)
+                }
             }
             self.note_surplus(service.as_ref(), cx, inner);
             self.service = Some(service);
@@ -172,7 +174,7 @@ impl Replica {
         match self.work.front() {
             Some(Work::Install { .. }) => {
                 self.hashes.forget();
-                self.read_aside(cx);
+                self.read_in_background(cx);
                 Ok(())
             }
             Some(Work::Execute { .. }) => self.review(cx, inner),

@@ -59,8 +59,10 @@ impl Logical {
         self.member = None;
         (self.donation, self.proposed) = (None, Time::ZERO);
         if self.store.epoch < active.number {
-            let aside = self.store.aside.as_ref();
-            if aside.is_some_and(|aside| aside.epoch == active.number && aside.is_whole()) {
+            let pending_cut = self.store.pending_cut.as_ref();
+            if pending_cut.is_some_and(|pending_cut| {
+                pending_cut.epoch == active.number && pending_cut.is_whole()
+            }) {
                 self.adopt(active.number);
             } else if self.store.epoch != 0 {
                 self.write(Record::Adopted(0));
@@ -107,7 +109,7 @@ impl Logical {
             "and holds it"
         );
         let batches: Vec<_> = self.store.held.values().cloned().collect();
-        self.write(Record::Aside {
+        self.write(Record::PendingCut {
             epoch,
             count: batches.len() as u64,
         });
@@ -136,12 +138,15 @@ impl Logical {
 
     /// The batches of the cut from this one on, or none of them.
     fn part_of_cut(&self, first: Option<u64>) -> Option<Install> {
-        let (donation, aside) = self.donation.as_ref().zip(self.store.aside.as_ref())?;
-        let rest = first.and_then(|first| aside.batches.get(usize::try_from(first).ok()?..));
+        let (donation, pending_cut) = self
+            .donation
+            .as_ref()
+            .zip(self.store.pending_cut.as_ref())?;
+        let rest = first.and_then(|first| pending_cut.batches.get(usize::try_from(first).ok()?..));
         Some(Install {
             epoch: donation.epoch,
             after: donation.after,
-            count: aside.count,
+            count: pending_cut.count,
             first: first.unwrap_or(0),
             batches: up_to(rest.into_iter().flatten(), self.config.limits.piece_bytes),
         })
@@ -184,14 +189,14 @@ impl Logical {
         if self.store.delivered() < after {
             return self.catch_up(out);
         }
-        let aside = self
+        let pending_cut = self
             .store
-            .aside
+            .pending_cut
             .as_ref()
-            .filter(|aside| aside.epoch == epoch);
-        let mut has = aside.map_or(0, |aside| aside.batches.len() as u64);
-        if aside.is_none() {
-            self.write(Record::Aside { epoch, count });
+            .filter(|pending_cut| pending_cut.epoch == epoch);
+        let mut has = pending_cut.map_or(0, |pending_cut| pending_cut.batches.len() as u64);
+        if pending_cut.is_none() {
+            self.write(Record::PendingCut { epoch, count });
             self.learner.answered(from);
         }
         if first == has && has < count && !batches.is_empty() {

@@ -20,7 +20,7 @@ pub enum Record {
     /// The next command of the history, which another device has delivered.
     Learnt(Arc<Batch>),
     /// A cut is laid aside, in place of any other. Its batches follow.
-    Aside {
+    PendingCut {
         /// The epoch that is to begin with it.
         epoch: u64,
         /// How many batches it has beyond the donor's history.
@@ -34,7 +34,7 @@ pub enum Record {
 
 /// A cut of which nothing may be delivered before its epoch is active.
 #[derive(Debug, Clone)]
-pub(super) struct Aside {
+pub(super) struct PendingCut {
     pub epoch: u64,
     pub count: u64,
     pub batches: Vec<Arc<Batch>>,
@@ -53,10 +53,10 @@ pub(super) struct Store {
     /// The stamp of the last command.
     pub last: Stamp,
     pub held: BTreeMap<Stamp, Arc<Batch>>,
-    pub aside: Option<Aside>,
+    pub pending_cut: Option<PendingCut>,
 }
 
-impl Aside {
+impl PendingCut {
     pub(super) fn is_whole(&self) -> bool {
         self.batches.len() as u64 == self.count
     }
@@ -71,7 +71,7 @@ impl Store {
             history_bytes: 0,
             last: Stamp::ZERO,
             held: BTreeMap::new(),
-            aside: None,
+            pending_cut: None,
         }
     }
 
@@ -92,21 +92,24 @@ impl Store {
                 self.deliver(batch);
                 self.held.retain(|stamp, _| *stamp > self.last);
             }
-            Record::Aside { epoch, count } => {
-                self.aside = Some(Aside {
+            Record::PendingCut { epoch, count } => {
+                self.pending_cut = Some(PendingCut {
                     epoch,
                     count,
                     batches: Vec::new(),
                 })
             }
             Record::Cut(batch) => {
-                if let Some(aside) = &mut self.aside {
-                    aside.batches.push(batch);
+                if let Some(pending_cut) = &mut self.pending_cut {
+                    pending_cut.batches.push(batch);
                 }
             }
             Record::Adopted(epoch) => {
-                if let Some(aside) = self.aside.take_if(|aside| aside.epoch == epoch) {
-                    aside
+                if let Some(pending_cut) = self
+                    .pending_cut
+                    .take_if(|pending_cut| pending_cut.epoch == epoch)
+                {
+                    pending_cut
                         .batches
                         .into_iter()
                         .for_each(|batch| self.deliver(batch));
@@ -186,13 +189,13 @@ impl Store {
         let mut records = vec![Record::Adopted(self.epoch)];
         records.extend(self.after(number).cloned().map(Record::Learnt));
         records.extend(self.held.values().cloned().map(Record::Held));
-        if let Some(Aside {
+        if let Some(PendingCut {
             epoch,
             count,
             batches,
-        }) = self.aside.clone()
+        }) = self.pending_cut.clone()
         {
-            records.push(Record::Aside { epoch, count });
+            records.push(Record::PendingCut { epoch, count });
             records.extend(batches.into_iter().map(Record::Cut));
         }
         records
@@ -230,7 +233,7 @@ impl Wire for Record {
             Self::Held(batch) => tagged!(to, 0x80, batch),
             Self::Delivered(stamp) => tagged!(to, 0x81, stamp),
             Self::Learnt(batch) => tagged!(to, 0x82, batch),
-            Self::Aside { epoch, count } => tagged!(to, 0x83, epoch, count),
+            Self::PendingCut { epoch, count } => tagged!(to, 0x83, epoch, count),
             Self::Cut(batch) => tagged!(to, 0x84, batch),
             Self::Adopted(epoch) => tagged!(to, 0x85, epoch),
         }
@@ -240,7 +243,7 @@ impl Wire for Record {
             0x80 => Self::Held(from.value()?),
             0x81 => Self::Delivered(from.value()?),
             0x82 => Self::Learnt(from.value()?),
-            0x83 => Self::Aside {
+            0x83 => Self::PendingCut {
                 epoch: from.value()?,
                 count: from.value()?,
             },

@@ -95,7 +95,7 @@ pub(super) enum ForKernel {
         took: Duration,
     },
     /// What was to be done aside is done.
-    Aside(Box<Done>),
+    BackgroundTask(Box<Done>),
     /// A method that runs is about to call other servers.
     Journal {
         server: ServerId,

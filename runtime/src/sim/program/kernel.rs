@@ -12,7 +12,7 @@ use crate::clock::Time;
 use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::host::{Effect, Event as KernelEvent, Host, HostOptions, Kept, Peer};
 use crate::kernel::job::Job;
-use crate::kernel::replica::{Aside, ClientId};
+use crate::kernel::replica::{BackgroundTask, ClientId};
 use crate::message::{Sender, ToPeer};
 use crate::program::Program;
 use crate::protocol::WriteSequence;
@@ -251,7 +251,7 @@ impl SimulatedHost {
                 let finished = *finished;
                 tell(core, KernelEvent::Executed { finished, took });
             }
-            ForKernel::Aside(done) => tell(core, KernelEvent::Aside(done)),
+            ForKernel::BackgroundTask(done) => tell(core, KernelEvent::BackgroundTask(done)),
             ForKernel::Hashed(hashed) => tell(core, KernelEvent::Hashed(hashed)),
             ForKernel::Journal {
                 server,
@@ -328,7 +328,7 @@ impl SimulatedHost {
             | ForKernel::Open(_)
             | ForKernel::Run(_)
             | ForKernel::Executed { .. }
-            | ForKernel::Aside(_)
+            | ForKernel::BackgroundTask(_)
             | ForKernel::Hashed(_)
             | ForKernel::Journal { .. } => {}
         }
@@ -430,8 +430,8 @@ impl SimulatedHost {
     }
 
     /// Does it here and now. What it drops may have connections, which need the lock themselves.
-    fn do_aside(&mut self, aside: Aside, shared: &Shared) {
-        let came = ForKernel::Aside(Box::new(aside.run()));
+    fn run_task(&mut self, background: BackgroundTask, shared: &Shared) {
+        let came = ForKernel::BackgroundTask(Box::new(background.run()));
         let mut inner = shared.inner();
         let done = inner.now + self.write_time(&mut inner);
         inner.for_kernel(done, (self.me, self.incarnation), came);
@@ -501,9 +501,9 @@ impl SimulatedHost {
             // Nobody asks for it here: the simulator looks at the kernels themselves.
             Effect::Status { .. } | Effect::Compacted { .. } => {}
             Effect::Hash(job) => inner.for_kernel(now, place, ForKernel::Hashed(job.run())),
-            Effect::Aside(aside) => {
+            Effect::BackgroundTask(background) => {
                 drop(locked);
-                self.do_aside(*aside, shared);
+                self.run_task(*background, shared);
             }
             Effect::Votes { .. } | Effect::Found(_) | Effect::Note(_) | Effect::Log(..) => {}
             Effect::Fail(why) => return Err(Stop::Fault(why)),

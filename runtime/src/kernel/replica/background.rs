@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 const BYTES_MAX: usize = 1 << 20;
 
 /// Work to be done away from the core.
-pub struct Aside {
+pub struct BackgroundTask {
     server: ServerId,
     incarnation: Incarnation,
     what: What,
@@ -59,11 +59,11 @@ enum Came {
     Dropped,
 }
 
-impl Aside {
+impl BackgroundTask {
     /// Drops what may be large.
     pub(super) fn drop(server: ServerId, what: impl Any + Send) -> Effect {
         let (what, incarnation) = (What::Drop(Box::new(what)), Incarnation::default());
-        Effect::Aside(Box::new(Aside {
+        Effect::BackgroundTask(Box::new(BackgroundTask {
             server,
             incarnation,
             what,
@@ -109,7 +109,7 @@ impl Done {
     /// The replica for which it was done is gone.
     pub(in crate::kernel) fn forget(self, effects: &mut Vec<Effect>) {
         if !matches!(self.what, Came::Dropped) {
-            effects.push(Aside::drop(self.server, self.what));
+            effects.push(BackgroundTask::drop(self.server, self.what));
         }
     }
 }
@@ -147,37 +147,42 @@ fn reads(work: &Work) -> Option<(usize, Option<LogIndex>)> {
 
 impl Replica {
     /// Has the state of this moment written down.
-    pub(super) fn write_aside(
+    pub(super) fn write_in_background(
         &self,
         number: LogIndex,
         service: &dyn Service,
         cx: &mut HostContext<'_>,
     ) {
-        self.do_aside(What::Write(number, service.freeze()), cx);
+        self.run_task(What::Write(number, service.freeze()), cx);
     }
 
     /// Finds out how large a snapshot of the current state would be.
-    pub(super) fn measure_aside(&self, service: &dyn Service, cx: &mut HostContext<'_>) {
-        self.do_aside(What::Measure(service.freeze()), cx);
+    pub(super) fn measure_in_background(&self, service: &dyn Service, cx: &mut HostContext<'_>) {
+        self.run_task(What::Measure(service.freeze()), cx);
     }
 
     /// Has the state written down for a client.
-    pub(super) fn show_aside(&self, client: ClientId, state: ToShow, cx: &mut HostContext<'_>) {
-        self.do_aside(What::Show(client, state), cx);
+    pub(super) fn show_in_background(
+        &self,
+        client: ClientId,
+        state: ToShow,
+        cx: &mut HostContext<'_>,
+    ) {
+        self.run_task(What::Show(client, state), cx);
     }
 
-    fn do_aside(&self, what: What, cx: &mut HostContext<'_>) {
+    fn run_task(&self, what: What, cx: &mut HostContext<'_>) {
         let (server, incarnation) = (self.entry.id, self.incarnation.clone());
-        let aside = Box::new(Aside {
+        let background = Box::new(BackgroundTask {
             server,
             incarnation,
             what,
         });
-        cx.effects.push(Effect::Aside(aside));
+        cx.effects.push(Effect::BackgroundTask(background));
     }
 
     /// Has what is to be read next read aside, if it is much.
-    pub(super) fn read_aside(&mut self, cx: &mut HostContext<'_>) {
+    pub(super) fn read_in_background(&mut self, cx: &mut HostContext<'_>) {
         let server = self.entry.id;
         let next = || self.work.iter().map_while(reads);
         let bytes: usize = next().map(|(bytes, _)| bytes).sum();
@@ -200,11 +205,11 @@ impl Replica {
             begins: self.begins,
         };
         self.versions.fit.is_reading = true;
-        self.do_aside(What::Read(reading), cx);
+        self.run_task(What::Read(reading), cx);
     }
 
     /// What was done aside is of use now.
-    pub(in crate::kernel) fn done_aside(
+    pub(in crate::kernel) fn task_done(
         &mut self,
         done: Done,
         cx: &mut HostContext<'_>,
@@ -220,7 +225,7 @@ impl Replica {
                 let taken = Inner::SnapshotTaken(number, state.into());
                 self.drain(VecDeque::from([taken]), cx)?;
                 self.has_snapshot = true;
-                cx.effects.push(Aside::drop(self.entry.id, former));
+                cx.effects.push(BackgroundTask::drop(self.entry.id, former));
             }
             Came::Measured(bytes) => self.measured(bytes, cx)?,
             Came::Shown(client, shown) => self.begin_to_show(client, shown, cx),
