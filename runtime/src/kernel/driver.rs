@@ -15,8 +15,8 @@ mod dialer;
 mod effects;
 mod embedded;
 mod ending;
+mod event_queue;
 mod greedy;
-mod intake;
 mod late;
 mod limits;
 mod logger;
@@ -49,8 +49,8 @@ use crate::wall::{WallClock, system_time};
 use carriers::Carriers;
 use dialer::Dialer;
 use ending::Ending;
+use event_queue::EventQueue;
 use greedy::Greedy;
-use intake::Intake;
 use logger::Logger;
 use replies::Replies;
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,7 +65,7 @@ use turns::Turns;
 pub(super) struct Driver {
     core: Mutex<Core>,
     /// What connections brought while another was being handled.
-    intake: Intake,
+    event_queue: EventQueue,
     clock: WallClock,
     /// Connects to the other hosts.
     dialer: OnceLock<Dialer>,

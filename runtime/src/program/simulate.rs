@@ -16,11 +16,11 @@ const FOUND: i32 = 1;
 /// # Errors
 /// If the arguments are wrong.
 pub(super) fn simulate(program: &'static Program, arguments: &[String]) -> Result<i32, String> {
-    let Wish {
+    let SimOptions {
         options,
         picture,
         step,
-    } = wish(arguments)?;
+    } = sim_options(arguments)?;
     let steps = step.map(|next| Steps {
         next,
         show: Box::new(stop),
@@ -37,7 +37,7 @@ pub(super) fn simulate(program: &'static Program, arguments: &[String]) -> Resul
 }
 
 /// What the arguments ask for.
-struct Wish {
+struct SimOptions {
     options: Options,
     /// Where the picture goes.
     picture: Option<String>,
@@ -45,7 +45,7 @@ struct Wish {
     step: Option<u64>,
 }
 
-fn wish(arguments: &[String]) -> Result<Wish, String> {
+fn sim_options(arguments: &[String]) -> Result<SimOptions, String> {
     let (mut picture, mut step) = (None, None);
     let mut options = Options {
         seed: 1,
@@ -104,7 +104,7 @@ fn wish(arguments: &[String]) -> Result<Wish, String> {
         return Err(format!("--faults: there is no host{}", host.0 + 1));
     }
     options.recorded_values = picture.is_some();
-    Ok(Wish {
+    Ok(SimOptions {
         options,
         picture,
         step,

@@ -34,7 +34,6 @@ mod handover;
 mod heartbeat;
 mod held;
 mod history;
-mod intake;
 mod journal;
 mod leader;
 mod learner;
@@ -49,6 +48,7 @@ mod random;
 mod reads;
 mod record;
 mod recovery;
+mod request_queue;
 mod snapshot;
 mod stale_recovery;
 #[cfg(test)]

@@ -7,7 +7,7 @@
 //! | layer | gives | joined to the rest by |
 //! | --- | --- | --- |
 //! | `link` | the messages of each source, whole, once and in order | `member` |
-//! | `order` | one total order of the messages of an epoch | `member`, `intake` |
+//! | `order` | one total order of the messages of an epoch | `member`, `request_queue` |
 //! | `epoch` | the members, and with `group` which history counts | `install`, `watch` |
 //! | `vote` | one execution of a request, and the same draws everywhere | `snapshot`, `learner` |
 //!
@@ -23,12 +23,12 @@ mod epoch;
 mod group;
 mod hashes;
 mod install;
-mod intake;
 mod learner;
 mod link;
 mod member;
 mod message;
 mod order;
+mod request_queue;
 mod snapshot;
 mod store;
 #[cfg(test)]
@@ -53,9 +53,9 @@ pub use store::Record;
 
 use self::epoch::Epochs;
 use self::install::Donation;
-use self::intake::Intake;
 use self::learner::Learner;
 use self::member::Membership;
+use self::request_queue::RequestQueue;
 use self::snapshot::Executed;
 use self::store::Store;
 use self::vote::Vote;
@@ -92,7 +92,7 @@ pub struct Logical {
     /// None while it takes no part in an epoch.
     member: Option<Membership>,
     donation: Option<Donation>,
-    intake: Intake,
+    request_queue: RequestQueue,
     vote: Vote,
     learner: Learner,
     offered: Offered,
@@ -155,7 +155,7 @@ impl Logical {
             epochs: Epochs::new(config.group.clone(), now),
             member: None,
             donation: None,
-            intake: Intake::default(),
+            request_queue: RequestQueue::default(),
             vote: Vote::new(config.build, Executed::default()),
             learner: Learner::default(),
             offered: Offered::default(),

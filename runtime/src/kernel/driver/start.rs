@@ -5,8 +5,8 @@ use super::carriers::Carriers;
 use super::connections::Connections;
 use super::dialer::{Dialer, known};
 use super::ending::Ending;
+use super::event_queue::EventQueue;
 use super::greedy::Greedy;
-use super::intake::Intake;
 use super::late::Late;
 use super::limits::LimitSettings;
 use super::logger::Logger;
@@ -307,7 +307,7 @@ fn driver(
     )?;
     let driver = Arc::new(Driver {
         core: Mutex::new(Core::new(host, carriers)),
-        intake: Intake::default(),
+        event_queue: EventQueue::default(),
         clock,
         dialer: OnceLock::new(),
         known: Arc::new(Mutex::new(known(peers))),

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use super::command::{Entry, What};
 use super::config::Config;
-use super::intake::Intake;
+use super::request_queue::RequestQueue;
 use super::{Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::sessions::Known;
@@ -21,7 +21,7 @@ use crate::protocol::{
 /// The executions of a leader that are not issued, and what waits to be executed.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Executor {
-    intake: Intake,
+    request_queue: RequestQueue,
     executing: Option<Executing>,
     next_ticket: u64,
     /// Executions of the group in progress that are not yet proposed.
@@ -67,12 +67,12 @@ enum Turn {
 impl Executor {
     /// How many requests wait.
     pub(super) fn waiting(&self) -> usize {
-        self.intake.len()
+        self.request_queue.len()
     }
 
     /// Size of the requests that wait.
     pub(super) fn waiting_bytes(&self) -> usize {
-        self.intake.bytes()
+        self.request_queue.bytes()
     }
 
     /// By how many executions the service is ahead of the issued list.
@@ -103,7 +103,9 @@ impl Executor {
             // Without room, the next issue goes on.
             (_, false) if !room => Time::NEVER,
             (Some(_), false) => self.batch_began + config.batch_delay,
-            (None, _) if self.intake.is_first_round_over() => self.group_began + config.group_delay,
+            (None, _) if self.request_queue.is_first_round_over() => {
+                self.group_began + config.group_delay
+            }
             (Some(_), true) | (None, _) => Time::NEVER,
         }
     }
@@ -130,7 +132,7 @@ impl Executor {
         self.batch_bytes = 0;
         self.live.clear();
         self.ahead = 0;
-        self.intake.abandon_group();
+        self.request_queue.abandon_group();
         ids
     }
 
@@ -237,21 +239,22 @@ impl Executive {
         let id = request.id;
         let (count_max, bytes_max) = (self.config.waiting_max, self.config.waiting_bytes_max);
         let bytes = request.call.len();
-        let is_full =
-            |intake: &Intake| intake.len() >= count_max || intake.bytes() + bytes > bytes_max;
-        let intake = &mut self.executor.intake;
-        if is_full(intake) && !intake.contains(id) {
-            for id in intake.drain_stuck() {
+        let is_full = |request_queue: &RequestQueue| {
+            request_queue.len() >= count_max || request_queue.bytes() + bytes > bytes_max
+        };
+        let request_queue = &mut self.executor.request_queue;
+        if is_full(request_queue) && !request_queue.contains(id) {
+            for id in request_queue.drain_stuck() {
                 let why = Refusal::Busy;
                 out.push(Output::Refused { id, why });
             }
-            if is_full(intake) {
+            if is_full(request_queue) {
                 let why = Refusal::Busy;
                 out.push(Output::Refused { id, why });
                 return;
             }
         }
-        for id in intake.push(request) {
+        for id in request_queue.push(request) {
             let why = Refusal::Trimmed;
             out.push(Output::Refused { id, why });
         }
@@ -313,8 +316,8 @@ impl Executive {
                 return;
             }
             let executor = &mut self.executor;
-            let group_ended = !executor.intake.is_in_group();
-            let first_round_over = executor.intake.is_first_round_over();
+            let group_ended = !executor.request_queue.is_in_group();
+            let first_round_over = executor.request_queue.is_first_round_over();
             if !executor.batch.is_empty()
                 && (group_ended || first_round_over || executor.is_batch_full(&self.config))
             {
@@ -326,13 +329,13 @@ impl Executive {
                 // For a moment, what comes may make a failed precondition hold.
                 let open = self.now < executor.group_began + self.config.group_delay;
                 if !open {
-                    executor.intake.begin_second_round();
-                } else if !executor.intake.absorb() {
+                    executor.request_queue.begin_second_round();
+                } else if !executor.request_queue.absorb() {
                     self.run_read(out);
                     return;
                 }
             } else if group_ended {
-                let others = room && !executor.intake.is_idle();
+                let others = room && !executor.request_queue.is_idle();
                 let others_first = others && self.reads_had_their_turn();
                 if !others_first && self.run_read(out) {
                     return;
@@ -341,7 +344,7 @@ impl Executive {
                     return;
                 }
                 self.executor.group_began = self.now;
-                self.executor.intake.begin_group();
+                self.executor.request_queue.begin_group();
             } else {
                 self.next_turn(out);
             }
@@ -350,25 +353,25 @@ impl Executive {
 
     /// Gives the next request of the group its turn.
     fn next_turn(&mut self, out: &mut Vec<Output>) {
-        let Some(request) = self.executor.intake.next() else {
+        let Some(request) = self.executor.request_queue.next() else {
             return;
         };
         let (id, acknowledged) = (request.id, request.acknowledged);
         match self.turn(id, acknowledged) {
-            Turn::Early => self.executor.intake.skip(),
+            Turn::Early => self.executor.request_queue.skip(),
             Turn::Pending => {
-                self.executor.intake.take();
+                self.executor.request_queue.take();
             }
             Turn::Answer(reply) => {
-                self.executor.intake.take();
+                self.executor.request_queue.take();
                 out.push(Output::Reply { id, reply });
             }
             Turn::Refuse(why) => {
-                self.executor.intake.take();
+                self.executor.request_queue.take();
                 out.push(Output::Refused { id, why });
             }
             Turn::Run => {
-                if let Some(request) = self.executor.intake.take() {
+                if let Some(request) = self.executor.request_queue.take() {
                     self.execute(request, out);
                 }
             }
@@ -424,10 +427,10 @@ impl Executive {
         let (id, session) = (done.request.id, done.request.id.session);
         let size = execution.delta.len() + execution.reply.len();
         // What called other servers is not tried again, and always has its command.
-        let again = !done.journaled && !self.executor.intake.is_final();
+        let again = !done.journaled && !self.executor.request_queue.is_final();
         if execution.verdict == Verdict::PreconditionFailed && again {
             self.undo_newest(out);
-            self.executor.intake.defer(done.request);
+            self.executor.request_queue.defer(done.request);
         } else if size > self.config.answer_bytes_max() && !done.journaled {
             self.undo_newest(out);
             let why = Refusal::TooLarge;
@@ -442,7 +445,7 @@ impl Executive {
                 },
             };
             self.executor.add_to_batch(entry, done.time, self.now);
-            self.executor.intake.wake(session);
+            self.executor.request_queue.wake(session);
         }
         self.run_waiting(out);
     }
@@ -485,7 +488,7 @@ impl Executive {
     pub(super) fn refuse_waiting(&mut self, out: &mut Vec<Output>) {
         let hint = self.leader_hint();
         let why = Refusal::NotLeader { hint };
-        let ids = self.executor.intake.drain();
+        let ids = self.executor.request_queue.drain();
         out.extend(ids.into_iter().map(|id| Output::Refused { id, why }));
     }
 }

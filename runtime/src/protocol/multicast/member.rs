@@ -240,7 +240,7 @@ impl Logical {
             assert_eq!(self.store.last, last, "what is delivered was held");
         }
         for batch in self.store.after(self.vote.delivered()) {
-            self.intake.delivered(batch.stamp);
+            self.request_queue.delivered(batch.stamp);
             self.vote.deliver(batch, out);
         }
     }

@@ -24,7 +24,7 @@ const UNEXECUTED_BYTES_MAX: usize = 64 << 20;
 
 /// What waits.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Intake {
+pub(super) struct RequestQueue {
     /// The epoch that stamps and rounds are of.
     epoch: u64,
     unstamped: VecDeque<Request>,
@@ -39,7 +39,7 @@ pub(super) struct Intake {
     asked: Option<(Stamp, Vec<Request>)>,
 }
 
-impl Intake {
+impl RequestQueue {
     /// A batch of any source was delivered.
     pub(super) fn delivered(&mut self, stamp: Stamp) {
         self.stamped.pop_front_if(|own| own.stamp == stamp);
@@ -114,17 +114,17 @@ impl Logical {
         if let Some(outcome) = at_once {
             return self.vote.answer(id, outcome, out);
         }
-        self.intake.bytes += bytes;
+        self.request_queue.bytes += bytes;
         if id.is_read() {
-            self.intake.unasked.push(request);
+            self.request_queue.unasked.push(request);
         } else {
-            self.intake.unstamped.push_back(request);
+            self.request_queue.unstamped.push_back(request);
         }
     }
 
     /// Size of the requests that are not stamped yet, and of the reads that are not executed yet.
     pub(super) fn waiting_bytes(&self) -> usize {
-        self.intake.bytes + self.vote.read_bytes
+        self.request_queue.bytes + self.vote.read_bytes
     }
 
     /// Whether it is a member, and is to stay one.
@@ -146,7 +146,7 @@ impl Logical {
     /// Sends those who wait here to another member, if this one answers no more.
     pub(super) fn redirect(&mut self, out: &mut Vec<Output>) {
         if !self.vote.waiting.is_empty() && !self.takes_requests() {
-            self.intake = Intake::default();
+            self.request_queue = RequestQueue::default();
             self.vote.refuse_all(self.elsewhere(), out);
         }
     }
@@ -160,17 +160,17 @@ impl Logical {
 
     /// Stamps the next batch; whether there was one.
     pub(super) fn stamp(&mut self) -> bool {
-        let has_room = !self.intake.unstamped.is_empty() && self.lagging().next().is_none();
+        let has_room = !self.request_queue.unstamped.is_empty() && self.lagging().next().is_none();
         let Some(member) = &mut self.member else {
             return false;
         };
-        if self.intake.epoch != member.epoch.number {
-            self.intake.begin(member.epoch.number);
+        if self.request_queue.epoch != member.epoch.number {
+            self.request_queue.begin(member.epoch.number);
             return true;
         }
-        let recorded_value = self.intake.recorded_value(self.vote.drawn.as_ref());
+        let recorded_value = self.request_queue.recorded_value(self.vote.drawn.as_ref());
         let requests = if has_room && !member.link.is_full() {
-            self.intake.requests(&self.config.limits)
+            self.request_queue.requests(&self.config.limits)
         } else {
             Vec::new()
         };
@@ -188,7 +188,7 @@ impl Logical {
         });
         self.vote.first_own.get_or_insert(batch.stamp);
         member.send(&batch);
-        self.intake.stamped.push_back(Arc::clone(&batch));
+        self.request_queue.stamped.push_back(Arc::clone(&batch));
         let place = member.place;
         self.hold(place, batch);
         true
@@ -196,26 +196,26 @@ impl Logical {
 
     /// Hands confirmed reads to the execution, and asks for the confirmation of those that wait.
     pub(super) fn confirm_reads(&mut self) {
-        let (Some(member), intake) = (&mut self.member, &mut self.intake) else {
+        let (Some(member), request_queue) = (&mut self.member, &mut self.request_queue) else {
             return;
         };
         assert_eq!(
-            intake.epoch, member.epoch.number,
+            request_queue.epoch, member.epoch.number,
             "rounds are those of one epoch"
         );
         loop {
             let is_confirmed = member.order.confirmed() == member.order.round();
-            if let Some((_, reads)) = intake
+            if let Some((_, reads)) = request_queue
                 .asked
                 .take_if(|(held, _)| is_confirmed && *held <= self.store.last)
             {
                 for read in reads {
-                    intake.bytes -= read.call.len();
+                    request_queue.bytes -= read.call.len();
                     self.vote.read_bytes += read.call.len();
                     self.vote.reads.push_back((self.store.delivered(), read));
                 }
             }
-            if intake.asked.is_some() || intake.unasked.is_empty() {
+            if request_queue.asked.is_some() || request_queue.unasked.is_empty() {
                 return;
             }
             let held = self
@@ -224,7 +224,7 @@ impl Logical {
                 .keys()
                 .next_back()
                 .unwrap_or(&self.store.last);
-            intake.asked = Some((*held, std::mem::take(&mut intake.unasked)));
+            request_queue.asked = Some((*held, std::mem::take(&mut request_queue.unasked)));
             member.order.ask();
         }
     }

@@ -20,7 +20,7 @@ struct Waiting {
 
 /// What waits.
 #[derive(Debug, Clone, Default)]
-pub struct Intake {
+pub struct RequestQueue {
     /// Everything that waits, by session.
     waiting: BTreeMap<u128, Waiting>,
     count: usize,
@@ -41,7 +41,7 @@ pub struct Intake {
     second_round: bool,
 }
 
-impl Intake {
+impl RequestQueue {
     /// How many requests wait.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -164,7 +164,7 @@ impl Intake {
         self.stuck.extend(self.group.pop_front());
     }
 
-    /// Takes the request that [`Intake::next`] showed.
+    /// Takes the request that [`RequestQueue::next`] showed.
     pub fn take(&mut self) -> Option<Request> {
         let session = self.group.pop_front()?;
         let requests = &mut self.waiting.get_mut(&session)?.requests;
@@ -221,7 +221,7 @@ impl Intake {
     /// Takes everything out.
     pub fn drain(&mut self) -> Vec<RequestId> {
         let all = std::mem::take(&mut self.waiting);
-        *self = Intake::default();
+        *self = RequestQueue::default();
         all.into_values()
             .flat_map(|waiting| waiting.requests.into_values())
             .map(|request| request.id)
@@ -243,10 +243,10 @@ mod tests {
         }
     }
 
-    fn ids(intake: &mut Intake) -> Vec<(u128, u64)> {
+    fn ids(request_queue: &mut RequestQueue) -> Vec<(u128, u64)> {
         let mut order = Vec::new();
-        while intake.next().is_some() {
-            let request = intake.take().unwrap();
+        while request_queue.next().is_some() {
+            let request = request_queue.take().unwrap();
             order.push((request.id.session, request.id.sequence));
         }
         order
@@ -254,94 +254,100 @@ mod tests {
 
     #[test]
     fn requests_of_one_session_are_never_reversed() {
-        let mut intake = Intake::default();
+        let mut request_queue = RequestQueue::default();
         for (session, sequence) in [(1, 2), (2, 1), (1, 1)] {
-            intake.push(request(session, sequence));
+            request_queue.push(request(session, sequence));
         }
-        intake.begin_group();
-        assert_eq!(intake.bytes(), 3 * CALL.len());
-        assert_eq!(ids(&mut intake), [(1, 1), (2, 1), (1, 2)]);
-        assert_eq!((intake.len(), intake.bytes()), (0, 0));
+        request_queue.begin_group();
+        assert_eq!(request_queue.bytes(), 3 * CALL.len());
+        assert_eq!(ids(&mut request_queue), [(1, 1), (2, 1), (1, 2)]);
+        assert_eq!((request_queue.len(), request_queue.bytes()), (0, 0));
     }
 
     #[test]
     fn a_failed_precondition_goes_behind_the_others_with_its_session() {
-        let mut intake = Intake::default();
+        let mut request_queue = RequestQueue::default();
         for (session, sequence) in [(1, 1), (1, 2), (2, 1)] {
-            intake.push(request(session, sequence));
+            request_queue.push(request(session, sequence));
         }
-        intake.begin_group();
-        assert_eq!(intake.next().unwrap().id.session, 1);
-        let failed = intake.take().unwrap();
-        intake.defer(failed);
-        assert!(!intake.is_final());
-        assert_eq!(ids(&mut intake), [(2, 1)]);
-        assert!(intake.is_first_round_over());
-        intake.begin_second_round();
-        assert!(intake.is_final());
-        assert_eq!(ids(&mut intake), [(1, 1), (1, 2)]);
-        assert!(!intake.is_in_group());
+        request_queue.begin_group();
+        assert_eq!(request_queue.next().unwrap().id.session, 1);
+        let failed = request_queue.take().unwrap();
+        request_queue.defer(failed);
+        assert!(!request_queue.is_final());
+        assert_eq!(ids(&mut request_queue), [(2, 1)]);
+        assert!(request_queue.is_first_round_over());
+        request_queue.begin_second_round();
+        assert!(request_queue.is_final());
+        assert_eq!(ids(&mut request_queue), [(1, 1), (1, 2)]);
+        assert!(!request_queue.is_in_group());
     }
 
     #[test]
     fn a_late_copy_of_a_request_that_was_given_up_is_dropped() {
-        let mut intake = Intake::default();
-        intake.push(request(1, 2));
+        let mut request_queue = RequestQueue::default();
+        request_queue.push(request(1, 2));
         let later = Request {
             acknowledged: 2,
             ..request(1, 3)
         };
-        assert_eq!(intake.push(later), [request(1, 2).id]);
-        assert_eq!(intake.push(request(1, 1)), [request(1, 1).id]);
-        assert_eq!((intake.len(), intake.bytes()), (1, CALL.len()));
-        intake.begin_group();
-        assert_eq!(ids(&mut intake), [(1, 3)]);
+        assert_eq!(request_queue.push(later), [request(1, 2).id]);
+        assert_eq!(request_queue.push(request(1, 1)), [request(1, 1).id]);
+        assert_eq!(
+            (request_queue.len(), request_queue.bytes()),
+            (1, CALL.len())
+        );
+        request_queue.begin_group();
+        assert_eq!(ids(&mut request_queue), [(1, 3)]);
     }
 
     #[test]
     fn requests_without_a_place_can_be_cleared_out() {
-        let mut intake = Intake::default();
-        intake.push(request(1, 2));
-        intake.push(request(2, 1));
-        intake.begin_group();
-        assert_eq!(intake.next().unwrap().id.sequence, 2);
-        intake.skip();
-        assert_eq!(intake.drain_stuck(), [request(1, 2).id]);
-        assert_eq!((intake.len(), intake.bytes()), (1, CALL.len()));
-        assert_eq!(ids(&mut intake), [(2, 1)]);
+        let mut request_queue = RequestQueue::default();
+        request_queue.push(request(1, 2));
+        request_queue.push(request(2, 1));
+        request_queue.begin_group();
+        assert_eq!(request_queue.next().unwrap().id.sequence, 2);
+        request_queue.skip();
+        assert_eq!(request_queue.drain_stuck(), [request(1, 2).id]);
+        assert_eq!(
+            (request_queue.len(), request_queue.bytes()),
+            (1, CALL.len())
+        );
+        assert_eq!(ids(&mut request_queue), [(2, 1)]);
     }
 
     #[test]
     fn requests_that_got_another_place_are_not_cleared_out() {
-        let mut intake = Intake::default();
-        intake.push(request(1, 2));
-        intake.begin_group();
-        intake.skip();
-        intake.push(request(1, 1));
-        assert_eq!(intake.drain_stuck(), []);
-        assert!(intake.absorb());
-        assert_eq!(ids(&mut intake), [(1, 1)]);
-        intake.wake(1);
-        assert_eq!(intake.drain_stuck(), []);
+        let mut request_queue = RequestQueue::default();
+        request_queue.push(request(1, 2));
+        request_queue.begin_group();
+        request_queue.skip();
+        request_queue.push(request(1, 1));
+        assert_eq!(request_queue.drain_stuck(), []);
+        assert!(request_queue.absorb());
+        assert_eq!(ids(&mut request_queue), [(1, 1)]);
+        request_queue.wake(1);
+        assert_eq!(request_queue.drain_stuck(), []);
     }
 
     #[test]
     fn a_group_that_is_broken_off_goes_on_waiting() {
-        let mut intake = Intake::default();
+        let mut request_queue = RequestQueue::default();
         for session in 1..=3 {
-            intake.push(request(session, 1));
+            request_queue.push(request(session, 1));
         }
-        intake.begin_group();
-        assert_eq!(intake.next().unwrap().id.session, 1);
-        let failed = intake.take().unwrap();
-        intake.defer(failed);
-        intake.push(request(4, 1));
-        intake.abandon_group();
-        assert!(!intake.is_in_group() && !intake.is_idle());
-        assert_eq!(intake.len(), 4);
-        intake.begin_group();
-        assert!(!intake.is_final());
-        assert_eq!(ids(&mut intake), [(2, 1), (3, 1), (1, 1), (4, 1)]);
-        assert!(intake.is_idle());
+        request_queue.begin_group();
+        assert_eq!(request_queue.next().unwrap().id.session, 1);
+        let failed = request_queue.take().unwrap();
+        request_queue.defer(failed);
+        request_queue.push(request(4, 1));
+        request_queue.abandon_group();
+        assert!(!request_queue.is_in_group() && !request_queue.is_idle());
+        assert_eq!(request_queue.len(), 4);
+        request_queue.begin_group();
+        assert!(!request_queue.is_final());
+        assert_eq!(ids(&mut request_queue), [(2, 1), (3, 1), (1, 1), (4, 1)]);
+        assert!(request_queue.is_idle());
     }
 }

@@ -34,9 +34,9 @@ struct State {
 
 /// Events that wait for the thread which has the core.
 #[derive(Default)]
-pub(super) struct Intake(Mutex<State>);
+pub(super) struct EventQueue(Mutex<State>);
 
-impl Intake {
+impl EventQueue {
     fn state(&self) -> MutexGuard<'_, State> {
         // No code that can panic runs under the lock.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -57,7 +57,7 @@ impl Driver {
     /// Waits until the queue has room for messages of this size, which the caller dispatches next.
     pub(super) fn wait_for_room(&self, bytes: usize) {
         while bytes >= LARGE_BYTES && !self.ending.is_over() {
-            let mut state = self.intake.state();
+            let mut state = self.event_queue.state();
             if state.bytes < WAITING_BYTES_MAX {
                 state.bytes += bytes;
                 return;
@@ -137,7 +137,7 @@ impl Driver {
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) -> Vec<Job> {
         loop {
-            let mut state = self.intake.state();
+            let mut state = self.event_queue.state();
             if !state.is_taken {
                 state.is_taken = true;
                 break;
@@ -158,7 +158,7 @@ impl Driver {
         let mut ready = Vec::new();
         ready.extend(self.handle(events));
         for round in 1.. {
-            let waiting = self.intake.next_round();
+            let waiting = self.event_queue.next_round();
             if waiting.is_empty() {
                 break;
             }
