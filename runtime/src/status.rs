@@ -39,7 +39,7 @@ pub struct ReplicaStatus {
     /// The round of the highest ballot that it promised.
     pub ballot: u64,
     /// The number of its last issued command.
-    pub committed: u64,
+    pub issued: u64,
     /// How often the leader changed since this replica started, the first election left out.
     pub leader_changes: u64,
     /// How often its log was made durable since this replica started: one sync can cover many
@@ -198,7 +198,7 @@ pub struct HostView {
     /// Space on its disk; none if it has no data folder.
     pub disk: Option<DiskSpace>,
     /// The hosts that answered as well, and do not hear it.
-    pub unreachable_from: Vec<HostId>,
+    pub unheard_by: Vec<HostId>,
     /// How it sends packets to each other host; empty until a server needs that.
     pub carriers: Vec<(HostId, Carrier)>,
 }
@@ -222,7 +222,7 @@ pub struct ServerView {
     /// The replica that leads, if any is known to.
     pub leader: Option<HostId>,
     /// The highest issued number among the reachable replicas.
-    pub committed: u64,
+    pub issued: u64,
     /// Whether calls are answered.
     pub availability: Availability,
     /// How many more of its hosts may fail without interrupting it.

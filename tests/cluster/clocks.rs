@@ -114,10 +114,7 @@ fn most_reads_of_the_time_need_no_write() {
         let hosts = Hosts::with_servers(protocol);
         assert_eq!(hosts.says("peeks"), "");
         let replicas = hosts.view("counter").replicas.into_iter();
-        let commands = replicas
-            .map(|(_, replica)| replica.committed)
-            .max()
-            .unwrap();
+        let commands = replicas.map(|(_, replica)| replica.issued).max().unwrap();
         // The construction, and at least one bound.
         assert!((2..250).contains(&commands), "{protocol}: {commands}");
     }

@@ -313,11 +313,11 @@ impl Cluster {
             let view = self.view(server)?;
             let first = view.replicas.first()?.1.clone();
             let equal = view.replicas.iter().all(|(_, replica)| {
-                replica.committed == first.committed
+                replica.issued == first.issued
                     && replica.state_hash == first.state_hash
                     && replica.state_hash.is_some()
             });
-            (equal && view.replicas.len() == replicas).then_some(first.committed)
+            (equal && view.replicas.len() == replicas).then_some(first.issued)
         })
     }
 }

@@ -73,8 +73,8 @@ macro_rules! service {
                 self.0.undo();
             }
 
-            fn settle(&mut self) {
-                self.0.settle();
+            fn discard_undo(&mut self) {
+                self.0.discard_undo();
             }
 
             fn snapshot(&self) -> Vec<u8> {

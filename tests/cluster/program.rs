@@ -182,7 +182,7 @@ impl Service for Ledger {
         self.live.truncate(length);
     }
 
-    fn settle(&mut self) {
+    fn discard_undo(&mut self) {
         self.unsettled.pop_front().unwrap();
     }
 

@@ -24,7 +24,7 @@ impl History {
         }
         for delta in &self.deltas {
             service.apply(delta)?;
-            service.settle();
+            service.discard_undo();
         }
         Ok(service)
     }
@@ -55,7 +55,7 @@ fn call(
         ..Environment::isolated(0, 0)
     };
     let execution = service.execute(&call, &environment);
-    service.settle();
+    service.discard_undo();
     let verdict = format!("{:?}", execution.verdict);
     assert_eq!(
         verdict,

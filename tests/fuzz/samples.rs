@@ -553,7 +553,7 @@ fn made() -> Box<dyn Service> {
     for (number, (call, verdict)) in calls().into_iter().enumerate() {
         let execution = execute(service.as_mut(), &call);
         assert_eq!(execution.verdict, verdict, "call {number}: {execution:?}");
-        service.settle();
+        service.discard_undo();
     }
     service
 }

@@ -83,10 +83,10 @@ fn called(call: &[u8]) {
     let execution = execute(leader.as_mut(), call);
     if execution.verdict == Verdict::Completed {
         follower.apply(&execution.delta).unwrap();
-        follower.settle();
+        follower.discard_undo();
     } else {
         assert!(execution.delta.is_empty());
     }
-    leader.settle();
+    leader.discard_undo();
     assert_eq!(leader.hash(), follower.hash());
 }

@@ -205,7 +205,7 @@ impl Cluster {
             .iter()
             .map(|(_, replica)| replica.syncs)
             .max();
-        Ok((server.committed, syncs.unwrap_or(0)))
+        Ok((server.issued, syncs.unwrap_or(0)))
     }
 
     /// Which kernel leads the server.
@@ -223,7 +223,7 @@ impl Cluster {
             let level = server
                 .replicas
                 .iter()
-                .all(|(_, replica)| replica.committed == server.committed);
+                .all(|(_, replica)| replica.issued == server.issued);
             (level && server.leader.is_some() && server.replicas.len() == NAMES.len()).then_some(())
         })
     }

@@ -113,7 +113,7 @@ impl Service for Store {
         }
     }
 
-    fn settle(&mut self) {
+    fn discard_undo(&mut self) {
         self.undo.pop_front();
     }
 

@@ -283,9 +283,9 @@ impl Drop for TestCluster {
         match self.report() {
             Ok(report) => {
                 report
-                    .injected
+                    .struck
                     .iter()
-                    .for_each(|injected| eprintln!("-- {}", injected.injection));
+                    .for_each(|injected| eprintln!("-- {}", injected.strike));
                 eprint!("{report}");
             }
             Err(why) => eprintln!("-- {why}"),

@@ -81,7 +81,7 @@ const GAUGES: [Gauge; 10] = [
         "cmsl_commands_total",
         "counter",
         "Commands issued since the server was made, as this replica knows it.",
-        |listed| Some(listed.replica.committed),
+        |listed| Some(listed.replica.issued),
     ),
     (
         "cmsl_leader_changes_total",
@@ -280,7 +280,7 @@ mod tests {
             replica: ReplicaStatus {
                 server: ServerId(server),
                 leads,
-                committed: 41,
+                issued: 41,
                 hears: vec![HostId(0), HostId(1)],
                 ..ReplicaStatus::default()
             },

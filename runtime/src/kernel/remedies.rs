@@ -77,7 +77,7 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, String> {
         else {
             break;
         };
-        let has_gone_on = latest.committed > view.committed || request.id.is_read();
+        let has_gone_on = latest.issued > view.issued || request.id.is_read();
         if has_gone_on && methods(latest).all(|other| other.request != request.id) {
             return Ok(format!(
                 "{} of {title} is abandoned, unless it has just ended by itself. What it did in other servers \

@@ -190,7 +190,7 @@ fn reports(view: &ServerView) -> Vec<&Unreadable> {
             .iter()
             .copied()
             .max_by_key(|it| match &it.unreadable {
-                None => (it.committed, 2),
+                None => (it.issued, 2),
                 Some(report) => (report.stored, u8::from(!report.surplus.is_empty())),
             });
         replicas = Vec::from_iter(best);

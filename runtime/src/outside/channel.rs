@@ -11,7 +11,7 @@ struct State<T> {
     values: VecDeque<T>,
     limit: usize,
     senders: usize,
-    is_reachable: bool,
+    has_receiver: bool,
     /// Those who wait until something changes.
     waiting: Vec<Arc<dyn Parker>>,
 }
@@ -54,7 +54,7 @@ pub(super) fn channel<T>(limit: usize) -> (Sender<T>, Receiver<T>) {
         values: VecDeque::new(),
         limit: limit.max(1),
         senders: 1,
-        is_reachable: true,
+        has_receiver: true,
         waiting: Vec::new(),
     })));
     (Sender(Arc::clone(&queue)), Receiver(queue))
@@ -71,7 +71,7 @@ impl<T> Sender<T> {
     pub fn send(&self, value: T) -> Result<(), SendError<T>> {
         loop {
             let mut state = self.0.state();
-            if !state.is_reachable {
+            if !state.has_receiver {
                 return Err(SendError(value));
             }
             if state.values.len() < state.limit {
@@ -149,7 +149,7 @@ impl<T> Receiver<T> {
 impl<T> Drop for Receiver<T> {
     fn drop(&mut self) {
         let mut state = self.0.state();
-        state.is_reachable = false;
+        state.has_receiver = false;
         state.values.clear();
         Queue::tell(state);
     }

@@ -210,7 +210,7 @@ impl Simulation {
             lasted: now.since(BEGIN),
             events: self.events,
             trace: self.trace,
-            injected: self.injected.clone(),
+            struck: self.injected.clone(),
         }
     }
 

@@ -36,7 +36,7 @@ impl ClusterStatus {
             ",\"version\":{},\"unheard_by\":{},\"writes\":{},\"carriers\":{carriers},\"disk\":{},\
              \"clock_difference_seconds\":{}}}",
             or_null(answer.map(|answer| quoted(&answer.version))),
-            self.names_json(answer.map_or(&[], |answer| &answer.unreachable_from)),
+            self.names_json(answer.map_or(&[], |answer| &answer.unheard_by)),
             or_null(answer.map(|answer| writes_json(&answer.writes))),
             or_null(answer.and_then(|answer| answer.disk).map(disk_json)),
             or_null(answer.map(|answer| format!("{:.3}", answer.clock_difference as f64 / 1e9))),
@@ -56,11 +56,11 @@ impl ClusterStatus {
             server.effective_tolerance,
             about.durable,
             or_null(server.leader.map(|id| quoted(self.host_name(id)))),
-            server.committed,
+            server.issued,
             server.leader_changes,
         );
         let replicas = list(&server.replicas, |(host, replica)| {
-            self.replica_json(*host, replica, server.committed)
+            self.replica_json(*host, replica, server.issued)
         });
         let _ = write!(
             json,
@@ -82,7 +82,7 @@ impl ClusterStatus {
         json
     }
 
-    fn replica_json(&self, host: HostId, replica: &ReplicaStatus, committed: u64) -> String {
+    fn replica_json(&self, host: HostId, replica: &ReplicaStatus, issued: u64) -> String {
         format!(
             "{{\"host\":{},\"leads\":{},\"votes\":{},\"outdated\":{},\"ballot\":{},\"issued\":{},\
              \"leader_changes\":{},\"state_hash\":{},\"behind\":{},\"hears\":{},\"waiting\":{},\
@@ -92,10 +92,10 @@ impl ClusterStatus {
             replica.votes,
             replica.outdated,
             replica.ballot,
-            replica.committed,
+            replica.issued,
             replica.leader_changes,
             or_null(replica.state_hash.map(|hash| quoted(&hex(&hash)))),
-            committed.saturating_sub(replica.committed),
+            issued.saturating_sub(replica.issued),
             self.names_json(&replica.hears),
             replica.waiting,
             or_null(replica.running.as_ref().map(running_json)),

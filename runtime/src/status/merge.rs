@@ -44,7 +44,7 @@ impl ClusterStatus {
                 writes: report.writes,
                 clock_difference: report.clock_difference,
                 disk: report.disk,
-                unreachable_from: unreachable_from(*id, &reports),
+                unheard_by: unheard_by(*id, &reports),
                 carriers: report.carriers.clone(),
             };
             (*id, view)
@@ -105,7 +105,7 @@ fn placed<'a>(known: &[HostInfo], reports: &'a [HostStatus]) -> (Vec<HostInfo>, 
 }
 
 /// Who takes part and does not hear that host.
-fn unreachable_from(id: HostId, reports: &Placed<'_>) -> Vec<HostId> {
+fn unheard_by(id: HostId, reports: &Placed<'_>) -> Vec<HostId> {
     let others = reports.iter();
     let others = others.filter(|(other, report)| *other != id && report.absence.is_none());
     let deaf = others.filter(|(_, report)| {
@@ -121,7 +121,7 @@ fn directory_progress(report: &HostStatus) -> (u64, bool) {
         .replicas
         .iter()
         .find(|r| r.server == ServerId::DIRECTORY)
-        .map_or((0, false), |r| (r.committed, r.leads && r.has_quorum))
+        .map_or((0, false), |r| (r.issued, r.leads && r.has_quorum))
 }
 
 fn view(about: &ServerStatus, reports: &Placed<'_>) -> ServerView {
@@ -163,7 +163,7 @@ fn view(about: &ServerStatus, reports: &Placed<'_>) -> ServerView {
     ServerView {
         about: about.clone(),
         leader: leading.map(|(host, _)| *host),
-        committed: most(|replica| replica.committed),
+        issued: most(|replica| replica.issued),
         availability,
         effective_tolerance: u32::try_from(spare).unwrap_or(u32::MAX),
         missing,

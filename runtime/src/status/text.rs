@@ -82,12 +82,8 @@ fn up(status: &ClusterStatus, answer: &HostView) -> String {
         let millis = answer.writes.usual.as_secs_f64() * 1000.0;
         let _ = write!(text, ", writes take {millis:.1} ms");
     }
-    if !answer.unreachable_from.is_empty() {
-        let _ = write!(
-            text,
-            ", not heard by {}",
-            status.names(&answer.unreachable_from)
-        );
+    if !answer.unheard_by.is_empty() {
+        let _ = write!(text, ", not heard by {}", status.names(&answer.unheard_by));
     }
     for carrier in Carrier::ALL {
         let served = answer.carriers.iter().filter(|(_, by)| *by == carrier);
@@ -159,7 +155,7 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
         "  {} ({}): issued {}, {}{durable}, {protocol}",
         view.title(),
         about.server,
-        view.committed,
+        view.issued,
         availability(status, view),
     );
     let mut replicas = view.replicas.iter().map(|(_, replica)| replica);
@@ -195,7 +191,7 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
         let _ = writeln!(
             text,
             "    {name:width$}  {role:7}  issued {}  {round} {}  state {}{}",
-            replica.committed,
+            replica.issued,
             replica.ballot,
             hash.get(..HASH_SHOWN).unwrap_or(&hash),
             work(view, replica),
@@ -236,7 +232,7 @@ fn role(view: &ServerView, host: HostId, replica: &ReplicaStatus) -> &'static st
 /// What a replica has to do, if that is worth a word.
 fn work(view: &ServerView, replica: &ReplicaStatus) -> String {
     let mut text = String::new();
-    let behind = view.committed.saturating_sub(replica.committed);
+    let behind = view.issued.saturating_sub(replica.issued);
     let is_spare = view.about.protocol == Replication::Logical && !view.is_member(replica);
     if behind > 0 && !is_spare {
         let _ = write!(text, "  {behind} behind");
@@ -319,7 +315,7 @@ mod tests {
                 outdated: false,
                 unreadable: None,
                 ballot: 7,
-                committed: 40 + u64::from(me.0),
+                issued: 40 + u64::from(me.0),
                 leader_changes: 2,
                 syncs: 9,
                 state_hash: Some([0xab; 32]),

@@ -93,7 +93,7 @@ impl Wire for ReplicaStatus {
         to.bool(self.votes);
         to.bool(self.outdated);
         to.u64(self.ballot);
-        to.u64(self.committed);
+        to.u64(self.issued);
         to.u64(self.leader_changes);
         to.u64(self.syncs);
         to.option(self.state_hash.as_ref(), |to, hash| to.raw(hash));
@@ -112,7 +112,7 @@ impl Wire for ReplicaStatus {
             votes: from.bool()?,
             outdated: from.bool()?,
             ballot: from.u64()?,
-            committed: from.u64()?,
+            issued: from.u64()?,
             leader_changes: from.u64()?,
             syncs: from.u64()?,
             state_hash: from.option(Reader::array)?,

@@ -53,7 +53,7 @@ pub(super) fn status() -> HostStatus {
                 stored: 10,
             }),
             ballot: 4,
-            committed: 5,
+            issued: 5,
             leader_changes: 6,
             syncs: 7,
             state_hash: Some([8; 32]),

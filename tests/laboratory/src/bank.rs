@@ -251,7 +251,7 @@ impl Service for Bank {
         }
     }
 
-    fn settle(&mut self) {
+    fn discard_undo(&mut self) {
         for change in self.records.pop_front().unwrap_or_default() {
             if let Some(balance) = self.settled.get_mut(change.account) {
                 *balance = change.after;
@@ -296,14 +296,14 @@ mod tests {
         let mut bank = Bank::default();
         let environment = Environment::isolated(0, 7);
         bank.execute(&Call::Deposit(0, 5).to_bytes(), &environment);
-        bank.settle();
+        bank.discard_undo();
         let settled = bank.hash();
         let ahead = bank.execute(&Call::Lottery(0).to_bytes(), &environment);
         assert_eq!(bank.hash(), settled);
         bank.undo();
         assert_eq!(bank.balance(0), 5);
         bank.apply(&ahead.delta).unwrap();
-        bank.settle();
+        bank.discard_undo();
         assert_eq!(bank.balance(0), 12);
         assert_ne!(bank.hash(), settled);
     }

@@ -167,7 +167,7 @@ impl Service for Echo {
 
     fn undo(&mut self) {}
 
-    fn settle(&mut self) {}
+    fn discard_undo(&mut self) {}
 
     fn snapshot(&self) -> Vec<u8> {
         Vec::new()

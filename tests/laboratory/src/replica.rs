@@ -247,7 +247,7 @@ impl<S: Service + Default, P> Replica<S, P> {
                 Ok(())
             }
             Operation::DiscardUndo => {
-                service.settle();
+                service.discard_undo();
                 Ok(())
             }
         };

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use cmsl_runtime::identity::{HostId, Standing};
+use cmsl_runtime::identity::{HostId, JoinState};
 use cmsl_runtime::kernel::bootstrap::Bootstrap;
 use cmsl_runtime::protocol::executive::Random;
 
@@ -13,12 +13,12 @@ const HEALTHY: u64 = 400;
 
 struct Host {
     /// What its data folder says.
-    disk: Standing,
+    disk: JoinState,
     /// The clusters that it was a member of with a folder that it lost.
     forgotten: BTreeSet<u128>,
     running: Option<Bootstrap>,
     /// What is on its way to the disk.
-    storing: Option<Standing>,
+    storing: Option<JoinState>,
 }
 
 struct World {
@@ -26,7 +26,7 @@ struct World {
     /// Pairs that do not hear each other.
     cut: BTreeSet<(usize, usize)>,
     /// Heartbeats under way.
-    wires: Vec<(usize, usize, Standing)>,
+    wires: Vec<(usize, usize, JoinState)>,
     random: Random,
     /// How many members lost their data.
     lost: u32,
@@ -39,7 +39,7 @@ impl World {
         let mut random = Random::new(seed);
         let count = 1 + random.below(5) as usize;
         let host = |_| Host {
-            disk: Standing::New,
+            disk: JoinState::New,
             forgotten: BTreeSet::new(),
             running: None,
             storing: None,
@@ -66,16 +66,16 @@ impl World {
             2 => {
                 self.crash(one);
                 // More than a minority may lose its data only before there is any.
-                let is_member = matches!(self.hosts[one].disk, Standing::Member(_));
+                let is_member = matches!(self.hosts[one].disk, JoinState::Member(_));
                 let may = (self.hosts.len() as u32 - 1) / 2;
                 if !is_member || self.lost < may {
                     self.lost += u32::from(is_member);
-                    self.is_damaged |= self.hosts[one].disk != Standing::New;
+                    self.is_damaged |= self.hosts[one].disk != JoinState::New;
                     let host = &mut self.hosts[one];
-                    if let Standing::Member(cluster) = host.disk {
+                    if let JoinState::Member(cluster) = host.disk {
                         host.forgotten.insert(cluster);
                     }
-                    host.disk = Standing::New;
+                    host.disk = JoinState::New;
                 }
             }
             3 => {
@@ -95,10 +95,10 @@ impl World {
         let host = &mut self.hosts[at];
         host.running = None;
         // What was being written is there or not.
-        if let Some(standing) = host.storing.take()
+        if let Some(join_state) = host.storing.take()
             && self.random.one_in(2)
         {
-            host.disk = standing;
+            host.disk = join_state;
         }
         for other in &mut self.hosts {
             if let Some(running) = &mut other.running {
@@ -117,9 +117,9 @@ impl World {
         };
         match self.random.below(4) {
             0 => {
-                let standing = running.standing();
+                let join_state = running.join_state();
                 let others = (0..count).filter(|to| *to != at);
-                self.wires.extend(others.map(|to| (at, to, standing)));
+                self.wires.extend(others.map(|to| (at, to, join_state)));
             }
             1 if host.storing.is_some() => {
                 host.disk = host.storing.take().unwrap();
@@ -128,16 +128,16 @@ impl World {
             _ => {
                 let place = self.wires.iter().position(|(_, to, _)| *to == at);
                 let arrived = place.map(|place| self.wires.remove(place));
-                if let Some((from, to, standing)) = arrived
+                if let Some((from, to, join_state)) = arrived
                     && !self.cut.contains(&(from.min(to), from.max(to)))
                 {
-                    running.heard(HostId(from as u16), standing);
+                    running.heard(HostId(from as u16), join_state);
                 }
             }
         }
         let random = &mut self.random;
-        if let Some(standing) = running.store(|| u128::from(random.bits())) {
-            assert!(host.storing.replace(standing).is_none());
+        if let Some(join_state) = running.store(|| u128::from(random.bits())) {
+            assert!(host.storing.replace(join_state).is_none());
         }
     }
 
@@ -155,8 +155,8 @@ impl World {
 
 fn cluster(host: &Host) -> Option<u128> {
     match host.disk {
-        Standing::Member(cluster) => Some(cluster),
-        Standing::New | Standing::Bootstrap(_) => None,
+        JoinState::Member(cluster) => Some(cluster),
+        JoinState::New | JoinState::Bootstrap(_) => None,
     }
 }
 

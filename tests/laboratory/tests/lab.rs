@@ -335,7 +335,7 @@ impl Service for Warehouses {
         self.goods = self.undo.pop_back().unwrap();
     }
 
-    fn settle(&mut self) {
+    fn discard_undo(&mut self) {
         self.undo.pop_front().unwrap();
     }
 

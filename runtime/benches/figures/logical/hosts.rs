@@ -55,9 +55,10 @@ impl Hosts {
         let kernels = kernels.collect::<Result<_, _>>()?;
         wait("the hosts do not hear each other", || {
             let status = ask(&addresses).ok()?;
-            let heard = status.answered.iter().filter(|(id, host)| {
-                host.unreachable_from.is_empty() && status.lacks(*id).is_none()
-            });
+            let heard = status
+                .answered
+                .iter()
+                .filter(|(id, host)| host.unheard_by.is_empty() && status.lacks(*id).is_none());
             (heard.count() == addresses.len()).then_some(())
         })?;
         Ok(Self {

@@ -56,7 +56,7 @@ impl HostStatus {
     pub(in crate::kernel) fn set_hash(&mut self, hashed: &Hashed) {
         let same = |replica: &&mut ReplicaStatus| replica.server == hashed.server;
         if let Some(replica) = self.replicas.iter_mut().find(same)
-            && replica.committed == hashed.committed
+            && replica.issued == hashed.committed
         {
             replica.state_hash = Some(hashed.digest.hash);
         }

@@ -81,7 +81,7 @@ impl Replica {
             outdated: self.versions.is_outdated() || status.needs_other_build,
             unreadable: self.unreadable(),
             ballot: status.round,
-            committed: self.committed,
+            issued: self.committed,
             leader_changes: status.leader_changes,
             syncs: self.syncs,
             state_hash: self.known_hash(),

@@ -254,7 +254,7 @@ impl Replica {
                 now: now.nanos(),
                 timing,
                 program: self.entry.group.is_none().then_some(cx.program),
-                seed: cx.seeds.recorded_value(),
+                seed: cx.seeds.generate(),
                 host: cx.me,
                 server: self.entry.id,
                 connector: self.may_block.then(|| self.connector.clone()),

@@ -12,7 +12,7 @@ impl Simulation {
         let statuses = self.statuses();
         for status in &statuses {
             for replica in &status.replicas {
-                let (server, committed) = (replica.server, replica.committed);
+                let (server, committed) = (replica.server, replica.issued);
                 let other = last.entry(server).or_insert((status.me, committed));
                 if in_the_end && other.1 != committed {
                     return Err(format!(

@@ -50,7 +50,7 @@ impl Simulation {
     pub(super) fn look(&mut self) {
         let statuses = self.statuses();
         let replicas = statuses.iter().flat_map(|status| &status.replicas);
-        let committed = replicas.map(|replica| replica.committed).sum();
+        let committed = replicas.map(|replica| replica.issued).sum();
         let now = self.shared.inner().now;
         if committed != self.progress.committed {
             self.progress = Progress {

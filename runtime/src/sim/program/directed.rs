@@ -172,7 +172,7 @@ impl Simulation {
         let lasts = |number: &usize| {
             let injected = self.injected.get(*number);
             injected.is_some_and(|injected| {
-                BEGIN + injected.until >= UNTIL_MENDED && is_such(injected.injection.fault)
+                BEGIN + injected.until >= UNTIL_MENDED && is_such(injected.strike.fault)
             })
         };
         self.failing.iter().copied().filter(lasts).collect()
@@ -183,7 +183,7 @@ impl Simulation {
         let until: Duration = self.shared.inner().now.since(BEGIN);
         if let Some(injected) = self.injected.get_mut(number) {
             injected.until = until;
-            injected.injection.fault.lasts = until.saturating_sub(injected.injection.since);
+            injected.strike.fault.lasts = until.saturating_sub(injected.strike.since);
         }
     }
 

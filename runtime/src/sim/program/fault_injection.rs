@@ -19,7 +19,7 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug)]
 pub struct InjectedFault {
     /// What, and when.
-    pub injection: ScheduledFault,
+    pub strike: ScheduledFault,
     /// Until when, since the beginning of the run.
     pub until: Duration,
     /// How often it met something: a cut that no message met was none.
@@ -161,7 +161,7 @@ impl Simulation {
             .failing
             .iter()
             .filter_map(|number| self.injected.get(*number));
-        injected.map(|injected| injected.injection.fault)
+        injected.map(|injected| injected.strike.fault)
     }
 
     pub(super) fn fail(&mut self, injection: ScheduledFault) {
@@ -175,7 +175,7 @@ impl Simulation {
         }
         self.failing.push(number);
         self.injected.push(InjectedFault {
-            injection,
+            strike: injection,
             until: over.since(BEGIN),
             times: 0,
         });
@@ -223,7 +223,7 @@ impl Simulation {
             let Some(host) = self
                 .injected
                 .get(number)
-                .map(|injected| injected.injection.fault.host)
+                .map(|injected| injected.strike.fault.host)
             else {
                 continue;
             };
@@ -311,7 +311,10 @@ impl Simulation {
     pub(super) fn mend(&mut self, number: usize) {
         self.count_effects();
         self.failing.retain(|failing| *failing != number);
-        let Some(InjectedFault { injection, .. }) = self.injected.get(number).copied() else {
+        let Some(InjectedFault {
+            strike: injection, ..
+        }) = self.injected.get(number).copied()
+        else {
             return;
         };
         let fault = injection.fault;
@@ -346,7 +349,9 @@ impl Simulation {
 pub fn effects(injected: &[InjectedFault]) -> BTreeMap<&'static str, (usize, usize)> {
     let mut counts = BTreeMap::<_, (usize, usize)>::new();
     for InjectedFault {
-        injection, times, ..
+        strike: injection,
+        times,
+        ..
     } in injected
     {
         let (all, effective) = counts.entry(injection.fault.kind.name()).or_default();

@@ -103,7 +103,7 @@ impl Scene<'_> {
         }
         moments.extend(self.record.marks.iter().map(|mark| mark.at));
         for injected in self.injected {
-            moments.extend([BEGIN + injected.injection.since, BEGIN + injected.until]);
+            moments.extend([BEGIN + injected.strike.since, BEGIN + injected.until]);
         }
         moments
     }
@@ -117,7 +117,7 @@ impl Scene<'_> {
             .injected
             .iter()
             .filter(|injected| BEGIN + injected.until < from)
-            .map(|injected| &injected.injection)
+            .map(|injected| &injected.strike)
             .collect();
         let skipped = before.len().saturating_sub(TOLD_MAX);
         if skipped > 0 {
@@ -185,7 +185,9 @@ impl Scene<'_> {
     fn bands(&self, from: Time, place: &Placed, svg: &mut Svg) {
         for injected in self.injected {
             let InjectedFault {
-                injection, times, ..
+                strike: injection,
+                times,
+                ..
             } = injected;
             let (begin, until) = (BEGIN + injection.since, BEGIN + injected.until);
             if until < from || begin > self.end {

@@ -181,9 +181,9 @@ impl Record {
         {
             let server = replica.server;
             self.names.learn(server, class);
-            let now = (replica.leads, replica.ballot, replica.committed);
+            let now = (replica.leads, replica.ballot, replica.issued);
             let before = self.seen.insert((host, server), now);
-            let (led, ballot, committed) = before.unwrap_or((false, 0, replica.committed));
+            let (led, ballot, committed) = before.unwrap_or((false, 0, replica.issued));
             if *protocol == Replication::Logical {
                 if replica.leads && (!led || ballot != replica.ballot) {
                     self.mark(host, at, Happened::Joins(server, replica.ballot));
@@ -194,16 +194,16 @@ impl Record {
                 self.mark(host, at, Happened::Follows(server, replica.ballot));
             }
             let first = self.committed.entry(server).or_default();
-            while *first < replica.committed {
+            while *first < replica.issued {
                 *first += 1;
                 self.count += 1;
                 self.newly.push((server, *first));
             }
-            if replica.committed > committed {
+            if replica.issued > committed {
                 self.mark(
                     host,
                     at,
-                    Happened::Committed(server, committed + 1, replica.committed),
+                    Happened::Committed(server, committed + 1, replica.issued),
                 );
             }
         }
@@ -283,7 +283,7 @@ mod tests {
                 leads,
                 votes: true,
                 ballot,
-                committed,
+                issued: committed,
                 ..ReplicaStatus::default()
             },
         };

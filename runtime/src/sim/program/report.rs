@@ -10,7 +10,7 @@ pub struct Report {
     /// How main ended; none if it did not.
     pub status: Option<i32>,
     /// What failed, when, and how often it met something.
-    pub injected: Vec<InjectedFault>,
+    pub struck: Vec<InjectedFault>,
     /// What should not have been.
     pub found: Option<String>,
     /// How the program stopped, where it may.
@@ -27,7 +27,7 @@ pub struct Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let faults = self.injected.len();
+        let faults = self.struck.len();
         writeln!(
             f,
             "-- {:.6} s simulated, {faults} faults, {} events, trace {:016x}",
@@ -40,7 +40,7 @@ impl fmt::Display for Report {
                 true => format!("{name} {all}"),
                 false => format!("{name} {effective} of {all}"),
             };
-            let kinds: Vec<String> = effects(&self.injected).into_iter().map(of_a_kind).collect();
+            let kinds: Vec<String> = effects(&self.struck).into_iter().map(of_a_kind).collect();
             writeln!(f, "-- faults that met something: {}", kinds.join(", "))?;
         }
         if let Some(how) = &self.stopped {

@@ -162,7 +162,7 @@ impl Inner {
                 self.tell(to);
             }
             ForSocket::Break { to } => self.break_end(to),
-            ForSocket::Simulation { end } => self.deliver_next(end),
+            ForSocket::Simulation { end } => self.replay_next(end),
         }
     }
 
@@ -230,7 +230,7 @@ impl Inner {
     }
 
     /// The next piece of a recording is heard, if what was heard is read.
-    fn deliver_next(&mut self, number: u64) {
+    fn replay_next(&mut self, number: u64) {
         let piece = usize::try_from(1 + self.random.below(PIECE_BYTES_MAX)).unwrap_or(1);
         let pause = self.random.between(BETWEEN_PIECES.0, BETWEEN_PIECES.1);
         let now = self.now;

@@ -115,7 +115,7 @@ impl Simulation {
                 "  host{}  {role} {}  issued {}  {first}",
                 host.0 + 1,
                 replica.ballot,
-                replica.committed
+                replica.issued
             ));
             lines.extend(state.map(|line| format!("      {line}")));
         }

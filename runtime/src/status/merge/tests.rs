@@ -75,7 +75,7 @@ fn a_host_that_answers_and_is_not_heard_is_no_help() {
     ];
     assert_eq!(seen(&all), (Availability::Available, 0, vec![HostId(2)]));
     let status = ClusterStatus::merge(&all);
-    let unheard = &status.answer(HostId(2)).unwrap().unreachable_from;
+    let unheard = &status.answer(HostId(2)).unwrap().unheard_by;
     assert_eq!(*unheard, [HostId(0), HostId(1)]);
 }
 

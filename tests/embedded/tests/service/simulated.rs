@@ -40,7 +40,7 @@ async fn a_leader_that_is_cut_off_is_replaced_and_catches_up() {
     ));
     cluster.heal();
     assert_eq!(account.add(1).await, Ok(3));
-    assert_eq!(cluster.finish().injected.len(), 2);
+    assert_eq!(cluster.finish().struck.len(), 2);
 }
 
 #[tokio::test]

@@ -400,7 +400,7 @@ impl Service for Trail {
         self.state.truncate(left);
     }
 
-    fn settle(&mut self) {
+    fn discard_undo(&mut self) {
         self.settled += DELTA_BYTES;
     }
 
