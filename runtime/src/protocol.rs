@@ -215,7 +215,7 @@ pub enum Input<'a> {
     /// An [`Output::TakeSnapshot`] was performed.
     SnapshotTaken {
         /// Its number.
-        number: LogIndex,
+        log_index: LogIndex,
         /// The service's state after that command.
         state: Part,
     },
@@ -341,7 +341,7 @@ pub enum Output {
         /// That replica.
         replica_id: ReplicaId,
         /// A command after which they differ.
-        number: LogIndex,
+        log_index: LogIndex,
         /// The calls since they were last seen to agree.
         calls: Vec<Bytes>,
     },
@@ -361,7 +361,7 @@ pub enum Output {
         /// at all.
         write_sequence: Option<WriteSequence>,
         /// Number of the last command in it, for a file name or a listing.
-        number: LogIndex,
+        log_index: LogIndex,
         /// Everything: service state, request table, ballots, votes and what was issued since. In
         /// parts that follow one another.
         snapshot: Vec<Part>,
@@ -403,7 +403,7 @@ pub enum Output {
     /// Apply a delta that some leader's execution yielded.
     Apply {
         /// Number of the command it belongs to.
-        number: LogIndex,
+        log_index: LogIndex,
         /// The delta; may be empty, and then still pushes an (empty) undo record.
         delta: Bytes,
     },
@@ -415,12 +415,12 @@ pub enum Output {
     /// these outputs counts 1, 2, 3, … at every replica.
     Committed {
         /// Its number.
-        number: LogIndex,
+        log_index: LogIndex,
     },
     /// Replace the service's state. No undo record is on it at this moment.
     Install {
         /// Number of the last command in it.
-        number: LogIndex,
+        log_index: LogIndex,
         /// The state, as a [`Input::SnapshotTaken`] gave it somewhere.
         state: Part,
     },
@@ -428,7 +428,7 @@ pub enum Output {
     /// then [`Input::SnapshotTaken`].
     TakeSnapshot {
         /// Number of the last command in it.
-        number: LogIndex,
+        log_index: LogIndex,
     },
     /// Answer a client: the request is issued. Drop it if nobody at this host waits for it.
     Reply {

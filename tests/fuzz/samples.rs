@@ -71,7 +71,7 @@ fn ballot(round: u64) -> Ballot {
 fn id(number: u64) -> CommandId {
     CommandId {
         ballot: ballot(300),
-        number: LogIndex(number),
+        log_index: LogIndex(number),
     }
 }
 
@@ -123,7 +123,7 @@ fn heartbeat() -> Message {
         hears: 0b101,
         leader_age: Some(Duration::from_millis(7)),
         frontier: Frontier {
-            number: LogIndex(4),
+            log_index: LogIndex(4),
             id: id(4),
         },
         voted: LogIndex(5),
@@ -141,7 +141,7 @@ fn heartbeat() -> Message {
 fn messages() -> Vec<Message> {
     let ballot = ballot(301);
     let frontier = Frontier {
-        number: LogIndex(4),
+        log_index: LogIndex(4),
         id: id(4),
     };
     vec![
@@ -181,17 +181,17 @@ fn messages() -> Vec<Message> {
         }),
         Message::Answered(Answered {
             ballot,
-            number: LogIndex(5),
+            log_index: LogIndex(5),
         }),
         Message::CatchUp { first: LogIndex(2) },
         Message::Snapshot {
-            number: LogIndex(4),
+            log_index: LogIndex(4),
             offset: 0,
             total: 5,
             piece: Bytes::from(&b"piece"[..]),
         },
         Message::MoreSnapshot {
-            number: LogIndex(4),
+            log_index: LogIndex(4),
             offset: 128,
             sum: 7,
         },

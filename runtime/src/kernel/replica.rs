@@ -281,7 +281,10 @@ impl Replica {
         while let Some(event) = inner.pop_front() {
             let input = match event {
                 Inner::Executed(ticket, execution) => Input::Executed { ticket, execution },
-                Inner::SnapshotTaken(number, state) => Input::SnapshotTaken { number, state },
+                Inner::SnapshotTaken(number, state) => Input::SnapshotTaken {
+                    log_index: number,
+                    state,
+                },
                 Inner::SnapshotSkipped => Input::SnapshotSkipped,
                 Inner::WantSnapshot => Input::WantSnapshot,
                 Inner::Durable(write_sequence) => Input::Durable { write_sequence },

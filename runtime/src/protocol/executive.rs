@@ -175,13 +175,13 @@ impl Executive {
     /// The last number that it knows issued.
     #[must_use]
     pub fn last_committed(&self) -> LogIndex {
-        self.log.last().number
+        self.log.last().log_index
     }
 
     /// The command issued under a number, if it knows it and has not compacted it.
     #[must_use]
-    pub fn committed(&self, number: LogIndex) -> Option<&Arc<Command>> {
-        self.log.command(number)
+    pub fn committed(&self, log_index: LogIndex) -> Option<&Arc<Command>> {
+        self.log.command(log_index)
     }
 
     /// The configuration that governs the next number.
@@ -268,7 +268,7 @@ impl Executive {
                 frontier,
             } => self.handle_begin_ballot(from, ballot, command, frontier, out),
             Message::Voted { ballot, id } => {
-                self.election.note_answer(from, ballot, id.number);
+                self.election.note_answer(from, ballot, id.log_index);
                 self.handle_voted(from, ballot, id, out);
             }
             Message::Success { frontier } => self.handle_success(from, frontier, out),
@@ -280,17 +280,17 @@ impl Executive {
             Message::Heartbeat(heartbeat) => self.handle_heartbeat(from, &heartbeat, out),
             Message::CatchUp { first } => self.handle_catch_up(from, first, out),
             Message::Snapshot {
-                number,
+                log_index,
                 offset,
                 total,
                 piece,
-            } => self.handle_snapshot(from, number, offset, total, &piece, out),
+            } => self.handle_snapshot(from, log_index, offset, total, &piece, out),
             Message::MoreSnapshot {
-                number,
+                log_index,
                 offset,
                 sum,
             } => {
-                self.send_snapshot(from, (number, offset, sum), out);
+                self.send_snapshot(from, (log_index, offset, sum), out);
             }
             Message::StaleRecovery => self.handle_state_request(from),
             Message::PeerState(peer_state) => self.handle_peer_state(from, peer_state, out),
@@ -303,7 +303,9 @@ impl Executive {
             match held {
                 Held::Send { to, message } => out.push(Output::Send { to, message }),
                 Held::Begin(ballot) => self.begin_is_durable(ballot, out),
-                Held::OwnVote { ballot, number } => self.own_vote_is_durable(ballot, number, out),
+                Held::OwnVote { ballot, log_index } => {
+                    self.own_vote_is_durable(ballot, log_index, out)
+                }
                 Held::Remembers => self.remembers(out),
             }
         }
@@ -350,7 +352,7 @@ impl Executive {
             self.prev_vote
                 .keys()
                 .next()
-                .is_none_or(|number| *number > self.log.last().number),
+                .is_none_or(|log_index| *log_index > self.log.last().log_index),
             "votes are kept for unissued numbers only",
         );
         self.check(
@@ -422,12 +424,12 @@ impl Protocol for Executive {
                 self.handle_journal(ticket, step, out);
             }
             Input::Durable { write_sequence } => self.stable.durable(write_sequence, self.now),
-            Input::SnapshotTaken { number, state } => {
-                self.handle_snapshot_taken(number, state, out)
+            Input::SnapshotTaken { log_index, state } => {
+                self.handle_snapshot_taken(log_index, state, out)
             }
             Input::SnapshotSkipped => self.handle_snapshot_skipped(out),
             Input::WantSnapshot => self.handle_want_snapshot(out),
-            Input::TrimHistory => self.log.trim(self.snapshots.offered.number(), 0),
+            Input::TrimHistory => self.log.trim(self.snapshots.offered.log_index(), 0),
             Input::Tick => self.handle_tick(out),
             Input::Reachable { replica_ids } => self.handle_reachable(&replica_ids),
             Input::MayLead(may_lead) => self.may_lead = may_lead,
@@ -469,9 +471,9 @@ impl Protocol for Executive {
             },
             leader: self.leader_hint(),
             round: self.next_ballot.round,
-            committed: self.log.last().number,
-            voted: (self.prev_vote.keys().copied()).fold(self.log.last().number, LogIndex::max),
-            behind: self.catch_up.behind(self.log.last().number),
+            committed: self.log.last().log_index,
+            voted: (self.prev_vote.keys().copied()).fold(self.log.last().log_index, LogIndex::max),
+            behind: self.catch_up.behind(self.log.last().log_index),
             leader_changes: self.election.leader_changes(),
             stood_for: matches!(self.role, RoleState::Leading(_))
                 .then_some(self.election.stood_for)

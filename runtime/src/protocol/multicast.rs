@@ -334,12 +334,13 @@ impl Protocol for Logical {
             }
             Input::Journal { ticket, step } => self.vote.recorded_value(ticket, step, out),
             Input::Durable { write_sequence } => self.stable.durable(write_sequence, self.now),
-            Input::SnapshotTaken { number, state } => {
-                self.handle_snapshot_taken(number, state, out)
-            }
+            Input::SnapshotTaken {
+                log_index: number,
+                state,
+            } => self.handle_snapshot_taken(number, state, out),
             Input::SnapshotSkipped => self.vote.taking = None,
             Input::WantSnapshot => self.vote.wants_snapshot |= self.vote.taking.is_none(),
-            Input::TrimHistory => self.store.compact(self.offered.number(), 0),
+            Input::TrimHistory => self.store.compact(self.offered.log_index(), 0),
             Input::Tick => {
                 self.wake = Time::NEVER;
                 self.repeat(out);
@@ -401,7 +402,7 @@ impl Protocol for Logical {
             round: active.number,
             committed: self.store.length(),
             voted: self.store.length(),
-            behind: furthest.map_or(0, |number| number.0.saturating_sub(self.vote.number().0)),
+            behind: furthest.map_or(0, |number| number.0.saturating_sub(self.vote.log_index().0)),
             leader_changes: 0,
             stood_for: None,
             replica_ids: active.replica_ids().collect(),

@@ -19,7 +19,7 @@ const IN_USE: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Piece {
     /// The last command in the snapshot.
-    pub number: LogIndex,
+    pub log_index: LogIndex,
     /// Where the piece begins.
     pub offset: u64,
     /// The size of the whole.
@@ -38,7 +38,7 @@ pub(super) struct Offered {
 
 #[derive(Debug, Clone)]
 struct Snapshot {
-    number: LogIndex,
+    log_index: LogIndex,
     /// What all replicas share of it.
     parts: Vec<Part>,
     /// When a peer that wants more of it asked last.
@@ -51,7 +51,7 @@ impl Offered {
     /// The latest one, as peers get it.
     pub(super) fn latest(&self) -> Option<(LogIndex, Vec<Part>)> {
         let latest = self.latest.as_ref()?;
-        Some((latest.number, latest.parts.clone()))
+        Some((latest.log_index, latest.parts.clone()))
     }
 
     /// Its size.
@@ -60,9 +60,9 @@ impl Offered {
     }
 
     /// The last command in it, or 0 without a snapshot.
-    pub(super) fn number(&self) -> LogIndex {
+    pub(super) fn log_index(&self) -> LogIndex {
         let latest = self.latest.as_ref();
-        latest.map_or(LogIndex(0), |latest| latest.number)
+        latest.map_or(LogIndex(0), |latest| latest.log_index)
     }
 
     /// Size of the service's state in it.
@@ -72,9 +72,9 @@ impl Offered {
     }
 
     /// Keeps what all replicas share of a snapshot: its first two parts.
-    pub(super) fn keep(&mut self, number: LogIndex, parts: &[Part], now: Time) {
+    pub(super) fn keep(&mut self, log_index: LogIndex, parts: &[Part], now: Time) {
         let latest = Snapshot {
-            number,
+            log_index,
             parts: parts.iter().take(2).cloned().collect(),
             asked: None,
             summed: (0, 0),
@@ -87,17 +87,17 @@ impl Offered {
     /// The piece after what somebody has, or else the first one of the latest snapshot.
     pub(super) fn piece(
         &mut self,
-        (number, offset, sum): (LogIndex, u64, u32),
+        (log_index, offset, sum): (LogIndex, u64, u32),
         bytes_max: usize,
         now: Time,
     ) -> Option<Piece> {
-        let is_begun = |one: &&mut Snapshot| one.number == number && offset > 0;
+        let is_begun = |one: &&mut Snapshot| one.log_index == log_index && offset > 0;
         let former = self.former.as_mut().filter(is_begun);
         let kept = former.or(self.latest.as_mut())?;
         let total = kept.len();
         let begin = usize::try_from(offset).unwrap_or(usize::MAX).min(total);
         // Another release may have written the same down in another way.
-        let goes_on = kept.number == number && kept.sum_before(begin) == sum;
+        let goes_on = kept.log_index == log_index && kept.sum_before(begin) == sum;
         let begin = if goes_on { begin } else { 0 };
         let pause = kept.asked.map_or(Duration::ZERO, |asked| now.since(asked));
         let end = begin
@@ -105,7 +105,7 @@ impl Offered {
             .min(total);
         kept.asked = (end < total).then_some(now);
         Some(Piece {
-            number: kept.number,
+            log_index: kept.log_index,
             offset: begin as u64,
             total: total as u64,
             bytes: piece_of(&kept.parts, begin..end).into(),
@@ -155,8 +155,8 @@ mod tests {
             first.bytes.len() as u64,
             checksum_from(0, &first.bytes),
         );
-        let mut number_after = |has| offered.piece(has, 1 << 20, now).unwrap().number;
-        assert_eq!(number_after(has), LogIndex(1));
-        assert_eq!(number_after((LogIndex(1), 0, 0)), LogIndex(2));
+        let mut index_after = |has| offered.piece(has, 1 << 20, now).unwrap().log_index;
+        assert_eq!(index_after(has), LogIndex(1));
+        assert_eq!(index_after((LogIndex(1), 0, 0)), LogIndex(2));
     }
 }

@@ -139,7 +139,7 @@ impl Disk {
             Ok(Record::Voted(vote)) => {
                 self.promise = self.promise.max(Some(vote.ballot));
                 let cast = (vote.ballot, vote.command.id);
-                let kept = self.votes.entry(vote.command.number()).or_insert(cast);
+                let kept = self.votes.entry(vote.command.log_index()).or_insert(cast);
                 if kept.0 < cast.0 {
                     *kept = cast;
                 }

@@ -100,7 +100,7 @@ impl<S: Service + Default> Group<S> {
                     to: usize::from(to.0),
                     message,
                 }),
-                Output::Committed { number } => {
+                Output::Committed { log_index: number } => {
                     let replica_id = self.replicas[index].replica_id.as_ref();
                     let command = replica_id.and_then(|replica_id| replica_id.committed(number));
                     self.committed[index].extend(command.map(|command| Command::clone(command)));

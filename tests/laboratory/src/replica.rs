@@ -202,9 +202,9 @@ impl<S: Service + Default, P> Replica<S, P> {
             Output::Apply { delta, .. } => Operation::Apply(delta),
             Output::Undo => Operation::Undo,
             Output::DiscardUndo => Operation::DiscardUndo,
-            Output::Committed { number } => Operation::Committed(number),
+            Output::Committed { log_index: number } => Operation::Committed(number),
             Output::Install { state, .. } => Operation::Install(state),
-            Output::TakeSnapshot { number } => Operation::TakeSnapshot(number),
+            Output::TakeSnapshot { log_index: number } => Operation::TakeSnapshot(number),
             other => return Some(other),
         };
         self.operations.push_back(operation);
@@ -238,7 +238,10 @@ impl<S: Service + Default, P> Replica<S, P> {
             Operation::Committed(number) => return Some(Done::Settled(number, service.hash())),
             Operation::TakeSnapshot(number) => {
                 let state = service.snapshot().into();
-                return Some(Done::Input(Input::SnapshotTaken { number, state }));
+                return Some(Done::Input(Input::SnapshotTaken {
+                    log_index: number,
+                    state,
+                }));
             }
             Operation::Apply(delta) => service.apply(&delta),
             Operation::Install(state) => service.restore(&state),

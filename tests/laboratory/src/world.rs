@@ -417,11 +417,13 @@ impl World {
                 *left -= 1;
             }
             let committed = match &output {
-                Output::Committed { number } => Some(*number),
+                Output::Committed { log_index: number } => Some(*number),
                 _ => None,
             };
             let installed = match &output {
-                Output::Install { number, .. } => Some(*number),
+                Output::Install {
+                    log_index: number, ..
+                } => Some(*number),
                 _ => None,
             };
             let replica_id = ReplicaId(index as u16);

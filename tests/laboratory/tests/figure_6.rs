@@ -26,7 +26,7 @@ const fn ballot(round: u64) -> Ballot {
 const fn id(round: u64, number: u64) -> CommandId {
     CommandId {
         ballot: ballot(round),
-        number: LogIndex(number),
+        log_index: LogIndex(number),
     }
 }
 
@@ -98,7 +98,7 @@ fn ballot_43_takes_what_plain_paxos_would_not() {
 fn of_several_anchored_votes_the_latest_is_taken() {
     let other = CommandId {
         ballot: ballot(40),
-        number: LogIndex(3),
+        log_index: LogIndex(3),
     };
     assert_eq!(
         chosen(B_PRIME, &[vote(29, C_PRIME), vote(41, other), vote(32, C)]),

@@ -224,7 +224,7 @@ fn show(wired: &Wired) -> String {
                 .map(|vote| {
                     format!(
                         "({}, {}, {})",
-                        vote.command.number(),
+                        vote.command.log_index(),
                         vote.ballot.round,
                         show_command(&vote.command)
                     )
@@ -235,7 +235,7 @@ fn show(wired: &Wired) -> String {
                 ballot.round,
                 d.join(", "),
                 v.join(", "),
-                frontier.number
+                frontier.log_index
             )
         }
         Message::MyNextBallot { ballot, .. } => format!("MyNextBal({})", ballot.round),
@@ -244,17 +244,23 @@ fn show(wired: &Wired) -> String {
         } => {
             format!(
                 "BeginBallot({}, {}, {})",
-                command.number(),
+                command.log_index(),
                 ballot.round,
                 show_command(command)
             )
         }
-        Message::Voted { ballot, id } => format!("Voted({}, {})", id.number, ballot.round),
-        Message::Success { frontier } => format!("Success({})", frontier.number),
+        Message::Voted { ballot, id } => format!("Voted({}, {})", id.log_index, ballot.round),
+        Message::Success { frontier } => format!("Success({})", frontier.log_index),
         Message::Commands { commands, .. } => {
             let all: Vec<String> = commands
                 .iter()
-                .map(|command| format!("Success({}, {})", command.number(), show_command(command)))
+                .map(|command| {
+                    format!(
+                        "Success({}, {})",
+                        command.log_index(),
+                        show_command(command)
+                    )
+                })
                 .collect();
             all.join(", ")
         }

@@ -80,7 +80,7 @@ impl BackgroundTask {
     #[must_use]
     pub fn run(self) -> Done {
         let what = match self.what {
-            What::Write(number, frozen) => Came::Written(number, frozen()),
+            What::Write(log_index, frozen) => Came::Written(log_index, frozen()),
             What::Measure(frozen) => Came::Measured(frozen().len()),
             What::Show(client, state) => Came::Shown(client, state()),
             What::Read(mut reading) => {
@@ -137,9 +137,9 @@ impl Reading {
 /// How many bytes there are to read, and the last command in them; none if it is something else.
 fn reads(work: &Work) -> Option<(usize, Option<LogIndex>)> {
     match work {
-        Work::Install { number, state } => Some((state.len(), Some(*number))),
+        Work::Install { log_index, state } => Some((state.len(), Some(*log_index))),
         Work::Apply(delta) => Some((delta.len(), None)),
-        Work::Committed(number) => Some((0, Some(*number))),
+        Work::Committed(log_index) => Some((0, Some(*log_index))),
         Work::Undo | Work::DiscardUndo => Some((0, None)),
         Work::Execute { .. } | Work::TakeSnapshot(_) => None,
     }
@@ -149,11 +149,11 @@ impl Replica {
     /// Has the state of this moment written down.
     pub(super) fn write_in_background(
         &self,
-        number: LogIndex,
+        log_index: LogIndex,
         service: &dyn Service,
         cx: &mut HostContext<'_>,
     ) {
-        self.run_task(What::Write(number, service.freeze()), cx);
+        self.run_task(What::Write(log_index, service.freeze()), cx);
     }
 
     /// Finds out how large a snapshot of the current state would be.
@@ -190,7 +190,7 @@ impl Replica {
             return;
         }
         let count = next().count();
-        let last = next().filter_map(|(_, number)| number).last();
+        let last = next().filter_map(|(_, log_index)| log_index).last();
         let Some(service) = self.service.take() else {
             return;
         };
@@ -220,9 +220,9 @@ impl Replica {
         }
         let mut inner = VecDeque::new();
         match done.what {
-            Came::Written(number, state) => {
+            Came::Written(log_index, state) => {
                 let former = self.machine.snapshot();
-                let taken = Inner::SnapshotTaken(number, state.into());
+                let taken = Inner::SnapshotTaken(log_index, state.into());
                 self.drain(VecDeque::from([taken]), cx)?;
                 self.has_snapshot = true;
                 cx.effects.push(BackgroundTask::drop(self.entry.id, former));

@@ -49,11 +49,11 @@ impl Replica {
                 }
                 Output::Differs {
                     replica_id,
-                    number,
+                    log_index,
                     calls,
                 } => {
                     let differs =
-                        ForHost::Differs(HostId(replica_id.0), number, self.names_of(&calls));
+                        ForHost::Differs(HostId(replica_id.0), log_index, self.names_of(&calls));
                     cx.for_host.push((server, differs));
                 }
                 Output::ValueRecorded { ticket, step } => self.drawn(ticket, step),
@@ -119,9 +119,9 @@ impl Replica {
             }
             Output::SaveSnapshot {
                 write_sequence,
-                number,
+                log_index,
                 snapshot,
-            } if self.space.is_compacted_by(number) => {
+            } if self.space.is_compacted_by(log_index) => {
                 self.space.end_compaction();
                 cx.effects.push(Effect::Compact {
                     server,
@@ -131,13 +131,13 @@ impl Replica {
             }
             Output::SaveSnapshot {
                 write_sequence,
-                number,
+                log_index,
                 snapshot,
             } => {
                 cx.effects.push(Effect::SaveSnapshot {
                     server,
                     write_sequence,
-                    number,
+                    number: log_index,
                     snapshot,
                 });
             }

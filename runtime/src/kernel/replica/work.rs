@@ -28,7 +28,7 @@ pub(super) enum Work {
     Undo,
     DiscardUndo,
     Committed(LogIndex),
-    Install { number: LogIndex, state: Part },
+    Install { log_index: LogIndex, state: Part },
     TakeSnapshot(LogIndex),
 }
 
@@ -73,9 +73,9 @@ impl Work {
             Output::Apply { delta, .. } => Work::Apply(delta),
             Output::Undo => Work::Undo,
             Output::DiscardUndo => Work::DiscardUndo,
-            Output::Committed { number } => Work::Committed(number),
-            Output::Install { number, state } => Work::Install { number, state },
-            Output::TakeSnapshot { number } => Work::TakeSnapshot(number),
+            Output::Committed { log_index } => Work::Committed(log_index),
+            Output::Install { log_index, state } => Work::Install { log_index, state },
+            Output::TakeSnapshot { log_index } => Work::TakeSnapshot(log_index),
             Output::Send { .. }
             | Output::Multicast { .. }
             | Output::Directory(_)
@@ -141,17 +141,17 @@ impl Replica {
                     service.undo();
                 }
                 Work::DiscardUndo => service.discard_undo(),
-                Work::Committed(number) => {
-                    self.committed = number.0;
+                Work::Committed(log_index) => {
+                    self.committed = log_index.0;
                     self.tell_whether_it_may_lead(inner);
                     self.compare_if_due(service.as_ref(), cx);
                 }
-                Work::Install { number, state } => {
+                Work::Install { log_index, state } => {
                     self.restores(service.restore(&state), cx, inner)?;
-                    self.committed = number.0;
+                    self.committed = log_index.0;
                 }
-                Work::TakeSnapshot(number) => {
-                    self.write_in_background(number, service.as_ref(), cx)
+                Work::TakeSnapshot(log_index) => {
+                    self.write_in_background(log_index, service.as_ref(), cx)
                 }
             }
             self.note_surplus(service.as_ref(), cx, inner);

@@ -90,8 +90,8 @@ impl Executive {
             return;
         }
         self.handle_success(from, frontier, out);
-        let number = command.number();
-        if number <= self.log.last().number {
+        let log_index = command.log_index();
+        if log_index <= self.log.last().log_index {
             self.answer_committed(from, command.id, out);
             return;
         }
@@ -107,7 +107,7 @@ impl Executive {
         if !self.knows_precedent(ballot, &command) {
             // The message is ignored until the precedent arrives; it is kept so that it need not be
             // sent again.
-            if number.0 - self.log.last().number.0 <= EARLY_MAX {
+            if log_index.0 - self.log.last().log_index.0 <= EARLY_MAX {
                 self.keep_early(ballot, command);
             }
             return;
@@ -122,7 +122,7 @@ impl Executive {
     /// Keeps a proposal until its precedent arrives. Beyond two windows of bytes the last ones are
     /// dropped, as if the network had lost them.
     fn keep_early(&mut self, ballot: Ballot, command: Arc<Command>) {
-        self.early.insert(command.number(), (ballot, command));
+        self.early.insert(command.log_index(), (ballot, command));
         let mut bytes: usize = self.early.values().map(|(_, early)| early.size()).sum();
         while bytes > 2 * self.config.window_bytes
             && let Some((_, (_, last))) = self.early.pop_last()
@@ -134,20 +134,20 @@ impl Executive {
     /// Whether the precedent of a proposal is issued here or has this device's vote in the same
     /// ballot.
     fn knows_precedent(&self, ballot: Ballot, command: &Command) -> bool {
-        if command.number() == self.log.next() {
+        if command.log_index() == self.log.next() {
             return command.precedent == self.log.last();
         }
         self.prev_vote
-            .get(&command.precedent.number)
+            .get(&command.precedent.log_index)
             .is_some_and(|vote| vote.ballot == ballot && vote.command.id == command.precedent)
     }
 
     /// Casts a vote for another device's proposal, or says again that it was cast.
     fn vote(&mut self, ballot: Ballot, command: Arc<Command>) {
-        let (number, id) = (command.number(), command.id);
+        let (log_index, id) = (command.log_index(), command.id);
         let below_promise = ballot < self.next_ballot;
         self.check(!below_promise, "no vote below the promise");
-        let cast = self.prev_vote.get(&number);
+        let cast = self.prev_vote.get(&log_index);
         let repeated = cast.is_some_and(|vote| vote.ballot == ballot);
         if repeated {
             self.check(
@@ -163,15 +163,15 @@ impl Executive {
 
     /// Writes a vote, and the promise that it raises, as one record.
     pub(super) fn record_vote(&mut self, ballot: Ballot, command: Arc<Command>) {
-        let number = command.number();
+        let log_index = command.log_index();
         self.check(
-            number > self.log.last().number,
+            log_index > self.log.last().log_index,
             "no vote for an issued number",
         );
         self.next_ballot = self.next_ballot.max(ballot);
         let vote = Vote { ballot, command };
         self.stable.write(&Record::Voted(vote.clone()));
-        self.prev_vote.insert(number, vote);
+        self.prev_vote.insert(log_index, vote);
     }
 
     /// Votes for the proposals that waited for their precedents.
@@ -179,12 +179,12 @@ impl Executive {
         if !self.votes() {
             self.early.clear();
         }
-        while let Some((number, (ballot, command))) = self.early.pop_first() {
-            if number <= self.log.last().number || ballot < self.next_ballot {
+        while let Some((log_index, (ballot, command))) = self.early.pop_first() {
+            if log_index <= self.log.last().log_index || ballot < self.next_ballot {
                 continue;
             }
             if !self.knows_precedent(ballot, &command) {
-                self.early.insert(number, (ballot, command));
+                self.early.insert(log_index, (ballot, command));
                 return;
             }
             if ballot > self.next_ballot {
@@ -197,7 +197,7 @@ impl Executive {
     /// Step 4, for a number that is known issued: the answer is the issued command.
     fn answer_committed(&mut self, to: ReplicaId, proposed: CommandId, out: &mut Vec<Output>) {
         let frontier = self.log.frontier();
-        let message = match self.log.command(proposed.number) {
+        let message = match self.log.command(proposed.log_index) {
             Some(command) if command.id != proposed => Message::Commands {
                 commands: vec![Arc::clone(command)],
                 frontier,

@@ -25,8 +25,8 @@ impl Backup {
 
     /// The last command in it.
     #[must_use]
-    pub fn number(&self) -> LogIndex {
-        self.0.last.number
+    pub fn log_index(&self) -> LogIndex {
+        self.0.last.log_index
     }
 
     /// The service's state.
@@ -93,22 +93,25 @@ mod tests {
         let (commands, frontier) = ((1..=3).map(command).collect(), up_to(3));
         let _ = bench.says(1, &Message::Commands { commands, frontier });
         let out = bench.step(Input::WantSnapshot);
-        let number = LogIndex(3);
-        assert!(out.contains(&Output::TakeSnapshot { number }), "{out:?}");
+        let log_index = LogIndex(3);
+        assert!(out.contains(&Output::TakeSnapshot { log_index }), "{out:?}");
         // Once is enough.
         let out = bench.step(Input::WantSnapshot);
-        assert!(!out.contains(&Output::TakeSnapshot { number }), "{out:?}");
+        assert!(
+            !out.contains(&Output::TakeSnapshot { log_index }),
+            "{out:?}"
+        );
         let state = b"the state".to_vec().into();
-        let _ = bench.step(Input::SnapshotTaken { number, state });
+        let _ = bench.step(Input::SnapshotTaken { log_index, state });
         let (taken, parts) = bench.replica_id.snapshot().unwrap();
-        assert_eq!(taken, number);
+        assert_eq!(taken, log_index);
         Backup::read(&parts.concat().into()).unwrap()
     }
 
     #[test]
     fn a_new_group_begins_with_it_and_does_not_know_old_sessions() {
         let backup = backup();
-        assert_eq!(backup.number(), LogIndex(3));
+        assert_eq!(backup.log_index(), LogIndex(3));
         assert_eq!(**backup.state(), *b"the state");
         let now = Time::from_nanos(1 << 60);
         let backup = backup.with_state(b"another".to_vec().into());
@@ -121,7 +124,7 @@ mod tests {
         let mut out = Vec::new();
         let mut replica_id = Executive::recover(config, 1, now, &recovered, &mut out).unwrap();
         let installed = Output::Install {
-            number: LogIndex(3),
+            log_index: LogIndex(3),
             state: b"another".to_vec().into(),
         };
         assert_eq!(out, [installed]);

@@ -47,7 +47,7 @@ pub(super) fn command(number: u64) -> Arc<Command> {
     let ballot = Ballot::ZERO.above(ReplicaId(1));
     let id = |number| CommandId {
         ballot,
-        number: LogIndex(number),
+        log_index: LogIndex(number),
     };
     Arc::new(Command {
         id: id(number),
@@ -227,7 +227,7 @@ pub(super) fn ticket(asked: &[Output]) -> Ticket {
 
 pub(super) fn frontier() -> Frontier {
     Frontier {
-        number: LogIndex(0),
+        log_index: LogIndex(0),
         id: CommandId::NULL,
     }
 }
@@ -236,7 +236,7 @@ pub(super) fn frontier() -> Frontier {
 pub(super) fn up_to(number: u64) -> Frontier {
     let id = command(number).id;
     Frontier {
-        number: id.number,
+        log_index: id.log_index,
         id,
     }
 }

@@ -54,14 +54,14 @@ impl Candidate {
         self.deadline
     }
 
-    /// The first frontier above `number` that a promise named, and whose it is.
-    fn ahead_of(&self, number: LogIndex) -> Option<(ReplicaId, Frontier)> {
+    /// The first frontier above `log_index` that a promise named, and whose it is.
+    fn ahead_of(&self, log_index: LogIndex) -> Option<(ReplicaId, Frontier)> {
         let ahead = self
             .infos
             .iter()
-            .filter(|(_, info)| info.frontier.number > number);
+            .filter(|(_, info)| info.frontier.log_index > log_index);
         ahead
-            .max_by_key(|(_, info)| info.frontier.number)
+            .max_by_key(|(_, info)| info.frontier.log_index)
             .map(|(replica_id, info)| (*replica_id, info.frontier))
     }
 }
@@ -161,8 +161,8 @@ impl Executive {
         // Adopt D. This may complete what the candidate waited for.
         self.learn_all(committed, out);
         // Send what X asks for.
-        if frontier.number < self.log.last().number {
-            self.send_committed(from, frontier.number.next(), out);
+        if frontier.log_index < self.log.last().log_index {
+            self.send_committed(from, frontier.log_index.next(), out);
         }
         self.try_to_lead(out);
     }
@@ -184,7 +184,7 @@ impl Executive {
         if candidate.begun.is_none() || !self.is_quorum(candidate.promised) {
             return;
         }
-        if let Some((replica_id, _)) = candidate.ahead_of(self.log.last().number) {
+        if let Some((replica_id, _)) = candidate.ahead_of(self.log.last().log_index) {
             self.ask_for_committed(replica_id, out);
             return;
         }
@@ -195,7 +195,7 @@ impl Executive {
             .values()
             .flat_map(|info| &info.votes)
             .chain(self.prev_vote.values())
-            .filter(|vote| vote.command.number() >= first)
+            .filter(|vote| vote.command.log_index() >= first)
             .collect();
         let mut history = self.init_hist_proc(&votes);
         // What comes behind a change of the group is for the new one to say.
@@ -217,7 +217,7 @@ impl Executive {
         );
         let end = history.last().map_or(last, |command| command.id);
         self.check(
-            end.number.0 - last.number.0 == history.len() as u64,
+            end.log_index.0 - last.log_index.0 == history.len() as u64,
             "the initial history has no gap",
         );
         history

@@ -69,20 +69,20 @@ pub struct CommandId {
     /// The ballot in which it was first proposed.
     pub ballot: Ballot,
     /// The number for which it was proposed.
-    pub number: LogIndex,
+    pub log_index: LogIndex,
 }
 
 impl CommandId {
     /// The null command, number 0: the precedent of the first one.
     pub const NULL: CommandId = CommandId {
         ballot: Ballot::ZERO,
-        number: LogIndex(0),
+        log_index: LogIndex(0),
     };
 }
 
 impl fmt::Display for CommandId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}@{}", self.number, self.ballot)
+        write!(f, "{}@{}", self.log_index, self.ballot)
     }
 }
 
@@ -91,13 +91,13 @@ impl Wire for CommandId {
 
     fn write(&self, to: &mut Writer) {
         self.ballot.write(to);
-        to.varint(self.number.0);
+        to.varint(self.log_index.0);
     }
 
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(CommandId {
             ballot: Ballot::read(from)?,
-            number: LogIndex(from.varint()?),
+            log_index: LogIndex(from.varint()?),
         })
     }
 }
@@ -137,14 +137,14 @@ pub enum What {
 
 impl Sessions {
     /// Enters an issued execution of the command with this number, if it has ended.
-    pub(super) fn committed(&mut self, number: LogIndex, entry: &Entry, limits: SessionLimits) {
+    pub(super) fn committed(&mut self, log_index: LogIndex, entry: &Entry, limits: SessionLimits) {
         if let Some((reply, _)) = entry.done() {
             let answer = Answer {
                 id: entry.id,
                 acknowledged: entry.acknowledged,
                 reply: Bytes::clone(reply),
             };
-            self.enter(number, &answer, limits, Eviction::Replies);
+            self.enter(log_index, &answer, limits, Eviction::Replies);
         }
     }
 }
@@ -271,8 +271,8 @@ pub struct Command {
 impl Command {
     /// Its number.
     #[must_use]
-    pub fn number(&self) -> LogIndex {
-        self.id.number
+    pub fn log_index(&self) -> LogIndex {
+        self.id.log_index
     }
 
     /// The executions that it ends, in order: which, the answer, and the change.
@@ -315,7 +315,7 @@ impl Wire for Command {
             time: Time::from_nanos(from.i64()?),
             entries: from.sequence(Entry::BYTES_MIN, Entry::read)?,
         };
-        if command.precedent.number.0.checked_add(1) != Some(command.id.number.0) {
+        if command.precedent.log_index.0.checked_add(1) != Some(command.id.log_index.0) {
             return Err(WireError::BadValue("precedent"));
         }
         Ok(command)

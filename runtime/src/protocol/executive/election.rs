@@ -219,9 +219,14 @@ impl Election {
     }
 
     /// This device answered that, and what it answered is stable there.
-    pub(super) fn note_answer(&mut self, replica_id: ReplicaId, ballot: Ballot, number: LogIndex) {
+    pub(super) fn note_answer(
+        &mut self,
+        replica_id: ReplicaId,
+        ballot: Ballot,
+        log_index: LogIndex,
+    ) {
         if let Some(peer) = self.peer(replica_id) {
-            peer.answered = peer.answered.with(ballot, number);
+            peer.answered = peer.answered.with(ballot, log_index);
         }
     }
 
@@ -432,7 +437,7 @@ impl Executive {
         }
         let holds = Answered {
             ballot: heartbeat.promised,
-            number: heartbeat.voted,
+            log_index: heartbeat.voted,
         };
         self.compare_answers(from, holds, out);
         self.handle_my_next_ballot(heartbeat.promised, heartbeat.alive, out);

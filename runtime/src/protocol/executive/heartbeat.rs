@@ -101,7 +101,7 @@ impl Executive {
             hears: self.election.hears(self.config.election_min, self.now).0,
             leader_age,
             frontier: self.log.frontier(),
-            voted: self.holds().number,
+            voted: self.holds().log_index,
             votes: self.votes(),
             timing: Timing {
                 sent: self.now,

@@ -20,7 +20,7 @@ pub enum Held {
         /// In which ballot.
         ballot: Ballot,
         /// For which number.
-        number: LogIndex,
+        log_index: LogIndex,
     },
     /// The device holds what all others hold, and votes again.
     Remembers,

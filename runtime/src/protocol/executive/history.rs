@@ -17,7 +17,7 @@ use super::command::{Command, CommandId, Vote};
 #[must_use]
 pub fn initial_history(last: CommandId, votes: &[&Vote]) -> Vec<Arc<Command>> {
     let mut sorted: Vec<&Vote> = votes.to_vec();
-    sorted.sort_by_key(|vote| (vote.command.number(), Reverse(vote.ballot)));
+    sorted.sort_by_key(|vote| (vote.command.log_index(), Reverse(vote.ballot)));
     let mut history: Vec<Arc<Command>> = Vec::new();
     let mut precedent = last;
     for vote in sorted {

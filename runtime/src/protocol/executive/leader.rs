@@ -66,7 +66,7 @@ impl Leader {
             (Some(first), Some(final_)) => {
                 first.command.precedent == last
                     && final_.command.id == self.tail
-                    && self.tail.number.0 - last.number.0 == self.proposals.len() as u64
+                    && self.tail.log_index.0 - last.log_index.0 == self.proposals.len() as u64
             }
             _ => self.tail == last,
         }
@@ -87,8 +87,8 @@ impl Leader {
     }
 
     /// The number of the last command of the leader state.
-    pub(super) fn tail_number(&self) -> LogIndex {
-        self.tail.number
+    pub(super) fn tail_index(&self) -> LogIndex {
+        self.tail.log_index
     }
 
     /// The time of the last execution.
@@ -98,9 +98,9 @@ impl Leader {
 
     /// Whether this command is one of the proposals.
     pub(super) fn proposes(&self, id: CommandId) -> bool {
-        let first = self.tail.number.0 + 1 - self.proposals.len() as u64;
+        let first = self.tail.log_index.0 + 1 - self.proposals.len() as u64;
         let at = id
-            .number
+            .log_index
             .0
             .checked_sub(first)
             .and_then(|at| usize::try_from(at).ok());
@@ -155,7 +155,7 @@ impl Executive {
         self.election.leader_is(Some(self.config.replica_id));
         for command in history {
             for (entry, _, delta) in command.done() {
-                self.apply(command.number(), delta, out);
+                self.apply(command.log_index(), delta, out);
                 self.executor.note_unissued(entry.id);
             }
             self.append_proposal(command);
@@ -166,9 +166,9 @@ impl Executive {
     }
 
     /// Hands one execution's delta to the service.
-    pub(super) fn apply(&self, number: LogIndex, delta: &Bytes, out: &mut Vec<Output>) {
+    pub(super) fn apply(&self, log_index: LogIndex, delta: &Bytes, out: &mut Vec<Output>) {
         let delta = Bytes::clone(delta);
-        out.push(Output::Apply { number, delta });
+        out.push(Output::Apply { log_index, delta });
     }
 
     /// Step 3″: makes a command of these executions and proposes it.
@@ -177,11 +177,11 @@ impl Executive {
             return;
         };
         self.check(!entries.is_empty(), "a command does something");
-        let number = leader.tail.number.next();
+        let log_index = leader.tail.log_index.next();
         let command = Command {
             id: CommandId {
                 ballot: leader.ballot,
-                number,
+                log_index,
             },
             precedent: leader.tail,
             time,
@@ -224,7 +224,7 @@ impl Executive {
             proposal.sent = self.now;
             leader.begun += 1;
             let (ballot, command) = (leader.ballot, Arc::clone(&proposal.command));
-            let number = command.number();
+            let log_index = command.log_index();
             let message = Message::BeginBallot {
                 ballot,
                 command: Arc::clone(&command),
@@ -233,7 +233,7 @@ impl Executive {
             self.broadcast(&message, out);
             // The leader is an acceptor like the others: its vote counts once it is stable.
             self.record_vote(ballot, command);
-            self.stable.hold(Held::OwnVote { ballot, number });
+            self.stable.hold(Held::OwnVote { ballot, log_index });
         }
     }
 
@@ -277,13 +277,13 @@ impl Executive {
     pub(super) fn own_vote_is_durable(
         &mut self,
         ballot: Ballot,
-        number: LogIndex,
+        log_index: LogIndex,
         out: &mut Vec<Output>,
     ) {
         let Some(position) = self.configuration().position(self.config.replica_id) else {
             return;
         };
-        self.count_vote(position, ballot, number, None, out);
+        self.count_vote(position, ballot, log_index, None, out);
     }
 
     /// Step 5, at p: one vote.
@@ -295,7 +295,7 @@ impl Executive {
         out: &mut Vec<Output>,
     ) {
         if let Some(position) = self.configuration().position(from) {
-            self.count_vote(position, ballot, id.number, Some(id), out);
+            self.count_vote(position, ballot, id.log_index, Some(id), out);
         }
     }
 
@@ -303,7 +303,7 @@ impl Executive {
         &mut self,
         position: usize,
         ballot: Ballot,
-        number: LogIndex,
+        log_index: LogIndex,
         id: Option<CommandId>,
         out: &mut Vec<Output>,
     ) {
@@ -312,7 +312,7 @@ impl Executive {
         let RoleState::Leading(leader) = &mut self.role else {
             return;
         };
-        let Some(at) = number.0.checked_sub(next.0) else {
+        let Some(at) = log_index.0.checked_sub(next.0) else {
             return;
         };
         let Some(proposal) = leader
@@ -379,7 +379,7 @@ impl Executive {
         }
         let voted = self
             .prev_vote
-            .get(&command.number())
+            .get(&command.log_index())
             .is_some_and(|vote| vote.command.id == command.id);
         let record = if voted {
             Record::Committed(command.id)
@@ -389,7 +389,7 @@ impl Executive {
         self.stable.write_lazily(&record);
         if self.config.announce == Announce::InFull {
             let frontier = super::Frontier {
-                number: command.number(),
+                log_index: command.log_index(),
                 id: command.id,
             };
             let commands = vec![Arc::clone(&command)];

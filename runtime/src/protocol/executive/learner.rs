@@ -47,13 +47,13 @@ impl Executive {
         frontier: Frontier,
         out: &mut Vec<Output>,
     ) {
-        if frontier.number <= self.log.last().number {
+        if frontier.log_index <= self.log.last().log_index {
             return;
         }
-        self.catch_up.heard = self.catch_up.heard.max(frontier.number);
+        self.catch_up.heard = self.catch_up.heard.max(frontier.log_index);
         if let RoleState::Leading(leader) = &self.role {
             if leader.proposes(frontier.id) {
-                while self.log.last().number < frontier.number {
+                while self.log.last().log_index < frontier.log_index {
                     self.commit_first(out);
                 }
                 self.commit_chosen(out);
@@ -73,10 +73,10 @@ impl Executive {
     fn votes_up_to(&self, frontier: Frontier) -> Option<Vec<Arc<Command>>> {
         let mut id = frontier.id;
         let mut commands = Vec::new();
-        while id.number > self.log.last().number {
+        while id.log_index > self.log.last().log_index {
             let vote = self
                 .prev_vote
-                .get(&id.number)
+                .get(&id.log_index)
                 .filter(|vote| vote.command.id == id)?;
             id = vote.command.precedent;
             commands.push(Arc::clone(&vote.command));
@@ -88,7 +88,7 @@ impl Executive {
     /// Enters those of these issued commands that come next.
     pub(super) fn learn_all(&mut self, commands: Vec<Arc<Command>>, out: &mut Vec<Output>) {
         for command in commands {
-            if command.number() == self.log.next() {
+            if command.log_index() == self.log.next() {
                 self.learn(command, out);
             }
         }
@@ -110,7 +110,7 @@ impl Executive {
         );
         let voted = self
             .prev_vote
-            .get(&command.number())
+            .get(&command.log_index())
             .is_some_and(|vote| vote.command.id == command.id);
         let record = if voted {
             Record::Committed(command.id)
@@ -119,7 +119,7 @@ impl Executive {
         };
         self.stable.write_lazily(&record);
         for (_, _, delta) in command.done() {
-            self.apply(command.number(), delta, out);
+            self.apply(command.log_index(), delta, out);
             out.push(Output::DiscardUndo);
         }
         self.enter_committed(command, out);
@@ -127,17 +127,18 @@ impl Executive {
 
     /// Enters a command whose executions are settled into the list and the table.
     pub(super) fn enter_committed(&mut self, command: Arc<Command>, out: &mut Vec<Output>) {
-        let number = command.number();
-        self.check(number == self.log.next(), "commands are issued in order");
+        let log_index = command.log_index();
+        self.check(log_index == self.log.next(), "commands are issued in order");
         for entry in &command.entries {
-            self.sessions.committed(number, entry, self.config.sessions);
+            self.sessions
+                .committed(log_index, entry, self.config.sessions);
         }
         self.journal_committed(&command);
         self.log.push(Arc::clone(&command));
-        self.prev_vote.remove(&number);
-        self.early.remove(&number);
+        self.prev_vote.remove(&log_index);
+        self.early.remove(&log_index);
         self.members_committed(&command, out);
-        out.push(Output::Committed { number });
+        out.push(Output::Committed { log_index });
         self.take_snapshot_if_due(out);
     }
 
@@ -170,7 +171,7 @@ impl Executive {
         first: LogIndex,
         out: &mut Vec<Output>,
     ) {
-        if first <= self.log.last().number {
+        if first <= self.log.last().log_index {
             self.send_committed(from, first, out);
         }
     }
@@ -194,13 +195,13 @@ impl Executive {
         frontier: Frontier,
         out: &mut Vec<Output>,
     ) {
-        let before = self.log.last().number;
+        let before = self.log.last().log_index;
         self.learn_all(commands, out);
-        if self.log.last().number > before {
+        if self.log.last().log_index > before {
             self.may_ask_again();
             self.commit_chosen(out);
         }
-        if frontier.number > self.log.last().number {
+        if frontier.log_index > self.log.last().log_index {
             self.ask_for_committed(from, out);
         }
         self.candidate_progresses(out);

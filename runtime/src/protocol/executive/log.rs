@@ -53,7 +53,7 @@ impl Log {
     #[must_use]
     pub fn frontier(&self) -> Frontier {
         Frontier {
-            number: self.last.number,
+            log_index: self.last.log_index,
             id: self.last,
         }
     }
@@ -61,13 +61,13 @@ impl Log {
     /// The first number that is not known issued.
     #[must_use]
     pub fn next(&self) -> LogIndex {
-        self.last.number.next()
+        self.last.log_index.next()
     }
 
     /// The last number that is not in memory.
     #[must_use]
     pub fn base(&self) -> LogIndex {
-        self.base.number
+        self.base.log_index
     }
 
     /// Appends the next issued command.
@@ -82,15 +82,15 @@ impl Log {
 
     /// The command issued under a number, if it is in memory.
     #[must_use]
-    pub fn command(&self, number: LogIndex) -> Option<&Arc<Command>> {
-        let at = number.0.checked_sub(self.base.number.0 + 1)?;
+    pub fn command(&self, log_index: LogIndex) -> Option<&Arc<Command>> {
+        let at = log_index.0.checked_sub(self.base.log_index.0 + 1)?;
         self.commands.get(usize::try_from(at).ok()?)
     }
 
     /// The commands from `first` on, at least one if there is one, until `bytes_max` are reached.
     #[must_use]
     pub fn from(&self, first: LogIndex, bytes_max: usize) -> Vec<Arc<Command>> {
-        let Some(skip) = first.0.checked_sub(self.base.number.0 + 1) else {
+        let Some(skip) = first.0.checked_sub(self.base.log_index.0 + 1) else {
             return Vec::new();
         };
         let mut bytes = 0;
@@ -118,19 +118,22 @@ impl Log {
         self.bytes_since_snapshot = 0;
     }
 
-    /// Drops commands up to `number` from memory, but keeps the last `keep`.
-    pub fn compact(&mut self, number: LogIndex, keep: usize) {
-        while self.commands.len() > keep && self.drop_first(number) {}
+    /// Drops commands up to `log_index` from memory, but keeps the last `keep`.
+    pub fn compact(&mut self, log_index: LogIndex, keep: usize) {
+        while self.commands.len() > keep && self.drop_first(log_index) {}
     }
 
-    /// Drops commands up to `number` from memory until the rest has at most `keep_bytes`.
-    pub fn trim(&mut self, number: LogIndex, keep_bytes: usize) {
-        while self.bytes > keep_bytes && self.drop_first(number) {}
+    /// Drops commands up to `log_index` from memory until the rest has at most `keep_bytes`.
+    pub fn trim(&mut self, log_index: LogIndex, keep_bytes: usize) {
+        while self.bytes > keep_bytes && self.drop_first(log_index) {}
     }
 
-    /// Drops the oldest command unless it comes after `number`; returns whether it did.
-    fn drop_first(&mut self, number: LogIndex) -> bool {
-        let Some(first) = self.commands.pop_front_if(|first| first.number() <= number) else {
+    /// Drops the oldest command unless it comes after `log_index`; returns whether it did.
+    fn drop_first(&mut self, log_index: LogIndex) -> bool {
+        let Some(first) = self
+            .commands
+            .pop_front_if(|first| first.log_index() <= log_index)
+        else {
             return false;
         };
         self.base = first.id;
@@ -147,7 +150,7 @@ impl Log {
     /// Whether the list is what it should be; for assertions, in constant time.
     #[must_use]
     pub fn is_sound(&self) -> bool {
-        self.base.number.0 + self.commands.len() as u64 == self.last.number.0
+        self.base.log_index.0 + self.commands.len() as u64 == self.last.log_index.0
             && self
                 .commands
                 .back()
@@ -163,13 +166,16 @@ mod tests {
     /// The list of the first five commands.
     fn log() -> Log {
         let mut log = Log::starting_after(CommandId::NULL, Time::ZERO);
-        (1..=5).for_each(|number| log.push(command(number)));
+        (1..=5).for_each(|log_index| log.push(command(log_index)));
         log
     }
 
     fn numbers(log: &Log, first: u64, bytes_max: usize) -> Vec<u64> {
         let commands = log.from(LogIndex(first), bytes_max);
-        commands.iter().map(|command| command.number().0).collect()
+        commands
+            .iter()
+            .map(|command| command.log_index().0)
+            .collect()
     }
 
     #[test]
@@ -194,10 +200,10 @@ mod tests {
 
     #[test]
     fn some_stay_in_memory_whatever_a_snapshot_covers() {
-        for (number, keep, base) in [(5, 2, 3), (5, 5, 0), (5, 9, 0), (2, 0, 2), (2, 4, 1)] {
+        for (log_index, keep, base) in [(5, 2, 3), (5, 5, 0), (5, 9, 0), (2, 0, 2), (2, 4, 1)] {
             let mut log = log();
-            log.compact(LogIndex(number), keep);
-            assert_eq!(log.base(), LogIndex(base), "up to {number}, but {keep}");
+            log.compact(LogIndex(log_index), keep);
+            assert_eq!(log.base(), LogIndex(base), "up to {log_index}, but {keep}");
             assert!(log.is_sound());
         }
     }
@@ -205,9 +211,9 @@ mod tests {
     #[test]
     fn commands_that_a_snapshot_covers_are_trimmed_to_a_size() {
         let size = command(1).size();
-        for (number, keep_bytes, base) in [(5, 2 * size, 3), (5, 2 * size - 1, 4), (2, 0, 2)] {
+        for (log_index, keep_bytes, base) in [(5, 2 * size, 3), (5, 2 * size - 1, 4), (2, 0, 2)] {
             let mut log = log();
-            log.trim(LogIndex(number), keep_bytes);
+            log.trim(LogIndex(log_index), keep_bytes);
             assert_eq!(log.base(), LogIndex(base));
             assert_eq!(log.bytes() as u64, (5 - base) * size as u64);
             assert!(log.is_sound());

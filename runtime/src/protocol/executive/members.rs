@@ -104,7 +104,7 @@ impl Executive {
     ) {
         match message {
             Message::Heartbeat(heartbeat) => self.hear_learner(from, heartbeat.frontier, out),
-            Message::NextBallot { first, .. } if first <= self.log.last().number => {
+            Message::NextBallot { first, .. } if first <= self.log.last().log_index => {
                 self.send_committed(from, first, out);
             }
             Message::NextBallot { first, .. } if first > self.log.next() => {
@@ -118,16 +118,16 @@ impl Executive {
             }
             Message::CatchUp { first } => self.handle_catch_up(from, first, out),
             Message::Snapshot {
-                number,
+                log_index,
                 offset,
                 total,
                 piece,
-            } => self.handle_snapshot(from, number, offset, total, &piece, out),
+            } => self.handle_snapshot(from, log_index, offset, total, &piece, out),
             Message::MoreSnapshot {
-                number,
+                log_index,
                 offset,
                 sum,
-            } => self.send_snapshot(from, (number, offset, sum), out),
+            } => self.send_snapshot(from, (log_index, offset, sum), out),
             Message::NextBallot { .. }
             | Message::BallotInfo { .. }
             | Message::MyNextBallot { .. }
@@ -141,15 +141,15 @@ impl Executive {
     }
 
     fn hear_learner(&mut self, from: ReplicaId, frontier: Frontier, out: &mut Vec<Output>) {
-        let (now, last) = (self.now, self.log.last().number);
+        let (now, last) = (self.now, self.log.last().log_index);
         let learner = self.members.learners.entry(from).or_insert(Learner {
             heard: now,
-            knows: frontier.number,
+            knows: frontier.log_index,
             needs: last,
         });
         learner.heard = now;
-        learner.knows = frontier.number;
-        if frontier.number < last {
+        learner.knows = frontier.log_index;
+        if frontier.log_index < last {
             let frontier = self.log.frontier();
             self.send(from, &Message::Success { frontier }, out);
         } else {
@@ -223,7 +223,7 @@ impl Executive {
             if matches!(self.role, RoleState::Leading(_)) {
                 // Also those who were left out are told at once.
                 let frontier = Frontier {
-                    number: command.number(),
+                    log_index: command.log_index(),
                     id: command.id,
                 };
                 let commands = vec![Arc::new(command.clone())];

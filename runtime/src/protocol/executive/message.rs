@@ -15,7 +15,7 @@ use crate::wire::{Reader, Wire, WireError, Writer};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frontier {
     /// Its number; everything up to it is issued and known to the sender.
-    pub number: LogIndex,
+    pub log_index: LogIndex,
     /// Its identity.
     pub id: CommandId,
 }
@@ -102,7 +102,7 @@ pub enum Message {
     /// Catch-up: a piece of a snapshot, because the commands asked for were compacted.
     Snapshot {
         /// Number of the last command in the snapshot.
-        number: LogIndex,
+        log_index: LogIndex,
         /// Where the piece begins.
         offset: u64,
         /// How long the snapshot is.
@@ -113,7 +113,7 @@ pub enum Message {
     /// Catch-up: send the next piece of that snapshot.
     MoreSnapshot {
         /// Number of the last command in the snapshot.
-        number: LogIndex,
+        log_index: LogIndex,
         /// Where the piece begins.
         offset: u64,
         /// The checksum of what the sender has, which ends there.
@@ -166,7 +166,7 @@ impl Wire for Frontier {
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let id = CommandId::read(from)?;
         Ok(Frontier {
-            number: id.number,
+            log_index: id.log_index,
             id,
         })
     }
@@ -181,8 +181,8 @@ fn read_command(from: &mut Reader<'_>) -> Result<Arc<Command>, WireError> {
 }
 
 /// Appends where a piece of a snapshot begins.
-fn write_place(to: &mut Writer, number: LogIndex, offset: u64) {
-    to.varint(number.0);
+fn write_place(to: &mut Writer, log_index: LogIndex, offset: u64) {
+    to.varint(log_index.0);
     to.varint(offset);
 }
 
@@ -232,22 +232,22 @@ impl Wire for Message {
             Message::Heartbeat(heartbeat) => heartbeat.write(to),
             Message::CatchUp { first } => to.varint(first.0),
             Message::Snapshot {
-                number,
+                log_index,
                 offset,
                 total,
                 piece,
             } => {
-                to.varint(number.0);
+                to.varint(log_index.0);
                 to.varint(*offset);
                 to.varint(*total);
                 to.bytes(piece);
             }
             Message::MoreSnapshot {
-                number,
+                log_index,
                 offset,
                 sum,
             } => {
-                write_place(to, *number, *offset);
+                write_place(to, *log_index, *offset);
                 to.u32(*sum);
             }
             Message::Confirm { ballot, round } | Message::Confirmed { ballot, round } => {
@@ -297,13 +297,13 @@ impl Wire for Message {
                 first: LogIndex(from.varint()?),
             },
             10 => Message::Snapshot {
-                number: LogIndex(from.varint()?),
+                log_index: LogIndex(from.varint()?),
                 offset: from.varint()?,
                 total: from.varint()?,
                 piece: Bytes::from(from.bytes()?),
             },
             11 => Message::MoreSnapshot {
-                number: LogIndex(from.varint()?),
+                log_index: LogIndex(from.varint()?),
                 offset: from.varint()?,
                 sum: from.u32()?,
             },
@@ -343,11 +343,11 @@ mod tests {
     fn command() -> Command {
         let id = CommandId {
             ballot: ballot(3),
-            number: LogIndex(300),
+            log_index: LogIndex(300),
         };
         let precedent = CommandId {
             ballot: ballot(1),
-            number: LogIndex(299),
+            log_index: LogIndex(299),
         };
         let entry = Entry {
             id: RequestId {
@@ -379,7 +379,7 @@ mod tests {
                 hears: 0b1011,
                 leader_age,
                 frontier: Frontier {
-                    number: command().id.number,
+                    log_index: command().id.log_index,
                     id: command().id,
                 },
                 voted: LogIndex(1 << 20),
@@ -404,11 +404,11 @@ mod tests {
 
     /// One of each other kind.
     fn messages() -> Vec<Message> {
-        let (ballot, number, round) = (ballot(1 << 40), LogIndex(1 << 20), 77);
+        let (ballot, log_index, round) = (ballot(1 << 40), LogIndex(1 << 20), 77);
         let command = Arc::new(command());
         let id = command.id;
         let frontier = Frontier {
-            number: id.number,
+            log_index: id.log_index,
             id,
         };
         let commands = vec![Arc::clone(&command), Arc::clone(&command)];
@@ -419,7 +419,7 @@ mod tests {
         vec![
             Message::NextBallot {
                 ballot,
-                first: number,
+                first: log_index,
             },
             Message::BallotInfo {
                 ballot,
@@ -441,15 +441,15 @@ mod tests {
             Message::Commands { commands, frontier },
             Message::Confirm { ballot, round },
             Message::Confirmed { ballot, round },
-            Message::CatchUp { first: number },
+            Message::CatchUp { first: log_index },
             Message::Snapshot {
-                number,
+                log_index,
                 offset: 1 << 30,
                 total: 1 << 31,
                 piece: Bytes::from(&[9; 100][..]),
             },
             Message::MoreSnapshot {
-                number,
+                log_index,
                 offset: 1 << 30,
                 sum: 7,
             },
@@ -459,20 +459,20 @@ mod tests {
     /// One of each kind about forgotten answers.
     fn is_recovering() -> Vec<Message> {
         let (promised, command) = (ballot(7), Arc::new(command()));
-        let (number, id) = (command.id.number, command.id);
+        let (log_index, id) = (command.id.log_index, command.id);
         let peer_state = PeerState {
             promised,
             votes: vec![Vote {
                 ballot: promised,
                 command,
             }],
-            frontier: Frontier { number, id },
+            frontier: Frontier { log_index, id },
         };
         let ballot = promised;
         vec![
             Message::StaleRecovery,
             Message::PeerState(peer_state),
-            Message::Answered(Answered { ballot, number }),
+            Message::Answered(Answered { ballot, log_index }),
         ]
     }
 
@@ -499,7 +499,7 @@ mod tests {
     fn what_is_counted_is_as_short_as_it_says() {
         let nothing = CommandId::NULL;
         let first = CommandId {
-            number: LogIndex(1),
+            log_index: LogIndex(1),
             ..nothing
         };
         let command = Command {

@@ -175,7 +175,7 @@ impl Executive {
         let RoleState::Leading(leader) = &mut self.role else {
             return false;
         };
-        let state = leader.tail_number();
+        let state = leader.tail_index();
         let time = leader.tail_time();
         let reads = &mut leader.reads;
         if reads.held_bytes >= self.config.window_bytes {
@@ -261,7 +261,7 @@ impl Executive {
 
     /// Answers the reads whose state is issued and whose round is confirmed.
     pub(super) fn answer_reads(&mut self, out: &mut Vec<Output>) {
-        let committed = self.log.last().number;
+        let committed = self.log.last().log_index;
         let RoleState::Leading(leader) = &mut self.role else {
             return;
         };

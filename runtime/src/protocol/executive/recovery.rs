@@ -65,7 +65,7 @@ impl Executive {
             return Err(Damaged { what });
         }
         let parts = shared.parts();
-        self.snapshots.keep(shared.last.number, &parts, self.now);
+        self.snapshots.keep(shared.last.log_index, &parts, self.now);
         let Shared {
             last,
             time,
@@ -80,8 +80,8 @@ impl Executive {
         self.log = Log::starting_after(last, time);
         self.sessions = sessions;
         self.journal = journal;
-        let number = last.number;
-        out.push(Output::Install { number, state });
+        let log_index = last.log_index;
+        out.push(Output::Install { log_index, state });
         self.last_tried = self.last_tried.max(last_tried);
         self.peer_state = peer_state;
         self.recover_promise(next_ballot);
@@ -120,10 +120,10 @@ impl Executive {
     }
 
     fn recover_vote(&mut self, vote: Vote) {
-        let number = vote.command.number();
-        let cast = self.prev_vote.get(&number);
+        let log_index = vote.command.log_index();
+        let cast = self.prev_vote.get(&log_index);
         if cast.is_none_or(|cast| cast.ballot < vote.ballot) {
-            self.prev_vote.insert(number, vote);
+            self.prev_vote.insert(log_index, vote);
         }
     }
 
@@ -131,8 +131,8 @@ impl Executive {
     fn recover_marker(&mut self, id: CommandId, out: &mut Vec<Output>) -> Result<(), Damaged> {
         let mut wanted = id;
         let mut commands: Vec<Arc<Command>> = Vec::new();
-        while wanted.number > self.log.last().number {
-            let Some(vote) = self.prev_vote.get(&wanted.number) else {
+        while wanted.log_index > self.log.last().log_index {
+            let Some(vote) = self.prev_vote.get(&wanted.log_index) else {
                 return Ok(());
             };
             if vote.command.id != wanted {
@@ -152,32 +152,33 @@ impl Executive {
         command: Arc<Command>,
         out: &mut Vec<Output>,
     ) -> Result<(), Damaged> {
-        if command.number() != self.log.next() || command.precedent != self.log.last() {
+        if command.log_index() != self.log.next() || command.precedent != self.log.last() {
             return Ok(());
         }
         if !self.journal.takes_all(&command.entries) {
             let what = format!("command {} leaves a request open", command.id);
             return Err(Damaged { what });
         }
-        let number = command.number();
+        let log_index = command.log_index();
         for (entry, _, delta) in command.done() {
-            self.apply(number, delta, out);
+            self.apply(log_index, delta, out);
             out.push(Output::DiscardUndo);
-            self.sessions.committed(number, entry, self.config.sessions);
+            self.sessions
+                .committed(log_index, entry, self.config.sessions);
         }
         self.journal_committed(&command);
         if let Some(configuration) = command.members() {
             self.recover_configuration(configuration.clone());
         }
         self.log.push(command);
-        self.prev_vote.remove(&number);
-        out.push(Output::Committed { number });
+        self.prev_vote.remove(&log_index);
+        out.push(Output::Committed { log_index });
         Ok(())
     }
 
     /// Votes for numbers that turned out issued are of no use.
     fn forget_old_votes(&mut self) {
-        let last = self.log.last().number;
-        self.prev_vote.retain(|number, _| *number > last);
+        let last = self.log.last().log_index;
+        self.prev_vote.retain(|log_index, _| *log_index > last);
     }
 }

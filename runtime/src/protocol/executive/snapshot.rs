@@ -47,7 +47,7 @@ const WITH_CONFIGURATION: CommandId = CommandId {
         round: 0,
         replica_id: ReplicaId(1),
     },
-    number: LogIndex(0),
+    log_index: LogIndex(0),
 };
 
 /// What a device saves.
@@ -181,8 +181,8 @@ impl Snapshots {
     }
 
     /// Keeps what all replicas share of a snapshot for peers: its first two parts.
-    pub(super) fn keep(&mut self, number: LogIndex, parts: &[Part], now: Time) {
-        self.offered.keep(number, parts, now);
+    pub(super) fn keep(&mut self, log_index: LogIndex, parts: &[Part], now: Time) {
+        self.offered.keep(log_index, parts, now);
     }
 }
 
@@ -206,8 +206,8 @@ impl Executive {
             journal: self.journal.clone(),
             configuration: self.configuration().clone(),
         });
-        let number = self.log.last().number;
-        out.push(Output::TakeSnapshot { number });
+        let log_index = self.log.last().log_index;
+        out.push(Output::TakeSnapshot { log_index });
     }
 
     /// The driver cannot take a snapshot. Without one the log would grow for ever, so this device
@@ -221,11 +221,11 @@ impl Executive {
             && !self.ask_for_snapshot(out)
         {
             self.snapshots.borrows = true;
-            let (number, offset, sum) = (self.log.last().number, 0, 0);
+            let (log_index, offset, sum) = (self.log.last().log_index, 0, 0);
             self.send(
                 leader,
                 &Message::MoreSnapshot {
-                    number,
+                    log_index,
                     offset,
                     sum,
                 },
@@ -235,25 +235,25 @@ impl Executive {
     }
 
     /// Whether it can use another device's snapshot of this command: to catch up, or to compact.
-    pub(super) fn can_use_snapshot(&self, number: LogIndex) -> bool {
-        let compacts = self.snapshots.borrows && number > self.snapshots.offered.number();
-        number > self.log.last().number || compacts
+    pub(super) fn can_use_snapshot(&self, log_index: LogIndex) -> bool {
+        let compacts = self.snapshots.borrows && log_index > self.snapshots.offered.log_index();
+        log_index > self.log.last().log_index || compacts
     }
 
     /// Replaces the commands that a snapshot covers. Nothing depends on it: they are stable
     /// already.
     pub(super) fn compact_with(&mut self, shared: Shared, out: &mut Vec<Output>) {
-        let number = shared.last.number;
+        let log_index = shared.last.log_index;
         self.snapshots.pending = None;
         self.save(shared, None, out);
-        self.log.compact(number, self.config.log_keep);
-        self.log.trim(number, self.config.log_keep_bytes);
+        self.log.compact(log_index, self.config.log_keep);
+        self.log.trim(log_index, self.config.log_keep_bytes);
     }
 
     /// The driver has taken a snapshot.
     pub(super) fn handle_snapshot_taken(
         &mut self,
-        number: LogIndex,
+        log_index: LogIndex,
         state: Part,
         out: &mut Vec<Output>,
     ) {
@@ -261,7 +261,7 @@ impl Executive {
         let Some(pending) = self
             .snapshots
             .pending
-            .take_if(|pending| pending.last.number == number)
+            .take_if(|pending| pending.last.log_index == log_index)
         else {
             return;
         };
@@ -283,9 +283,9 @@ impl Executive {
         write_sequence: Option<WriteSequence>,
         out: &mut Vec<Output>,
     ) {
-        let number = shared.last.number;
+        let log_index = shared.last.log_index;
         self.check(
-            number <= self.log.last().number,
+            log_index <= self.log.last().log_index,
             "a snapshot holds issued commands only",
         );
         let saved = Saved {
@@ -293,15 +293,15 @@ impl Executive {
             last_tried: self.last_tried,
             next_ballot: self.next_ballot,
             votes: self.prev_vote.values().cloned().collect(),
-            committed: self.log.from(number.next(), usize::MAX),
+            committed: self.log.from(log_index.next(), usize::MAX),
             peer_state: self.peer_state,
         };
         let snapshot = saved.parts();
         self.snapshots.borrows = false;
-        self.snapshots.keep(number, &snapshot, self.now);
+        self.snapshots.keep(log_index, &snapshot, self.now);
         out.push(Output::SaveSnapshot {
             write_sequence,
-            number,
+            log_index,
             snapshot,
         });
     }
@@ -313,7 +313,7 @@ impl Executive {
         }
         let last = shared.last;
         self.check(
-            last.number > self.log.last().number,
+            last.log_index > self.log.last().log_index,
             "a snapshot never takes a device back",
         );
         self.log = Log::starting_after(last, shared.time);
@@ -322,10 +322,11 @@ impl Executive {
         if let Some(configuration) = &shared.configuration {
             self.follow_configuration(configuration.clone(), last.ballot, out);
         }
-        self.prev_vote.retain(|number, _| *number > last.number);
+        self.prev_vote
+            .retain(|log_index, _| *log_index > last.log_index);
         self.snapshots.pending = None;
         out.push(Output::Install {
-            number: last.number,
+            log_index: last.log_index,
             state: shared.state.clone(),
         });
         // Nothing of this step may count as covered by the snapshot's token.

@@ -47,27 +47,27 @@ pub struct Answered {
     /// The highest ballot that it promised or voted in.
     pub ballot: Ballot,
     /// The highest number that it voted for.
-    pub number: LogIndex,
+    pub log_index: LogIndex,
 }
 
 impl Answered {
     /// Nothing.
     pub const NOTHING: Answered = Answered {
         ballot: Ballot::ZERO,
-        number: LogIndex(0),
+        log_index: LogIndex(0),
     };
 
     /// Takes an answer in.
-    pub(super) fn with(self, ballot: Ballot, number: LogIndex) -> Answered {
+    pub(super) fn with(self, ballot: Ballot, log_index: LogIndex) -> Answered {
         Answered {
             ballot: self.ballot.max(ballot),
-            number: self.number.max(number),
+            log_index: self.log_index.max(log_index),
         }
     }
 
     /// Whether a device that holds this knows of all that was answered.
     pub(super) fn covers(self, answered: Answered) -> bool {
-        self.ballot >= answered.ballot && self.number >= answered.number
+        self.ballot >= answered.ballot && self.log_index >= answered.log_index
     }
 }
 
@@ -94,13 +94,13 @@ impl Wire for Answered {
 
     fn write(&self, to: &mut Writer) {
         self.ballot.write(to);
-        to.varint(self.number.0);
+        to.varint(self.log_index.0);
     }
 
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
             ballot: Ballot::read(from)?,
-            number: LogIndex(from.varint()?),
+            log_index: LogIndex(from.varint()?),
         })
     }
 }
@@ -111,7 +111,7 @@ impl Executive {
         let voted = self.prev_vote.keys().next_back().copied();
         Answered {
             ballot: self.next_ballot,
-            number: self.log.last().number.max(voted.unwrap_or_default()),
+            log_index: self.log.last().log_index.max(voted.unwrap_or_default()),
         }
     }
 
@@ -171,10 +171,10 @@ impl Executive {
         if answers.len() < others.count() {
             return;
         }
-        let last = self.log.last().number;
+        let last = self.log.last().log_index;
         let ahead = answers
             .iter()
-            .find(|(_, answer)| answer.frontier.number > last);
+            .find(|(_, answer)| answer.frontier.log_index > last);
         if let Some((replica_id, _)) = ahead {
             let replica_id = *replica_id;
             self.ask_for_committed(replica_id, out);
@@ -194,13 +194,13 @@ impl Executive {
 
     /// Takes another device's vote for one of its own, unless it holds one of a later ballot.
     fn adopt(&mut self, vote: Vote) {
-        let number = vote.command.number();
-        let cast = self.prev_vote.get(&number);
+        let log_index = vote.command.log_index();
+        let cast = self.prev_vote.get(&log_index);
         let is_later = cast.is_none_or(|cast| cast.ballot < vote.ballot);
-        if number > self.log.last().number && is_later {
+        if log_index > self.log.last().log_index && is_later {
             self.next_ballot = self.next_ballot.max(vote.ballot);
             self.stable.write(&Record::Voted(vote.clone()));
-            self.prev_vote.insert(number, vote);
+            self.prev_vote.insert(log_index, vote);
         }
     }
 

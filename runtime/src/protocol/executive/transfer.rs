@@ -24,7 +24,7 @@ pub(super) struct Incoming {
     from: ReplicaId,
     /// Who is asked for the next one.
     asked: ReplicaId,
-    number: LogIndex,
+    log_index: LogIndex,
     total: u64,
     bytes: Vec<u8>,
     /// Of the bytes.
@@ -37,15 +37,15 @@ impl Executive {
     pub(super) fn send_snapshot(
         &mut self,
         to: ReplicaId,
-        (number, offset, sum): (LogIndex, u64, u32),
+        (log_index, offset, sum): (LogIndex, u64, u32),
         out: &mut Vec<Output>,
     ) {
         let (offered, max) = (&mut self.snapshots.offered, self.config.piece_bytes);
-        let Some(piece) = offered.piece((number, offset, sum), max, self.now) else {
+        let Some(piece) = offered.piece((log_index, offset, sum), max, self.now) else {
             return;
         };
         let message = Message::Snapshot {
-            number: piece.number,
+            log_index: piece.log_index,
             offset: piece.offset,
             total: piece.total,
             piece: piece.bytes,
@@ -75,7 +75,7 @@ impl Executive {
             incoming.asked = next.unwrap_or(incoming.from);
         }
         let question = Message::MoreSnapshot {
-            number: incoming.number,
+            log_index: incoming.log_index,
             offset: incoming.bytes.len() as u64,
             sum: incoming.sum,
         };
@@ -88,13 +88,13 @@ impl Executive {
     pub(super) fn handle_snapshot(
         &mut self,
         from: ReplicaId,
-        number: LogIndex,
+        log_index: LogIndex,
         offset: u64,
         total: u64,
         piece: &Bytes,
         out: &mut Vec<Output>,
     ) {
-        if !self.can_use_snapshot(number) || total > SNAPSHOT_BYTES_MAX {
+        if !self.can_use_snapshot(log_index) || total > SNAPSHOT_BYTES_MAX {
             self.snapshots.incoming = None;
             return;
         }
@@ -102,19 +102,19 @@ impl Executive {
         let is_from = |incoming: &Incoming| incoming.from == from || incoming.asked == from;
         let continues = current.as_ref().is_some_and(|incoming| {
             is_from(incoming)
-                && incoming.number == number
+                && incoming.log_index == log_index
                 && incoming.total == total
                 && incoming.bytes.len() as u64 == offset
         });
         let replaces = current.as_ref().is_none_or(|incoming| {
             // Whoever is asked may have an earlier one than whoever began, and is gone.
-            incoming.number < number || (is_from(incoming) && incoming.number != number)
+            incoming.log_index < log_index || (is_from(incoming) && incoming.log_index != log_index)
         });
         if offset == 0 && replaces {
             *current = Some(Incoming {
                 from,
                 asked: from,
-                number,
+                log_index,
                 total,
                 bytes: Vec::new(),
                 sum: 0,
@@ -147,9 +147,9 @@ impl Executive {
             self.garbage += 1;
             return;
         };
-        if shared.last.number > self.log.last().number {
+        if shared.last.log_index > self.log.last().log_index {
             self.install(shared, out);
-        } else if self.can_use_snapshot(shared.last.number) {
+        } else if self.can_use_snapshot(shared.last.log_index) {
             self.compact_with(shared, out);
         }
     }

@@ -84,7 +84,7 @@ impl Logical {
             .latest()
             .place(self.me.replica_id)
             .is_some();
-        if self.lags(self.vote.number()) && self.vote.drawn.is_none() && !anew && !is_awaited {
+        if self.lags(self.vote.log_index()) && self.vote.drawn.is_none() && !anew && !is_awaited {
             return;
         }
         let members = &self.epochs.group.active.members;
@@ -167,11 +167,11 @@ impl Logical {
         let piece = self
             .offered
             .piece(has, self.config.limits.piece_bytes, self.now);
-        match piece.filter(|piece| piece.number >= has.0) {
+        match piece.filter(|piece| piece.log_index >= has.0) {
             Some(piece) => self.send([to], &Message::Snapshot(piece), out),
             None => {
                 self.vote.wants_snapshot |=
-                    self.vote.taking.is_none() && self.vote.number() >= has.0
+                    self.vote.taking.is_none() && self.vote.log_index() >= has.0
             }
         }
     }
@@ -200,7 +200,7 @@ impl Logical {
         out: &mut Vec<Output>,
     ) {
         let Piece {
-            number,
+            log_index: number,
             offset,
             total,
             ..

@@ -174,7 +174,7 @@ impl Wire for Message {
                 sum,
             } => tagged!(to, 0x87, number, offset, sum),
             Self::Snapshot(piece) => {
-                tagged!(to, 0x88, &piece.number, &piece.offset, &piece.total);
+                tagged!(to, 0x88, &piece.log_index, &piece.offset, &piece.total);
                 to.bytes(&piece.bytes);
             }
         }
@@ -194,7 +194,7 @@ impl Wire for Message {
                 sum: from.value()?,
             },
             0x88 => Self::Snapshot(Piece {
-                number: from.value()?,
+                log_index: from.value()?,
                 offset: from.value()?,
                 total: from.value()?,
                 bytes: from.bytes()?.into(),

@@ -105,7 +105,7 @@ impl Logical {
             let (snapshot, rest) = Snapshot::split(bytes).map_err(damaged)?;
             let (records, serial) = Rest::from_bytes(rest).map_err(damaged)?;
             self.skip_to(&snapshot, out);
-            (self.saved, self.serial) = (self.vote.number(), serial);
+            (self.saved, self.serial) = (self.vote.log_index(), serial);
             self.offered
                 .keep(self.saved, &snapshot.parts(&Rest::default()), self.now);
             records
@@ -131,7 +131,10 @@ impl Logical {
         let number = executed.mark.number;
         self.store.skip_to(number, executed.last);
         self.vote.skip_to(executed, out);
-        out.push(Output::Install { number, state });
+        out.push(Output::Install {
+            log_index: number,
+            state,
+        });
     }
 
     /// Goes to the state of another device's snapshot.
@@ -147,8 +150,8 @@ impl Logical {
         let is_due = self.vote.bytes >= self.config.limits.snapshot_bytes.max(self.offered.bytes());
         let is_last = self.stops
             && !self.is_at_rest()
-            && self.vote.number() == self.store.length()
-            && self.saving < self.vote.number();
+            && self.vote.log_index() == self.store.length()
+            && self.saving < self.vote.log_index();
         self.vote.wants_snapshot |= (is_due || is_last) && self.vote.taking.is_none();
     }
 
@@ -208,7 +211,7 @@ impl Logical {
         if self.config.storage != Storage::Volatile {
             out.push(Output::SaveSnapshot {
                 write_sequence,
-                number,
+                log_index: number,
                 snapshot,
             });
         }

@@ -163,18 +163,18 @@ impl Vote {
     }
 
     /// The last command that is executed.
-    pub(super) fn number(&self) -> LogIndex {
+    pub(super) fn log_index(&self) -> LogIndex {
         self.executed.mark.number
     }
 
     /// The last one that was delivered.
     pub(super) fn delivered(&self) -> LogIndex {
-        LogIndex(self.number().0 + self.commands.len() as u64)
+        LogIndex(self.log_index().0 + self.commands.len() as u64)
     }
 
     /// The execution that runs, or is the next.
     pub(super) fn execution(&self) -> (LogIndex, u64) {
-        (self.number().next(), self.place as u64)
+        (self.log_index().next(), self.place as u64)
     }
 
     /// Takes the next command.
@@ -241,14 +241,14 @@ impl Vote {
     /// Goes on until a method runs, or nothing can.
     pub(super) fn run(&mut self, out: &mut Vec<Output>) {
         while self.running.is_none() && !self.is_suspended {
-            let number = self.number();
+            let log_index = self.log_index();
             // Nothing of a legacy replay is saved before all of it has been seen to fit.
             let is_between = self.place == 0 && !self.replays_legacy();
             if is_between && self.taking.is_none() && std::mem::take(&mut self.wants_snapshot) {
                 (self.taking, self.bytes) = (Some(self.executed.clone()), 0);
-                out.push(Output::TakeSnapshot { number });
+                out.push(Output::TakeSnapshot { log_index });
             }
-            if let Some((_, read)) = self.reads.pop_front_if(|(after, _)| *after <= number) {
+            if let Some((_, read)) = self.reads.pop_front_if(|(after, _)| *after <= log_index) {
                 self.read_bytes -= read.call.len();
                 self.execute(&read, None, out);
                 self.running = Some(Running::Read {
@@ -343,16 +343,16 @@ impl Vote {
             batch.stamp > self.executed.last,
             "stamps rise along the history"
         );
-        let number = self.number().next();
+        let log_index = self.log_index().next();
         self.commands.pop_front();
         self.place = 0;
         self.bytes += batch.size();
         // Only the same program text can execute it again, and nothing would prove that it is.
         self.wants_snapshot |= batch.rules == Rules::Legacy;
-        (self.executed.mark.number, self.executed.last) = (number, batch.stamp);
+        (self.executed.mark.number, self.executed.last) = (log_index, batch.stamp);
         self.executed.mark.hash = self.hash;
         self.hashes.push(self.executed.mark);
-        out.push(Output::Committed { number });
+        out.push(Output::Committed { log_index });
     }
 
     /// The driver performed an execution.
@@ -415,7 +415,7 @@ impl Vote {
                     reply: execution.reply,
                 };
                 self.executed.sessions.enter(
-                    self.number().next(),
+                    self.log_index().next(),
                     &answer,
                     limits.sessions,
                     eviction,

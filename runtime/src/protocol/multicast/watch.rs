@@ -95,7 +95,7 @@ impl Logical {
     /// build. Another build begins with a snapshot, so its commands are at one end of the history.
     fn unexecuted(&self) -> impl Iterator<Item = &Arc<Batch>> {
         let has_requests = |batch: &&Arc<Batch>| !batch.requests.is_empty();
-        let mut history = self.store.after(self.vote.number()).filter(has_requests);
+        let mut history = self.store.after(self.vote.log_index()).filter(has_requests);
         let ends = history.next().into_iter().chain(history.next_back());
         ends.chain(self.store.held.values().filter(has_requests))
     }
@@ -113,7 +113,7 @@ impl Logical {
     /// The members that have too much to execute, and what they have executed.
     pub(super) fn lagging(&self) -> impl Iterator<Item = (ReplicaId, LogIndex)> {
         let executed = |replica_id| match replica_id == self.me.replica_id {
-            true => (replica_id, self.vote.number()),
+            true => (replica_id, self.vote.log_index()),
             false => (replica_id, self.vote.hashes.of(replica_id).executed),
         };
         self.epochs
@@ -202,7 +202,7 @@ impl Logical {
                 .collect();
             out.push(Output::Differs {
                 replica_id: *replica_id,
-                number,
+                log_index: number,
                 calls,
             });
         }

@@ -19,7 +19,7 @@ impl Property for Agreement {
         else {
             return Ok(());
         };
-        match history.committed.get(&command.number()) {
+        match history.committed.get(&command.log_index()) {
             // Contents are compared, not identities: an identity may have been used twice.
             Some(first) if first != *command => Err(format!(
                 "device {replica_id} issued {} although {} was issued",

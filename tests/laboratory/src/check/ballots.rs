@@ -32,7 +32,7 @@ impl Property for Ballots {
         };
         let first = self
             .proposed
-            .entry((*ballot, command.number()))
+            .entry((*ballot, command.log_index()))
             .or_insert_with(|| Arc::clone(command));
         if first == command {
             Ok(())

@@ -29,16 +29,16 @@ impl Property for Chosen {
                 from,
                 message: Message::Voted { ballot, id },
                 ..
-            } if id.number > self.committed => {
+            } if id.log_index > self.committed => {
                 let voted = self.votes.entry((*id, *ballot)).or_default();
                 voted.insert(*from);
             }
             Observation::Committed {
                 replica_id,
                 command,
-            } if command.number() > self.committed => {
+            } if command.log_index() > self.committed => {
                 let of = command.id;
-                let group = history.group(of.number);
+                let group = history.group(of.log_index);
                 let ballots = self.votes.range((of, Ballot::ZERO)..);
                 let ballots = ballots.take_while(|((id, _), _)| *id == of);
                 let most = ballots.map(|((_, ballot), voted)| {
@@ -55,8 +55,8 @@ impl Property for Chosen {
                         group.len()
                     ));
                 }
-                self.committed = command.number();
-                self.votes.retain(|(id, _), _| id.number > of.number);
+                self.committed = command.log_index();
+                self.votes.retain(|(id, _), _| id.log_index > of.log_index);
             }
             _ => {}
         }

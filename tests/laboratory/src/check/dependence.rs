@@ -52,7 +52,7 @@ impl Property for Dependence {
                     }
                 };
                 let last = self.last.insert(*replica_id, id);
-                if let Some(last) = last.filter(|last| last.number >= *number) {
+                if let Some(last) = last.filter(|last| last.log_index >= *number) {
                     return Err(format!(
                         "device {replica_id} went back from {last} to a snapshot of {number}"
                     ));

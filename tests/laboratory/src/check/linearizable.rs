@@ -50,7 +50,7 @@ fn replay(history: &History) -> Result<Witness, String> {
     let (mut places, mut states) = (BTreeMap::new(), vec![accounts]);
     let mut ends = BTreeMap::from([(LogIndex(0), 0)]);
     let commands = history.committed.values();
-    let done = commands.flat_map(|command| command.done().map(|done| (command.number(), done)));
+    let done = commands.flat_map(|command| command.done().map(|done| (command.log_index(), done)));
     for (number, (entry, reply, _)) in done {
         let Some(operation) = history.operations.get(&entry.id) else {
             return Err(format!("{} was issued and nobody asked for it", entry.id));

@@ -26,18 +26,18 @@ impl Property for Once {
 
     fn observe(&mut self, observation: &Observation<'_>, _history: &History) -> Result<(), String> {
         match observation {
-            Observation::Committed { command, .. } if command.number() > self.seen => {
-                self.seen = command.number();
+            Observation::Committed { command, .. } if command.log_index() > self.seen => {
+                self.seen = command.log_index();
                 for (entry, reply, _) in command.done() {
                     if entry.id.is_read() {
                         return Err(format!("{} was issued", entry.id));
                     }
-                    let place = (command.number(), Bytes::clone(reply));
+                    let place = (command.log_index(), Bytes::clone(reply));
                     if let Some((number, _)) = self.committed.insert(entry.id, place) {
                         return Err(format!(
                             "{} was issued in {number} and in {}",
                             entry.id,
-                            command.number()
+                            command.log_index()
                         ));
                     }
                     let last = self

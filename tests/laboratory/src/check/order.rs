@@ -24,7 +24,7 @@ impl Property for Order {
         else {
             return Ok(());
         };
-        let before = LogIndex(id.number.0 - 1);
+        let before = LogIndex(id.log_index.0 - 1);
         let knows =
             before <= *committed || disk.vote(before).is_some_and(|(voted, _)| voted >= *ballot);
         if knows {

@@ -56,7 +56,9 @@ impl Property for Promises {
                     .voted
                     .range((*from, LogIndex(0))..=(*from, LogIndex(u64::MAX)))
                 {
-                    let told = votes.iter().find(|vote| vote.command.number() == *number);
+                    let told = votes
+                        .iter()
+                        .find(|vote| vote.command.log_index() == *number);
                     if let Some(told) = told
                         && told.ballot < cast.0
                     {
@@ -74,7 +76,7 @@ impl Property for Promises {
                     ));
                 }
                 *promised = *ballot;
-                let cast = self.voted.insert((*from, id.number), (*ballot, *id));
+                let cast = self.voted.insert((*from, id.log_index), (*ballot, *id));
                 if let Some((in_ballot, other)) = cast
                     && in_ballot == *ballot
                     && other != *id

@@ -30,7 +30,7 @@ impl Property for Stable {
                     "device {from} sent its promise of {ballot} before it was durable"
                 ))
             }
-            Message::Voted { ballot, id } => match disk.vote(id.number) {
+            Message::Voted { ballot, id } => match disk.vote(id.log_index) {
                 Some((in_ballot, voted))
                     if in_ballot > *ballot || (in_ballot, voted) == (*ballot, *id) =>
                 {

@@ -16,7 +16,7 @@ impl Property for Time {
         let Observation::Committed { command, .. } = observation else {
             return Ok(());
         };
-        match history.committed.get(&command.precedent.number) {
+        match history.committed.get(&command.precedent.log_index) {
             Some(precedent) if precedent.time > command.time => Err(format!(
                 "{} is of {:?}, and {} before it of {:?}",
                 command.id, command.time, precedent.id, precedent.time

@@ -24,7 +24,7 @@ impl Property for Window {
             return Ok(());
         };
         // What is sent again may be issued by now.
-        let unissued = command.number().0.saturating_sub(committed.0);
+        let unissued = command.log_index().0.saturating_sub(committed.0);
         if unissued <= history.window {
             Ok(())
         } else {

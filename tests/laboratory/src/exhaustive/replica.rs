@@ -154,7 +154,7 @@ impl Node {
         for output in given {
             match output {
                 Output::Send { to, message } => self.send(usize::from(to.0), &message, &mut sent),
-                Output::Committed { number } => self.commit(number),
+                Output::Committed { log_index: number } => self.commit(number),
                 Output::Reply { id, reply } => answered.push((id, reply)),
                 // No time passes, nothing is compacted, and no method calls another server.
                 _ => {}
@@ -238,7 +238,7 @@ impl Node {
             Message::BallotInfo { ballot, .. } => self.promise(*ballot),
             Message::Voted { ballot, id } => {
                 self.promise(*ballot);
-                let before = LogIndex(id.number.0 - 1);
+                let before = LogIndex(id.log_index.0 - 1);
                 let vote = self.judged.votes.get(&before);
                 let knows = before <= self.last_committed()
                     || vote.is_some_and(|(voted, _)| voted >= ballot);
@@ -327,7 +327,10 @@ impl Node {
         };
         let id = command.id;
         let message = Message::Success {
-            frontier: Frontier { number, id },
+            frontier: Frontier {
+                log_index: number,
+                id,
+            },
         };
         let message = Bytes::from(message.to_bytes());
         sent.extend(

@@ -39,7 +39,11 @@ impl Cluster {
             }
             let host = &mut self.hosts[index];
             host.crash_in = crash_in.and_then(|left| left.checked_sub(1));
-            if let Output::Committed { number } | Output::Install { number, .. } = output {
+            if let Output::Committed { log_index: number }
+            | Output::Install {
+                log_index: number, ..
+            } = output
+            {
                 host.methods.number = number;
             }
             if let Some(output) = host.replica.take(output) {
@@ -97,7 +101,7 @@ impl Cluster {
             Output::Cancel { ticket } => host.methods.cancelled = Some(ticket),
             Output::Differs {
                 replica_id,
-                number,
+                log_index: number,
                 calls,
             } => {
                 self.differences.push((index, replica_id, number, calls));

@@ -220,10 +220,10 @@ impl Cluster {
         }
         let id = |number| CommandId {
             ballot: Ballot::ZERO,
-            number,
+            log_index: number,
         };
         let precedent = id(LogIndex(number.0 - 1));
-        let before = checkers.history.committed.get(&precedent.number);
+        let before = checkers.history.committed.get(&precedent.log_index);
         let time = times.last().copied().or(before.map(|command| command.time));
         let command = Arc::new(Command {
             id: id(number),

@@ -346,7 +346,7 @@ impl World {
             replica_id,
             command: &command,
         });
-        if let Entry::Vacant(place) = self.history.committed.entry(command.number()) {
+        if let Entry::Vacant(place) = self.history.committed.entry(command.log_index()) {
             self.faults.changes += u64::from(command.members().is_some());
             for (entry, ..) in command.done() {
                 self.owed.remove(&entry.id);

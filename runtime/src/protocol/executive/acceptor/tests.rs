@@ -18,10 +18,10 @@ fn asks(ballot: Ballot) -> Message {
     Message::NextBallot { ballot, first }
 }
 
-fn proposes(ballot: Ballot, number: u64) -> Message {
+fn proposes(ballot: Ballot, log_index: u64) -> Message {
     Message::BeginBallot {
         ballot,
-        command: command(number),
+        command: command(log_index),
         frontier: frontier(),
     }
 }
@@ -35,7 +35,7 @@ fn said(bench: &mut Bench, from: u16, message: &Message) -> Vec<Message> {
 /// The numbers of the votes in what was said.
 fn votes(said: &[Message]) -> Vec<u64> {
     let numbers = said.iter().filter_map(|message| match message {
-        Message::Voted { id, .. } => Some(id.number.0),
+        Message::Voted { id, .. } => Some(id.log_index.0),
         _ => None,
     });
     numbers.collect()
@@ -138,8 +138,8 @@ fn votes_wait_for_those_before_them_in_the_same_ballot() {
 fn what_comes_far_too_early_is_not_kept() {
     let mut bench = knowing_two();
     let ballot = ballot(1, 1);
-    for number in [2 + EARLY_MAX, 3 + EARLY_MAX] {
-        assert_eq!(said(&mut bench, 1, &proposes(ballot, number)), []);
+    for log_index in [2 + EARLY_MAX, 3 + EARLY_MAX] {
+        assert_eq!(said(&mut bench, 1, &proposes(ballot, log_index)), []);
     }
     let kept: Vec<LogIndex> = bench.replica_id.early.keys().copied().collect();
     assert_eq!(kept, [LogIndex(2 + EARLY_MAX)]);
@@ -149,8 +149,8 @@ fn what_comes_far_too_early_is_not_kept() {
 fn early_proposals_are_bounded_in_bytes() {
     let mut bench = knowing_two();
     bench.replica_id.config.window_bytes = command(4).size();
-    for number in [6, 4, 7, 5] {
-        assert_eq!(said(&mut bench, 1, &proposes(ballot(1, 1), number)), []);
+    for log_index in [6, 4, 7, 5] {
+        assert_eq!(said(&mut bench, 1, &proposes(ballot(1, 1), log_index)), []);
     }
     let kept: Vec<LogIndex> = bench.replica_id.early.keys().copied().collect();
     assert_eq!(kept, [LogIndex(4), LogIndex(5)]);

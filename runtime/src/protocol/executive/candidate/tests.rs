@@ -70,7 +70,7 @@ fn a_candidate_leads_once_it_knows_all_that_a_quorum_knows() {
     let commands = vec![command(3)];
     bench.says(3, &Message::Commands { commands, frontier });
     assert_eq!(bench.replica_id.status().role, Role::Leading);
-    assert_eq!(bench.replica_id.last_committed(), command(3).number());
+    assert_eq!(bench.replica_id.last_committed(), command(3).log_index());
 }
 
 #[test]

@@ -325,7 +325,7 @@ fn the_window_is_kept() {
             ballot: bench.ballot(),
             id: CommandId {
                 ballot: bench.ballot(),
-                number: LogIndex(1),
+                log_index: LogIndex(1),
             },
         };
         assert_eq!(executes(&bench.says(1, &first)), [3]);

@@ -89,11 +89,11 @@ fn what_is_counted_is_as_short_as_it_says() {
 }
 
 /// The other votes for the command with this number.
-fn voted(bench: &mut Bench, number: u64) -> Vec<Output> {
+fn voted(bench: &mut Bench, log_index: u64) -> Vec<Output> {
     let ballot = bench.ballot();
     let id = CommandId {
         ballot,
-        number: LogIndex(number),
+        log_index: LogIndex(log_index),
     };
     bench.says(1, &Message::Voted { ballot, id })
 }
@@ -184,7 +184,7 @@ fn an_open_request_is_executed_before_all_others() {
     let mut bench = Bench::trying(3);
     let mut command = Command::clone(&crate::protocol::executive::bench::command(1));
     command.entries = vec![journals(1, step(7, &[(2, 1)], "first"))];
-    let number = command.number();
+    let log_index = command.log_index();
     let precedent_ballot = command.id.ballot;
     let vote = crate::protocol::executive::Vote {
         ballot: precedent_ballot,
@@ -204,7 +204,7 @@ fn an_open_request_is_executed_before_all_others() {
     assert_eq!(bench.ask(id(1)), []);
     let id_ = command.id;
     let out = bench.says(1, &Message::Voted { ballot, id: id_ });
-    assert_eq!(bench.replica_id.last_committed(), number);
+    assert_eq!(bench.replica_id.last_committed(), log_index);
     assert_eq!(executes(&out), [id(1)]);
     let told = out.iter().find_map(|output| match output {
         Output::Execute { journaled, .. } => journaled.clone(),

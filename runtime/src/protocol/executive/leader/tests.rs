@@ -57,7 +57,7 @@ fn votes_for_something_else_do_not_count() {
     let ballot = bench.ballot();
     let next = leader(&bench).proposals[0].command.id;
     let beyond = CommandId {
-        number: LogIndex(u64::MAX),
+        log_index: LogIndex(u64::MAX),
         ..next
     };
     let other = CommandId {
@@ -88,11 +88,11 @@ fn only_what_it_proposes_is_committed_by_word_of_others() {
     let mut bench = proposing();
     let second = leader(&bench).proposals[1].command.id;
     let frontier = crate::protocol::executive::Frontier {
-        number: second.number,
+        log_index: second.log_index,
         id: second,
     };
     bench.says(1, &Message::Success { frontier });
-    assert_eq!(bench.replica_id.last_committed(), second.number);
+    assert_eq!(bench.replica_id.last_committed(), second.log_index);
     assert_eq!(leader(&bench).proposals.len(), 1);
     let third = leader(&bench).proposals[0].command.id;
     let id = CommandId {
@@ -100,12 +100,12 @@ fn only_what_it_proposes_is_committed_by_word_of_others() {
         ..third
     };
     let frontier = crate::protocol::executive::Frontier {
-        number: id.number,
+        log_index: id.log_index,
         id,
     };
     let asked = bench.says(1, &Message::Success { frontier });
     assert!(matches!(bench.replica_id.role, RoleState::Following));
-    let first = third.number;
+    let first = third.log_index;
     let asked = messages(asked, |message| matches!(message, Message::CatchUp { .. }));
     assert_eq!(asked, [Message::CatchUp { first }]);
 }

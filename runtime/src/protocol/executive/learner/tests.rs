@@ -30,10 +30,10 @@ fn tells(numbers: &[u64], last: u64) -> Message {
 fn voted() -> Bench {
     let mut bench = Bench::new(3);
     let ballot = Ballot::ZERO.above(ReplicaId(1));
-    for number in 1..=3 {
+    for log_index in 1..=3 {
         let proposal = Message::BeginBallot {
             ballot,
-            command: command(number),
+            command: command(log_index),
             frontier: frontier(),
         };
         bench.says(1, &proposal);
@@ -83,7 +83,7 @@ fn votes_for_others_are_not_what_is_committed() {
 fn what_is_committed_is_written_once() {
     let frontier = up_to(2);
     let written = voted().writes(2, &Message::Success { frontier });
-    let ids: [CommandId; 2] = [1, 2].map(|number| command(number).id);
+    let ids: [CommandId; 2] = [1, 2].map(|log_index| command(log_index).id);
     assert_eq!(written, ids.map(Record::Committed));
     let written = Bench::new(3).writes(2, &tells(&[1], 1));
     assert_eq!(written, [Record::Learnt(command(1))]);

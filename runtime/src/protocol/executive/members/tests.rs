@@ -26,7 +26,7 @@ fn heartbeat(frontier: Frontier) -> Message {
         hears: 0b11,
         leader_age: None,
         frontier,
-        voted: frontier.number,
+        voted: frontier.log_index,
         votes: true,
         timing: Timing::default(),
         advice: Advice::None,

@@ -18,10 +18,10 @@ fn ballot(round: u64, replica_id: u16) -> Ballot {
 }
 
 /// This device's vote in a ballot for the command with this number.
-fn vote(round: u64, number: u64) -> Vote {
+fn vote(round: u64, log_index: u64) -> Vote {
     Vote {
         ballot: ballot(round, 1),
-        command: command(number),
+        command: command(log_index),
     }
 }
 
@@ -119,7 +119,7 @@ fn old_records_do_no_harm() {
 /// A mark stands for all commands up to it, if the device voted for them.
 #[test]
 fn what_is_marked_as_committed_is_that_of_the_votes() {
-    let votes = [1, 2, 3].map(|number| Record::Voted(vote(1, number)));
+    let votes = [1, 2, 3].map(|log_index| Record::Voted(vote(1, log_index)));
     let records = |mark| [&votes[..], &[Record::Committed(mark)]].concat();
     let replica_id = recovers(None, &records(command(2).id)).unwrap();
     assert_eq!(replica_id.last_committed(), LogIndex(2));
@@ -134,7 +134,7 @@ fn what_is_marked_as_committed_is_that_of_the_votes() {
     // What does not follow is left out.
     let mut stranger = Command::clone(&command(2));
     stranger.precedent = other;
-    stranger.precedent.number = LogIndex(1);
+    stranger.precedent.log_index = LogIndex(1);
     for stranger in [command(3), Arc::new(stranger)] {
         let records = [command(1), stranger].map(Record::Learnt);
         let replica_id = recovers(None, &records).unwrap();

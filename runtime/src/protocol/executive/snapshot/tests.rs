@@ -10,11 +10,11 @@ use crate::protocol::{Bytes, Input, ReplicaId};
 use crate::wire::checksum;
 use std::time::Duration;
 
-fn shared(number: u64) -> Shared {
+fn shared(log_index: u64) -> Shared {
     Shared {
         last: CommandId {
             ballot: Ballot::ZERO.above(ReplicaId(1)),
-            number: LogIndex(number),
+            log_index: LogIndex(log_index),
         },
         time: Time::from_nanos(7),
         sessions: Sessions::default(),
@@ -29,10 +29,10 @@ fn encoded(shared: &Shared) -> Vec<u8> {
 }
 
 /// A piece of the snapshot up to this number, which has other bytes than those of other numbers.
-fn piece(number: u64, from: usize, to: usize) -> Message {
-    let all = encoded(&shared(number));
+fn piece(log_index: u64, from: usize, to: usize) -> Message {
+    let all = encoded(&shared(log_index));
     Message::Snapshot {
-        number: LogIndex(number),
+        log_index: LogIndex(log_index),
         offset: from as u64,
         total: all.len() as u64,
         piece: Bytes::from(&all[from..to.min(all.len())]),
@@ -47,7 +47,9 @@ fn asked(out: Vec<Output>) -> Vec<(u64, u64)> {
     asked
         .into_iter()
         .filter_map(|message| match message {
-            Message::MoreSnapshot { number, offset, .. } => Some((number.0, offset)),
+            Message::MoreSnapshot {
+                log_index, offset, ..
+            } => Some((log_index.0, offset)),
             _ => None,
         })
         .collect()
@@ -71,7 +73,7 @@ fn pieces_are_put_together_in_their_order() {
     assert_eq!(asked(bench.says(1, &piece(5, 10, 20))), [(5, 20)]);
     let out = bench.says(1, &piece(5, 20, usize::MAX));
     let installed = Output::Install {
-        number: LogIndex(5),
+        log_index: LogIndex(5),
         state: b"the state".to_vec().into(),
     };
     assert!(out.contains(&installed), "{out:?}");
@@ -86,7 +88,7 @@ fn pieces_are_put_together_in_their_order() {
 fn a_piece_that_does_not_follow_is_left_alone() {
     let total = encoded(&shared(5)).len() as u64;
     let longer = Message::Snapshot {
-        number: LogIndex(5),
+        log_index: LogIndex(5),
         offset: 10,
         total: total + 1,
         piece: bytes("piece"),
@@ -112,21 +114,23 @@ fn a_piece_that_does_not_follow_is_left_alone() {
 /// A later snapshot, or the next one of who sends, takes the place of the one in transfer.
 #[test]
 fn another_snapshot_begins_anew() {
-    for (from, number) in [(1, 6), (2, 6), (1, 4)] {
+    for (from, log_index) in [(1, 6), (2, 6), (1, 4)] {
         let mut bench = receiving();
         assert_eq!(
-            asked(bench.says(from, &piece(number, 0, 12))),
-            [(number, 12)]
+            asked(bench.says(from, &piece(log_index, 0, 12))),
+            [(log_index, 12)]
         );
-        assert!(installs(&bench.says(from, &piece(number, 12, usize::MAX))));
-        assert_eq!(bench.replica_id.last_committed(), LogIndex(number));
+        assert!(installs(
+            &bench.says(from, &piece(log_index, 12, usize::MAX))
+        ));
+        assert_eq!(bench.replica_id.last_committed(), LogIndex(log_index));
     }
 }
 
 #[test]
 fn a_transfer_of_what_is_known_or_too_large_ends() {
     let too_large = Message::Snapshot {
-        number: LogIndex(6),
+        log_index: LogIndex(6),
         offset: 0,
         total: SNAPSHOT_BYTES_MAX + 1,
         piece: bytes("piece"),
@@ -137,7 +141,7 @@ fn a_transfer_of_what_is_known_or_too_large_ends() {
         assert!(bench.replica_id.snapshots.incoming.is_none());
     }
     let largest = Message::Snapshot {
-        number: LogIndex(6),
+        log_index: LogIndex(6),
         offset: 0,
         total: SNAPSHOT_BYTES_MAX,
         piece: bytes("piece"),
@@ -232,11 +236,11 @@ fn another_replica_is_asked_for_the_rest() {
         let Some((to, more)) = question(out) else {
             continue;
         };
-        let (number, offset) = (LogIndex(5), 10);
+        let (log_index, offset) = (LogIndex(5), 10);
         assert_eq!(
             more,
             Message::MoreSnapshot {
-                number,
+                log_index,
                 offset,
                 sum
             }
@@ -258,7 +262,7 @@ fn other_bytes_before_a_piece_begin_it_anew() {
     let parts = shared(5).parts();
     bench.replica_id.snapshots.keep(LogIndex(5), &parts, now);
     let more = Message::MoreSnapshot {
-        number: LogIndex(5),
+        log_index: LogIndex(5),
         offset: 10,
         sum: 1,
     };
@@ -271,23 +275,23 @@ fn a_snapshot_is_kept_while_it_is_copied() {
     let mut bench = Bench::new(3);
     bench.replica_id.config.piece_bytes = 10;
     let now = bench.now;
-    let snapshots = |bench: &mut Bench, number| {
-        let (now, parts) = (bench.now, shared(number).parts());
+    let snapshots = |bench: &mut Bench, log_index| {
+        let (now, parts) = (bench.now, shared(log_index).parts());
         bench
             .replica_id
             .snapshots
-            .keep(LogIndex(number), &parts, now);
+            .keep(LogIndex(log_index), &parts, now);
     };
     snapshots(&mut bench, 5);
     let more = Message::MoreSnapshot {
-        number: LogIndex(5),
+        log_index: LogIndex(5),
         offset: 10,
         sum: checksum(&[&encoded(&shared(5))[..10]]),
     };
-    for (number, expected) in [(6, 5), (7, 5)] {
+    for (log_index, expected) in [(6, 5), (7, 5)] {
         let told = messages(bench.says(1, &more), |_| true);
         assert_eq!(told, [piece(5, 10, 20)]);
-        snapshots(&mut bench, number);
+        snapshots(&mut bench, log_index);
         let told = messages(bench.says(1, &more), |_| true);
         assert_eq!(told, [piece(expected, 10, 20)]);
     }
@@ -306,18 +310,18 @@ fn a_snapshot_is_told_from_where_it_is_asked_for() {
     let saved: Vec<Part> = shared(5).parts().into_iter().chain([own]).collect();
     let now = bench.now;
     bench.replica_id.snapshots.keep(LogIndex(5), &saved, now);
-    let mut told = |number, offset| {
-        let number = LogIndex(number);
+    let mut told = |log_index, offset| {
+        let log_index = LogIndex(log_index);
         let before = usize::try_from(offset).unwrap_or(total).min(total);
         let more = Message::MoreSnapshot {
-            number,
+            log_index,
             offset,
             sum: checksum(&[&all[..before]]),
         };
         messages(bench.says(1, &more), |_| true)
     };
     let last = total / 10 * 10;
-    for (number, offset, begin, end) in [
+    for (log_index, offset, begin, end) in [
         (5, 0, 0, 10),
         (5, 10, 10, 20),
         (5, last as u64, last, total),
@@ -325,7 +329,7 @@ fn a_snapshot_is_told_from_where_it_is_asked_for() {
         (5, u64::MAX, total, total),
         (4, 10, 0, 10),
     ] {
-        assert_eq!(told(number, offset), [piece(5, begin, end)]);
+        assert_eq!(told(log_index, offset), [piece(5, begin, end)]);
     }
 }
 
@@ -334,8 +338,8 @@ fn snapshots(out: &[Output]) -> (Vec<u64>, Vec<u64>) {
     let (mut taken, mut saved) = (Vec::new(), Vec::new());
     for output in out {
         match output {
-            Output::TakeSnapshot { number } => taken.push(number.0),
-            Output::SaveSnapshot { number, .. } => saved.push(number.0),
+            Output::TakeSnapshot { log_index } => taken.push(log_index.0),
+            Output::SaveSnapshot { log_index, .. } => saved.push(log_index.0),
             _ => {}
         }
     }
@@ -348,13 +352,13 @@ fn a_snapshot_is_taken_when_enough_was_committed() {
     let mut bench = Bench::new(3);
     bench.replica_id.config.log_keep = 0;
     bench.replica_id.config.snapshot_bytes = 2 * command(1).size();
-    let committed = |bench: &mut Bench, number| {
-        let (commands, frontier) = (vec![command(number)], up_to(number));
+    let committed = |bench: &mut Bench, log_index| {
+        let (commands, frontier) = (vec![command(log_index)], up_to(log_index));
         snapshots(&bench.says(1, &Message::Commands { commands, frontier }))
     };
-    let taken = |bench: &mut Bench, number, bytes| {
-        let (number, state) = (LogIndex(number), vec![0; bytes].into());
-        snapshots(&bench.step(Input::SnapshotTaken { number, state }))
+    let taken = |bench: &mut Bench, log_index, bytes| {
+        let (log_index, state) = (LogIndex(log_index), vec![0; bytes].into());
+        snapshots(&bench.step(Input::SnapshotTaken { log_index, state }))
     };
     assert_eq!(committed(&mut bench, 1), (vec![], vec![]));
     assert_eq!(committed(&mut bench, 2), (vec![2], vec![]));
@@ -388,7 +392,7 @@ fn answers_come_with_a_snapshot() {
     shared.sessions.committed(LogIndex(5), &entry, limits);
     let all = Bytes::from(encoded(&shared));
     let whole = Message::Snapshot {
-        number: LogIndex(5),
+        log_index: LogIndex(5),
         offset: 0,
         total: all.len() as u64,
         piece: all,
@@ -416,6 +420,6 @@ fn a_replica_that_cannot_take_a_snapshot_compacts_with_that_of_the_leader() {
         (snapshots(&out), installs(&out)),
         ((vec![], vec![2]), false)
     );
-    let kept = [2, 3].map(|number| bench.replica_id.committed(LogIndex(number)).is_some());
+    let kept = [2, 3].map(|log_index| bench.replica_id.committed(LogIndex(log_index)).is_some());
     assert_eq!(kept, [false, true]);
 }

@@ -89,10 +89,10 @@ fn one_that_lost_its_storage_has_nothing_to_say() {
 #[test]
 fn an_answer_that_it_does_not_know_takes_its_vote_away() {
     let mut bench = Bench::new(3);
-    let answered = |number| {
+    let answered = |log_index| {
         Message::Answered(Answered {
             ballot: ballot(9, 1),
-            number: LogIndex(number),
+            log_index: LogIndex(log_index),
         })
     };
     bench.says(1, &next_ballot());
@@ -120,7 +120,7 @@ fn a_heartbeat_behind_an_answer_is_answered() {
     let out = bench.says(1, &heartbeat);
     let answered = Answered {
         ballot: id.ballot,
-        number: id.number,
+        log_index: id.log_index,
     };
     assert_eq!(messages(out, reminds), [Message::Answered(answered)]);
     assert_eq!(messages(bench.says(2, &heartbeat), reminds), []);

@@ -106,7 +106,7 @@ fn a_copy_is_not_executed_and_a_request_before_its_turn_is_passed_over() {
             why: Refusal::Busy,
         },
         Output::Committed {
-            number: LogIndex(1),
+            log_index: LogIndex(1),
         },
     ];
     assert_eq!(end_first(&mut vote), expected);
@@ -204,7 +204,10 @@ fn a_legacy_method_that_draws_more_than_it_did_stops_the_replay() {
     vote.recorded_value(Ticket(1), step(0, 2), &mut out);
     vote.run(&mut out);
     assert_eq!(out, [Output::Cancel { ticket: Ticket(1) }, Output::Undo]);
-    assert_eq!((vote.drawn.is_some(), vote.number()), (false, LogIndex(0)));
+    assert_eq!(
+        (vote.drawn.is_some(), vote.log_index()),
+        (false, LogIndex(0))
+    );
 }
 
 #[test]

@@ -32,7 +32,7 @@ impl Commands {
                 Ok(Written::Learnt(command)) => command,
                 _ => continue,
             };
-            let number = command.number().0;
+            let number = command.log_index().0;
             self.written.insert((server, number), command);
             if let Some(old) = number.checked_sub(COMMANDS_MAX) {
                 self.written.remove(&(server, old));

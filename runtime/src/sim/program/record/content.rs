@@ -111,7 +111,7 @@ fn text_of(message: &Message) -> Option<String> {
             ballot, command, ..
         } => format!("vote in ballot {ballot} for command {}", command.id),
         Message::Voted { ballot, id } => format!("voted in ballot {ballot} for command {id}"),
-        Message::Success { frontier } => format!("issued up to command {}", frontier.number),
+        Message::Success { frontier } => format!("issued up to command {}", frontier.log_index),
         Message::Commands { commands, .. } => format!("{} issued commands", commands.len()),
         Message::Confirm { ballot, round } => {
             format!("is ballot {ballot} the highest? (question {round})")
@@ -123,10 +123,18 @@ fn text_of(message: &Message) -> Option<String> {
         Message::StaleRecovery => "what do you hold?".to_owned(),
         Message::PeerState(peer_state) => format!("ballot {}, all issued", peer_state.promised),
         Message::Answered(Answered { ballot, .. }) => format!("you promised ballot {ballot}"),
-        Message::Snapshot { number, offset, .. } => {
+        Message::Snapshot {
+            log_index: number,
+            offset,
+            ..
+        } => {
             format!("snapshot after command {number}, from byte {offset}")
         }
-        Message::MoreSnapshot { number, offset, .. } => {
+        Message::MoreSnapshot {
+            log_index: number,
+            offset,
+            ..
+        } => {
             format!("more of snapshot {number}, from byte {offset}")
         }
     })

@@ -27,7 +27,7 @@ pub(super) fn told(messages: &[Message]) -> Option<(Sort, String)> {
         Message::MoreSnapshot { .. } => (Sort::CatchUp, "send a piece of a snapshot".to_owned()),
         Message::Snapshot(piece) => (
             Sort::CatchUp,
-            format!("a piece of the snapshot of command {}", piece.number),
+            format!("a piece of the snapshot of command {}", piece.log_index),
         ),
     })
 }
