@@ -1,9 +1,9 @@
-//! The syntax tree: what the text says, with nothing resolved.
+//! The abstract syntax tree, before name resolution.
 //!
-//! Every node knows its [`Span`](crate::Span). Parentheses leave no node. Nesting is bounded by the
-//! parser ([`NESTING_MAX`], [`EXPRESSION_HEIGHT_MAX`]), so that recursion over a tree is safe and a
-//! tree may be dropped recursively. Where the text was wrong an `Error` node stands, and a
-//! diagnostic has been reported: later phases pass over it in silence.
+//! Every node has a [`Span`](crate::Span). Parentheses produce no node. The parser limits nesting
+//! ([`NESTING_MAX`], [`EXPRESSION_HEIGHT_MAX`]), so a tree can be traversed and dropped recursively
+//! without overflowing the stack. Invalid source code becomes an `Error` node. The parser has
+//! already reported a diagnostic for each such node, so later phases skip it silently.
 
 mod class;
 mod expr;
@@ -29,9 +29,9 @@ pub use stmt::{
 };
 pub use ty::{Type, TypeKind};
 
-/// How deep brackets, types and statements without braces may nest.
+/// Maximum nesting depth of brackets, types and statements without braces.
 pub const NESTING_MAX: usize = 256;
 
-/// How high an expression's tree may grow; a long chain `a + b + c` is flat, and counts as one
-/// level.
+/// Maximum height of an expression tree. A long chain such as `a + b + c` is flattened and counts
+/// as one level.
 pub const EXPRESSION_HEIGHT_MAX: usize = 512;

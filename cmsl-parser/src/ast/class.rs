@@ -7,60 +7,52 @@ use crate::Span;
 /// `class track : public thing { … }`
 #[derive(Debug, Clone)]
 pub struct Class {
-    /// The `server` before `class`, if it is there.
+    /// Span of the `server` keyword before `class`, if present.
     pub server: Option<Span>,
-    /// Its name.
     pub name: Name,
-    /// `was plot`: its former names, the oldest last.
+    /// Former names (`was plot`), oldest last.
     pub was: Vec<FormerName>,
-    /// The class that it inherits from.
+    /// The base class.
     pub base: Option<Path>,
-    /// Its members, in order; `None` for a class that is only declared, `class track;`.
+    /// The members in source order, or `None` for a forward declaration (`class track;`).
     pub members: Option<Vec<Member>>,
 }
 
-/// One member of a class.
 #[derive(Debug, Clone)]
 pub struct Member {
-    /// Its documentation.
     pub doc: Option<Doc>,
-    /// Who may use it: what the `public:` or `private:` before it says. Members of an extern class
-    /// are public until `private:`.
+    /// Set by the preceding `public:` or `private:` label. Members of an extern class are public by
+    /// default.
     pub access: Access,
-    /// Which member.
     pub kind: MemberKind,
-    /// From its first token to its last.
+    /// Covers the first token to the last.
     pub span: Span,
 }
 
-/// Who may use a member.
+/// Visibility of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
-    /// Everybody.
     Public,
-    /// The class itself.
     Private,
 }
 
-/// The members.
 #[derive(Debug, Clone)]
 pub enum MemberKind {
     /// `attribute string callsign;`, `relation flight_plan plan inverse flight_plan::track;`
     Field(Field),
-    /// A constructor: a function without a result that has the name of the class.
+    /// A function that has the name of the class and no return type.
     Constructor(Function),
-    /// A method.
     Method(Function),
     /// `invariant (length(points) <= 4096);`
     Invariant(Expr),
-    /// `drop limit;`: attributes that stored states have, and the class has no more.
+    /// `drop limit;`: attributes that stored state still contains but the class no longer declares.
     Dropped(Vec<Name>),
-    /// Text that is no member; it has been reported.
+    /// A member that failed to parse. The error has been reported.
     Error,
 }
 
 impl MemberKind {
-    /// The function, of constructors and methods.
+    /// Returns the function if this member is a constructor or a method.
     #[must_use]
     pub fn function(&self) -> Option<&Function> {
         match self {
@@ -70,28 +62,25 @@ impl MemberKind {
     }
 }
 
-/// State of a class: attributes or relations of one type.
+/// A declaration of one or more attributes or relations of the same type.
 #[derive(Debug, Clone)]
 pub struct Field {
-    /// The word that introduces it.
     pub keyword: FieldKeyword,
-    /// Type, names and initial values; never `const`.
+    /// The type, names and initial values. Never `const`.
     pub variables: Variables,
-    /// `was pence`: its former names, which stored states have. Only where there is one declarator.
+    /// Former names (`was pence`) under which stored state may hold the field. Only allowed with a
+    /// single declarator.
     pub was: Vec<Name>,
-    /// The inverse relation, if it is named: class and attribute. Only where there is one
-    /// declarator.
+    /// The inverse relation, as `class::attribute`. Only allowed with a single declarator.
     pub inverse: Option<Path>,
 }
 
 impl Field {
-    /// The type of the field.
     #[must_use]
     pub fn ty(&self) -> &Type {
         &self.variables.ty
     }
 
-    /// The names that are declared.
     #[must_use]
     pub fn declarators(&self) -> &[Declarator] {
         &self.variables.declarators
@@ -101,28 +90,23 @@ impl Field {
 /// `attribute` and `relation` may be used interchangeably.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FieldKeyword {
-    /// `attribute`
     Attribute,
-    /// `relation`
     Relation,
 }
 
 /// `pre (p != null)`, `post (last () == p)`
 #[derive(Debug, Clone)]
 pub struct Contract {
-    /// Which of the two.
     pub kind: ContractKind,
-    /// The condition; its span is the text that a failure names.
+    /// The failure message quotes the source code in this expression's span.
     pub condition: Expr,
-    /// All of it.
     pub span: Span,
 }
 
-/// When a contract is tested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ContractKind {
-    /// Before the body.
+    /// Checked before the body runs.
     Pre,
-    /// After the body.
+    /// Checked after the body has run.
     Post,
 }

@@ -5,114 +5,78 @@ use std::sync::Arc;
 use super::{Block, Name, New, Path, Server, Type};
 use crate::Span;
 
-/// An expression.
 #[derive(Debug, Clone)]
 pub struct Expr {
-    /// Which expression.
     pub kind: ExprKind,
-    /// From its first token to its last; parentheses around it are not part of it.
+    /// Covers the first token to the last, excluding any enclosing parentheses.
     pub span: Span,
-    /// The height of its tree, at most [`EXPRESSION_HEIGHT_MAX`](super::EXPRESSION_HEIGHT_MAX).
+    /// Height of the expression tree, at most
+    /// [`EXPRESSION_HEIGHT_MAX`](super::EXPRESSION_HEIGHT_MAX).
     pub height: u16,
-    /// Whether it stands in parentheses: `(a) - b` may be a cast of `-b`, which `a - b` is not.
+    /// Whether the expression is enclosed in parentheses. This matters because `(a) - b` may be a
+    /// cast of `-b`, whereas `a - b` cannot be.
     pub parenthesised: bool,
 }
 
-/// The expressions.
 #[derive(Debug, Clone)]
 pub enum ExprKind {
     /// `12`, `1.5`, `'c'`, `"text"`, `true`, `null`
     Literal(Literal),
     /// `this`
     This,
-    /// A variable, a constant, an attribute or an enum's value: `limit`, `phase::climb`
+    /// A variable, constant, attribute or enum value: `limit`, `phase::climb`
     Path(Path),
     /// `-x`, `!x`, `~x`, `+x`
     Unary(UnaryOp, Box<Expr>),
     /// `x++`, `--x`
     Step {
-        /// Up or down.
         op: StepOp,
-        /// Before or behind the operand.
         fixity: Fixity,
-        /// What is stepped.
         operand: Box<Expr>,
     },
-    /// `a + b`; chains lean to the left, long ones are an [`ExprKind::Chain`].
+    /// `a + b`. Operators are left-associative. Long chains become an [`ExprKind::Chain`].
     Binary {
-        /// The operator.
         op: BinaryOp,
-        /// Where the operator stands.
         op_span: Span,
-        /// What stands before it.
         left: Box<Expr>,
-        /// What stands behind it.
         right: Box<Expr>,
     },
-    /// `a + b + …`, from left to right: so long that a tree of it would be too high.
-    Chain {
-        /// What stands before the first operator.
-        first: Box<Expr>,
-        /// The operators and what stands behind each.
-        links: Vec<Link>,
-    },
+    /// `a + b + …`, evaluated left to right. Used for chains whose tree would be too deep.
+    Chain { first: Box<Expr>, links: Vec<Link> },
     /// `condition ? then : otherwise`
     Conditional {
-        /// What decides.
         condition: Box<Expr>,
-        /// The value if it holds.
         then: Box<Expr>,
-        /// The value if not.
         otherwise: Box<Expr>,
     },
     /// `(double) x`, and `double (x)` for the types that are keywords.
-    Cast {
-        /// The type.
-        ty: Type,
-        /// What is converted.
-        operand: Box<Expr>,
-    },
+    Cast { ty: Type, operand: Box<Expr> },
     /// `f (a, b)`: a function, a method of `this`, or a predefined name such as `host` or `error`.
     Call {
-        /// What is called.
         function: Path,
-        /// The arguments.
         arguments: Vec<Expr>,
     },
     /// `x->m (a)`, `x.m (a)`
     MethodCall {
-        /// The object or the value.
         object: Box<Expr>,
-        /// `->` or `.`
         access: MemberAccess,
-        /// The method.
         method: Name,
-        /// The arguments.
         arguments: Vec<Expr>,
     },
     /// `x->a`, `x.a`, `f->result`
     Field {
-        /// The object or the value.
         object: Box<Expr>,
-        /// `->` or `.`
         access: MemberAccess,
-        /// The attribute.
         field: Name,
     },
     /// `x[i]`
     Index {
-        /// The array, the list, the string or the reference.
+        /// An array, list, string or reference.
         object: Box<Expr>,
-        /// The index.
         index: Box<Expr>,
     },
     /// `find<C> ("name")`
-    Find {
-        /// The class.
-        class: Type,
-        /// The arguments.
-        arguments: Vec<Expr>,
-    },
+    Find { class: Type, arguments: Vec<Expr> },
     /// `new C (a) [n]`
     New(Box<New>),
     /// `server C (a) [n] replicas (3)`
@@ -121,31 +85,27 @@ pub enum ExprKind {
     Invoke(Box<Expr>),
     /// `accept (futures, n) timeout (seconds)`
     Accept(Box<Accept>),
-    /// Text that is no expression; it has been reported.
+    /// An expression that failed to parse. The error has been reported.
     Error,
 }
 
-/// A link of a chain: `+ b`.
+/// One operator of a chain with its right operand: `+ b`.
 #[derive(Debug, Clone)]
 pub struct Link {
-    /// The operator.
     pub op: BinaryOp,
-    /// Where it stands.
     pub op_span: Span,
-    /// What stands behind it.
     pub operand: Expr,
 }
 
-/// A value in the text.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Literal {
-    /// `12`, `0x1f`; a sign before it is an operator.
+    /// `12`, `0x1f`. A leading sign is parsed as a unary operator.
     Integer(u64),
     /// `1.5`, `2e6`
     Real(f64),
     /// `'c'`
     Char(char),
-    /// `"text"`, escapes resolved.
+    /// `"text"`, with escape sequences decoded.
     String(Arc<str>),
     /// `true`, `false`
     Boolean(bool),
@@ -153,7 +113,6 @@ pub enum Literal {
     Null,
 }
 
-/// Operators before one operand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnaryOp {
     /// `+`
@@ -166,7 +125,6 @@ pub enum UnaryOp {
     Complement,
 }
 
-/// Steps by one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StepOp {
     /// `++`
@@ -175,7 +133,6 @@ pub enum StepOp {
     Decrement,
 }
 
-/// On which side of its operand an operator stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fixity {
     /// `++x`
@@ -184,7 +141,6 @@ pub enum Fixity {
     Postfix,
 }
 
-/// How a member is reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemberAccess {
     /// `->`, through a reference.
@@ -193,7 +149,6 @@ pub enum MemberAccess {
     Dot,
 }
 
-/// Operators between two operands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BinaryOp {
     /// `*`
@@ -235,7 +190,7 @@ pub enum BinaryOp {
 }
 
 impl BinaryOp {
-    /// The operator as it is written.
+    /// Returns the operator as written in source code.
     #[must_use]
     pub fn symbol(self) -> &'static str {
         match self {
@@ -260,7 +215,8 @@ impl BinaryOp {
         }
     }
 
-    /// How tightly it binds: C++'s order, the larger the tighter. All lean to the left.
+    /// Returns the precedence, as in C++. Higher values bind more tightly. All operators are
+    /// left-associative.
     #[must_use]
     pub fn precedence(self) -> u8 {
         match self {
@@ -279,7 +235,7 @@ impl BinaryOp {
 }
 
 impl UnaryOp {
-    /// The operator as it is written.
+    /// Returns the operator as written in source code.
     #[must_use]
     pub fn symbol(self) -> &'static str {
         match self {
@@ -294,21 +250,18 @@ impl UnaryOp {
 /// `accept (futures, n)`, with or without a timeout.
 #[derive(Debug, Clone)]
 pub struct Accept {
-    /// The futures, or the single one.
+    /// The futures to wait for, or a single future.
     pub futures: Expr,
-    /// How many of them.
+    /// The number of futures to wait for.
     pub count: Expr,
-    /// What happens if no reply comes in time.
     pub timeout: Option<Timeout>,
 }
 
-/// `timeout (seconds)`, which raises, or `timeout (seconds) { … }`, which runs the block.
+/// `timeout (seconds)`, which throws on expiry, or `timeout (seconds) { … }`, which runs the block.
 #[derive(Debug, Clone)]
 pub struct Timeout {
-    /// How long to wait.
     pub seconds: Expr,
-    /// What to run instead of raising.
+    /// Runs on expiry instead of throwing an exception.
     pub block: Option<Block>,
-    /// All of it.
     pub span: Span,
 }

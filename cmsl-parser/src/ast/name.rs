@@ -5,17 +5,14 @@ use std::sync::Arc;
 
 use crate::Span;
 
-/// An identifier where it stands in the text. Equal names of one file share their text.
+/// An identifier and its location. Equal identifiers in one file share one allocation.
 #[derive(Debug, Clone)]
 pub struct Name {
-    /// The identifier.
     pub text: Arc<str>,
-    /// Where it stands.
     pub span: Span,
 }
 
 impl Name {
-    /// The identifier.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.text
@@ -31,22 +28,20 @@ impl fmt::Display for Name {
 /// `airspace::track`: names joined by `::`, never empty.
 #[derive(Debug, Clone)]
 pub struct Path {
-    /// What stands before the last `::`, outermost first.
+    /// The names before the last `::`, outermost first.
     pub qualifiers: Vec<Name>,
-    /// The last name.
     pub name: Name,
-    /// The whole path.
     pub span: Span,
 }
 
 impl Path {
-    /// The name, if the path is a single one.
+    /// Returns the name if the path has no qualifiers.
     #[must_use]
     pub fn single(&self) -> Option<&Name> {
         self.qualifiers.is_empty().then_some(&self.name)
     }
 
-    /// All names, outermost first.
+    /// Returns all names of the path, outermost first.
     pub fn segments(&self) -> impl Iterator<Item = &Name> {
         self.qualifiers.iter().chain(std::iter::once(&self.name))
     }
@@ -61,10 +56,11 @@ impl fmt::Display for Path {
     }
 }
 
-/// A name behind the `was` of a class or module.
+/// A name listed after `was` in a class or module declaration.
 #[derive(Debug, Clone)]
 pub struct FormerName {
-    /// Whether the path starts outside all modules: it begins with `::` or has a qualifier.
+    /// Whether the path is resolved from the root, which is the case if it begins with `::` or has
+    /// a qualifier.
     pub is_absolute: bool,
     /// The name, without a leading `::`.
     pub path: Path,

@@ -1,4 +1,4 @@
-//! Creation of objects and of servers.
+//! Expressions that create objects and servers.
 
 use super::{Expr, Name, Path};
 use crate::Span;
@@ -6,39 +6,34 @@ use crate::Span;
 /// `new track (a, b) [n]`
 #[derive(Debug, Clone)]
 pub struct New {
-    /// The class.
     pub class: Path,
-    /// The constructor's arguments; empty where they are left out.
+    /// The constructor arguments; empty if omitted.
     pub arguments: Vec<Expr>,
-    /// How many objects, if an array is asked for.
+    /// The number of objects, if an array is created.
     pub size: Option<Expr>,
 }
 
 /// `server database (a, b) [n] property*`
 #[derive(Debug, Clone)]
 pub struct Server {
-    /// The class.
     pub class: Path,
-    /// The constructor's arguments; empty where they are left out.
+    /// The constructor arguments; empty if omitted.
     pub arguments: Vec<Expr>,
-    /// How many servers, if an array is asked for.
+    /// The number of servers, if an array is created.
     pub size: Option<Expr>,
-    /// The properties as written; one may occur twice.
+    /// The properties as written, which may include duplicates.
     pub properties: Vec<Property>,
 }
 
-/// One property of a server.
 #[derive(Debug, Clone)]
 pub struct Property {
-    /// Which property, with its argument.
     pub kind: PropertyKind,
-    /// The word that names it, as spelt (`tolerance` or `tolerate`).
+    /// The property name as spelled (`tolerance` or `tolerate`).
     pub name: Name,
-    /// Word and argument.
+    /// Covers the name and the argument.
     pub span: Span,
 }
 
-/// The properties of servers.
 #[derive(Debug, Clone)]
 pub enum PropertyKind {
     /// `replicas (n)`
@@ -53,23 +48,24 @@ pub enum PropertyKind {
     Disjoint,
     /// `priority (p)`
     Priority(Expr),
-    /// `protocol executive`: any name; which ones exist is not the parser's knowledge.
+    /// `protocol executive`. The parser accepts any name; a later phase checks that the protocol
+    /// exists.
     Protocol(Name),
     /// `name ("radar")`
     Name(Expr),
     /// `durable`, or `durable (condition)`
     Durable(Option<Expr>),
-    /// No property; it has been reported.
+    /// An invalid property. The error has been reported.
     Error,
 }
 
-/// How failed replicas behave.
+/// The kind of replica failure that a server is designed to tolerate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FailureModel {
-    /// They do not fail.
+    /// Replicas never fail.
     Correct,
-    /// They stop.
+    /// Replicas fail by stopping.
     Crash,
-    /// They do anything.
+    /// Failed replicas may behave arbitrarily.
     Byzantine,
 }
