@@ -1,9 +1,9 @@
-//! What the compiler tells the user: coded, with a place in the text and a line that says what to
-//! write instead.
+//! Compiler errors and warnings. Each has a code, a source location and a help line that suggests a
+//! fix.
 //!
-//! Every phase makes [`Diagnostic`]s; rendering goes through codespan-reporting. A [`Code`] carries
-//! the page that explains it: the [`rules!`](crate::rules) macro takes it from the doc comment, so
-//! that rule, message and page cannot drift apart.
+//! Every phase produces [`Diagnostic`]s, and codespan-reporting renders them. A [`Code`] carries
+//! the page that `cmsl explain` prints. The [`rules!`](crate::rules) macro takes that page from the
+//! code's doc comment, so the two cannot drift apart.
 
 mod catalogue;
 mod render;
@@ -17,34 +17,34 @@ pub use catalogue::{Code, Rule, Severity};
 pub use render::{Colours, render};
 pub use syntax::*;
 
-/// One message to the user.
+/// An error or warning about a program.
 #[derive(Debug, Clone)]
 pub struct Diagnostic {
-    /// Which rule was broken; it decides the severity.
+    /// The rule that was violated, which also determines the severity.
     pub code: Code,
-    /// What is wrong, in a line that does not end in a full stop.
+    /// One-line description of the problem, without a trailing full stop.
     pub message: String,
-    /// What is underlined.
+    /// The primary location, which is underlined.
     pub span: Span,
-    /// What is said under the underlined text; may be empty.
+    /// Text shown under the primary location; may be empty.
     pub note: String,
-    /// Other places that matter.
+    /// Secondary locations.
     pub labels: Vec<Label>,
-    /// What to write instead.
+    /// A suggested fix.
     pub help: Option<String>,
 }
 
-/// Another place that matters to a diagnostic.
+/// A secondary location of a diagnostic.
 #[derive(Debug, Clone)]
 pub struct Label {
-    /// The place.
+    /// The source range to underline.
     pub span: Span,
-    /// What it has to do with the message.
+    /// Explains how this location relates to the diagnostic.
     pub message: String,
 }
 
 impl Diagnostic {
-    /// A message about a span.
+    /// Creates a diagnostic without a note, labels or help.
     pub fn new(code: Code, span: Span, message: impl Into<String>) -> Self {
         Self {
             code,
@@ -56,14 +56,14 @@ impl Diagnostic {
         }
     }
 
-    /// Says something under the underlined text.
+    /// Sets the text shown under the primary location.
     #[must_use]
     pub fn note(mut self, note: impl Into<String>) -> Self {
         self.note = note.into();
         self
     }
 
-    /// Points to another place.
+    /// Adds a secondary location.
     #[must_use]
     pub fn label(mut self, span: Span, message: impl Into<String>) -> Self {
         self.labels.push(Label {
@@ -73,20 +73,20 @@ impl Diagnostic {
         self
     }
 
-    /// Says what to write instead.
+    /// Sets the suggested fix.
     #[must_use]
     pub fn help(mut self, help: impl Into<String>) -> Self {
         self.help = Some(help.into());
         self
     }
 
-    /// Error or warning.
+    /// Returns the severity of the diagnostic's code.
     #[must_use]
     pub fn severity(&self) -> Severity {
         self.code.severity()
     }
 
-    /// Whether it keeps the program from being compiled.
+    /// Whether this diagnostic makes the compilation fail.
     #[must_use]
     pub fn is_error(&self) -> bool {
         self.severity() == Severity::Error
@@ -99,17 +99,20 @@ impl fmt::Display for Diagnostic {
     }
 }
 
-/// Puts diagnostics into the order of the text and drops repetitions.
+/// Sorts diagnostics by source location and removes duplicates.
 pub fn sort(diagnostics: &mut Vec<Diagnostic>) {
     diagnostics.sort_by_key(|diagnostic| (diagnostic.span, diagnostic.code));
     diagnostics.dedup_by(|a, b| a.span == b.span && a.code == b.code && a.message == b.message);
 }
 
-/// Longer names are like no other.
+/// Names longer than this get no spelling suggestions.
 const NAME_BYTES_MAX: usize = 64;
 
-/// The candidate nearest to a name that is not known, for "did you mean": at most a third of its
-/// letters may differ, and one must not; of equally near ones the first.
+/// Returns the candidate most similar to an unknown name, for a "did you mean" hint.
+///
+/// The edit distance may be at most a third of the name's length (but a distance of 1 is always
+/// allowed). It must also be less than the length of the longer name, so that the two have
+/// something in common. Exact matches are ignored, and the first candidate wins a tie.
 pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let limit = (name.chars().count() / 3).max(1);
     candidates
@@ -123,15 +126,17 @@ pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) ->
         .map(|(_, candidate)| candidate)
 }
 
-/// The edit distance, a swap of neighbours counted as one; `None` above the limit. It is asked for
-/// thousands of names after each mistake, and is above the limit for nearly all: the rows end when
-/// that is sure.
+/// Returns the edit distance, counting a swap of adjacent characters as one edit, or `None` if it
+/// exceeds `limit`.
+///
+/// One error can trigger thousands of calls, nearly all of which exceed the limit, so the
+/// computation stops at the first row that does.
 fn distance(a: &str, b: &str, limit: usize) -> Option<usize> {
     let (a, b) = (a.as_bytes(), b.as_bytes());
     if a.len().abs_diff(b.len()) > limit || a.len().max(b.len()) > NAME_BYTES_MAX {
         return None;
     }
-    // Each row has the distances of one beginning of `a` from the beginnings of `b`.
+    // Each row holds the distances between one prefix of `a` and every prefix of `b`.
     let mut rows = [[0_usize; NAME_BYTES_MAX + 1]; 3];
     let [before_last, last, row] = &mut rows;
     let (mut before_last, mut last, mut row) = (before_last, last, row);
@@ -174,7 +179,7 @@ mod tests {
     use super::nearest;
 
     #[test]
-    fn nearest_takes_a_swap_or_a_missing_letter_and_nothing_further() {
+    fn nearest_matches_only_small_typos() {
         let names = ["replicas", "tolerance", "hosts"];
         assert_eq!(nearest("replcias", names), Some("replicas"));
         assert_eq!(nearest("host", names), Some("hosts"));

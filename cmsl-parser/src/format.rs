@@ -1,11 +1,12 @@
-//! The formatter: one style for every program.
+//! The source formatter, which applies one fixed style.
 //!
-//! Tokens and comments stay as they are and in their order; only blanks between them change, so
-//! that the formatted text has the same tree and formatting it again changes nothing. What the text
-//! leaves open is kept: a blank line between two lines, a body of one statement on the line of its
-//! head, a comment on a line of its own or behind something. The one word that may change is
-//! `attribute` or `relation`, where the file, or one that it imports, says which of the two is
-//! meant.
+//! Only the whitespace between tokens and comments changes, so the formatted source has the same
+//! syntax tree and formatting is idempotent. A few of the author's choices are preserved: blank
+//! lines, a single-statement body on the same line as its header, and whether a comment is on its
+//! own line or follows code.
+//!
+//! There is one exception. The formatter swaps `attribute` and `relation` if the file or its
+//! imports show that the other keyword suits the field's type.
 
 mod field;
 mod lines;
@@ -17,13 +18,14 @@ mod walk;
 use crate::ast::File;
 use crate::{Diagnostic, FileId, Sources};
 
-/// How long a line should be at most.
+/// Target maximum line width, in characters.
 pub const LINE_COLUMNS: usize = 100;
 
-/// The text of a file in the one style, with the files that it imports, if they are known.
+/// Returns the formatted source code of `file`. `imported` holds the syntax trees of the files that
+/// it imports, where available; they help to choose between `attribute` and `relation`.
 ///
 /// # Errors
-/// The diagnostics of a file that does not have the form of a program.
+/// Returns the parser's diagnostics if the file has syntax errors.
 pub fn format(
     sources: &Sources,
     file: FileId,

@@ -1,7 +1,8 @@
-//! Text to syntax tree: sources, the grammar, parsing with recovery, and the diagnostics of every
-//! phase of the compiler. Knows no meaning of a program and nothing of the code that it becomes.
+//! The syntactic front end of the CMSL compiler: source files, the grammar, a parser with error
+//! recovery, the formatter, and the diagnostic types that all compiler phases use. Semantic
+//! analysis and code generation are in `cmsl-codegen`.
 
-// The parser that pest derives names `alloc` when pest is built without `std`.
+// The parser that pest derives refers to `alloc` when pest is built without `std`.
 extern crate alloc;
 
 pub mod ast;

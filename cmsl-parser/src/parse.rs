@@ -1,9 +1,13 @@
-//! Text to tree: split, scan, grammar, build.
+//! Parses source code into a syntax tree, in four steps:
 //!
-//! [`split`] cuts the text into pieces, mostly one an item. Of each, [`scan`] reports what no
-//! grammar says well and bounds the nesting; the grammar `cmsl.pest` is applied to what is left;
-//! [`build`] makes the tree of its pairs and asks [`explain`] about the text that the grammar
-//! skipped. [`again`] does so for a text that is being changed.
+//! 1. [`split`] divides the file into *pieces*, usually one per item.
+//! 2. [`scan`] checks each piece for errors that a grammar reports poorly, limits nesting, and
+//!    strips comments and whitespace.
+//! 3. The grammar `cmsl.pest` parses the stripped text.
+//! 4. [`build`] turns pest's pairs into the tree, and calls [`explain`] to diagnose the text that
+//!    the grammar skipped.
+//!
+//! [`again`] runs these steps incrementally for a file that is being edited.
 
 mod again;
 mod brackets;
@@ -30,11 +34,12 @@ pub(crate) use grammar::Rule;
 use piece::Assembly;
 pub(crate) use squeeze::would_join;
 
-/// The most messages about the form of one file: who has more of them reads the first ones first.
+/// Maximum number of syntax errors reported per file. Users fix the first errors first, so more
+/// would not help.
 const DIAGNOSTICS_MAX: usize = 200;
 
-/// Parses a file. The tree is always there; where the text is wrong it has `Error` nodes and the
-/// diagnostics, in the order of the text, say why.
+/// Parses a file. Always returns a tree, in which invalid code appears as `Error` nodes, and the
+/// diagnostics in source order.
 #[must_use]
 pub fn parse(sources: &Sources, file: FileId) -> (File, Vec<Diagnostic>) {
     let source = sources.source(file);
@@ -51,34 +56,34 @@ pub fn parse(sources: &Sources, file: FileId) -> (File, Vec<Diagnostic>) {
     tree.finish()
 }
 
-/// What the grammar makes of a file that has the form of a program.
+/// Returns the raw parse tree of a file that has no syntax errors. Used by the formatter.
 pub(crate) fn nodes(sources: &Sources, file: FileId) -> Vec<Node> {
     piece::nodes(file, sources.source(file).text())
 }
 
-/// What is said of a file that is no text; what is said of offsets counts from `base` on.
+/// Creates the diagnostic for a file that is not valid text. `base` is added to its offset.
 fn damaged(file: FileId, damage: Damage, base: usize) -> Diagnostic {
     let (at, message, help) = match damage {
         Damage::TooLarge => (
             0,
-            format!("the file has more than {SOURCE_BYTES_MAX} bytes"),
+            format!("the file is larger than {SOURCE_BYTES_MAX} bytes"),
             "split it and `import` the parts",
         ),
         Damage::NotUtf8 { at } => (
             at,
-            "the file is not UTF-8 text from here on".to_owned(),
-            "save it with the encoding UTF-8",
+            "the file contains invalid UTF-8".to_owned(),
+            "save the file with UTF-8 encoding",
         ),
         Damage::Nul { at } => (
             at,
-            "the file has a NUL character".to_owned(),
-            "remove it; in strings and characters write `\\0`",
+            "the file contains a NUL character".to_owned(),
+            "remove it, or write `\\0` inside a string or character literal",
         ),
     };
     Diagnostic::new(NOT_TEXT, span(file, base + at, base + at), message).help(help)
 }
 
-/// A span of offsets into a text of at most [`SOURCE_BYTES_MAX`] bytes.
+/// Creates a span. The offsets fit in `u32` because files are limited to [`SOURCE_BYTES_MAX`].
 fn span(file: FileId, start: usize, end: usize) -> Span {
     let offset = |at: usize| u32::try_from(at).unwrap_or(u32::MAX);
     Span::new(file, offset(start), offset(end))

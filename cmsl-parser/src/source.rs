@@ -1,27 +1,27 @@
 //! The source files of one compilation, and spans that point into them.
 //!
-//! A file's bytes may be anything: what is no text (too large, not UTF-8, NUL bytes) is remembered
-//! as damage and becomes a diagnostic when the file is parsed. A byte order mark is dropped;
+//! Adding a file never fails. If it is too large, is not UTF-8 or contains NUL bytes, the problem
+//! is recorded as `Damage` and reported when the file is parsed. A byte order mark is removed, and
 //! offsets count from the first byte after it.
 
 use std::fmt;
 use std::ops::Range;
 
-/// The largest source file that is read.
+/// Maximum size of a source file, in bytes.
 pub const SOURCE_BYTES_MAX: usize = 16 << 20;
 
-/// A file of a compilation, by the order in which it was added.
+/// Identifies a source file by the order in which it was added to [`Sources`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct FileId(u32);
 
 impl FileId {
-    /// The file at a place in the order of addition.
+    /// Returns the id of the file with the given zero-based index.
     #[must_use]
     pub fn at(index: u32) -> Self {
         Self(index)
     }
 
-    /// The file's place in the order of addition.
+    /// Returns the zero-based index of the file.
     #[must_use]
     pub fn index(self) -> usize {
         self.0 as usize
@@ -31,22 +31,22 @@ impl FileId {
 /// A range of bytes in a source file.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Span {
-    /// The file.
+    /// The file that the offsets refer to.
     pub file: FileId,
     /// Offset of the first byte.
     pub start: u32,
-    /// Offset of the byte after the last.
+    /// Offset just past the last byte.
     pub end: u32,
 }
 
 impl Span {
-    /// The bytes from `start` up to `end` of a file.
+    /// Creates a span of the bytes `start..end` of `file`.
     #[must_use]
     pub fn new(file: FileId, start: u32, end: u32) -> Self {
         Self { file, start, end }
     }
 
-    /// The smallest span that covers both; both must be of one file.
+    /// Returns the smallest span that covers both spans, which must be in the same file.
     #[must_use]
     pub fn to(self, other: Self) -> Self {
         Self {
@@ -56,7 +56,7 @@ impl Span {
         }
     }
 
-    /// The span as a range of byte offsets.
+    /// Returns the span as a range of byte offsets.
     #[must_use]
     pub fn range(self) -> Range<usize> {
         self.start as usize..self.end as usize
@@ -69,12 +69,12 @@ impl fmt::Debug for Span {
     }
 }
 
-/// A place as a person counts it: line and column from 1, the column in characters.
+/// A line and column, as shown to the user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
-    /// The line, from 1.
+    /// Line number, starting at 1.
     pub line: u32,
-    /// The character in the line, from 1.
+    /// Column in characters (not bytes), starting at 1.
     pub column: u32,
 }
 
@@ -84,7 +84,7 @@ impl fmt::Display for Position {
     }
 }
 
-/// What is wrong with a file before its syntax is looked at.
+/// The reason why a file is not valid source text, detected before parsing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Damage {
     TooLarge,
@@ -116,25 +116,26 @@ impl Source {
         }
     }
 
-    /// The name under which diagnostics show the file.
+    /// Returns the file name shown in diagnostics.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The text, without a byte order mark; empty if the file is no text.
+    /// Returns the contents without a byte order mark. Invalid UTF-8 is replaced with U+FFFD, and a
+    /// file that is too large is empty.
     #[must_use]
     pub fn text(&self) -> &str {
         &self.text
     }
 
-    /// The text of a span of this file; empty if the span lies outside.
+    /// Returns the text that `span` covers, or an empty string if the span is out of bounds.
     #[must_use]
     pub fn slice(&self, span: Span) -> &str {
         self.text.get(span.range()).unwrap_or_default()
     }
 
-    /// Line and column of a byte offset; an offset past the end counts as the end.
+    /// Returns the line and column of a byte offset. An offset past the end counts as the end.
     #[must_use]
     pub fn position(&self, offset: u32) -> Position {
         let line = self.line_index(offset as usize);
@@ -160,7 +161,8 @@ impl Source {
             .saturating_sub(1)
     }
 
-    /// Where a line starts; the line after the last starts at the end of the text.
+    /// Returns the offset at which a zero-based line starts. The line after the last one starts at
+    /// the end of the text.
     pub(crate) fn line_start(&self, line: usize) -> Option<usize> {
         match self.line_starts.get(line) {
             Some(&start) => Some(start as usize),
@@ -170,7 +172,7 @@ impl Source {
     }
 }
 
-/// A zero-based index as people count.
+/// Converts a zero-based index to a one-based number.
 fn count(index: usize) -> u32 {
     u32::try_from(index).unwrap_or(u32::MAX).saturating_add(1)
 }
@@ -201,21 +203,21 @@ pub struct Sources {
 }
 
 impl Sources {
-    /// No files yet.
+    /// Creates an empty set of files.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds a file as it was read; whether its bytes are text is reported when it is parsed.
+    /// Adds a file from its raw bytes. Encoding errors are reported when the file is parsed.
     pub fn add(&mut self, name: impl Into<String>, bytes: impl Into<Vec<u8>>) -> FileId {
         let id = FileId(u32::try_from(self.files.len()).expect("fewer than 2^32 source files"));
         self.files.push(Source::new(name.into(), bytes.into()));
         id
     }
 
-    /// Writes a text behind what a file has, with a newline between, and says where it begins.
-    /// Lines are not counted.
+    /// Appends a newline and `text` to a file, and returns the offset at which `text` starts. The
+    /// line table is not updated.
     pub(crate) fn append(&mut self, file: FileId, text: &str) -> usize {
         let Some(source) = self.files.get_mut(file.index()) else {
             return 0;
@@ -226,37 +228,37 @@ impl Sources {
         start
     }
 
-    /// Forgets the text of a file.
+    /// Discards the contents of a file.
     pub(crate) fn clear(&mut self, file: FileId) {
         if let Some(source) = self.files.get_mut(file.index()) {
             source.text.clear();
         }
     }
 
-    /// A file that was added here.
+    /// Returns the file with the given id.
     ///
     /// # Panics
-    /// If the id comes from another `Sources`.
+    /// Panics if the id is out of range, which means that it belongs to a different `Sources`.
     #[must_use]
     pub fn source(&self, file: FileId) -> &Source {
         self.files
             .get(file.index())
-            .expect("a file id comes from the sources that made it")
+            .expect("the file id belongs to this `Sources`")
     }
 
-    /// The text that a span covers.
+    /// Returns the text that `span` covers.
     #[must_use]
     pub fn slice(&self, span: Span) -> &str {
         self.source(span.file).slice(span)
     }
 
-    /// Line and column of the start of a span.
+    /// Returns the line and column at which `span` starts.
     #[must_use]
     pub fn position(&self, span: Span) -> Position {
         self.source(span.file).position(span.start)
     }
 
-    /// The files in the order in which they were added.
+    /// Iterates over the files in the order in which they were added.
     pub fn iter(&self) -> impl Iterator<Item = (FileId, &Source)> {
         (0..).map(FileId).zip(&self.files)
     }

@@ -1,6 +1,6 @@
-//! The words of the language that are no names, as the grammar has them.
+//! The reserved words of the language. A test checks these lists against the grammar.
 
-/// Those that are no types, in order.
+/// Keywords other than type names, sorted for binary search.
 pub const KEYWORDS: [&str; 37] = [
     "accept",
     "assert",
@@ -41,33 +41,33 @@ pub const KEYWORDS: [&str; 37] = [
     "while",
 ];
 
-/// The types that are words, in order.
+/// Keywords that name types, sorted for binary search.
 pub const TYPES: [&str; 11] = [
     "boolean", "char", "double", "float", "int", "long", "octet", "short", "string", "unsigned",
     "void",
 ];
 
-/// The types that take others; without `<` behind them they are names.
+/// Names of the generic types. They are ordinary identifiers unless `<` follows.
 pub const GENERIC_TYPES: [&str; 5] = ["bag", "future", "list", "map", "set"];
 
-/// Words in [`KEYWORDS`] that an item begins with.
+/// The [`KEYWORDS`] that can start an item.
 pub(crate) const ITEMS: [&str; 9] = [
     "class", "const", "enum", "extern", "import", "module", "server", "typedef", "using",
 ];
 
-/// Whether a word cannot be a name.
+/// Whether `word` is reserved and so cannot be used as a name.
 #[must_use]
 pub fn is_keyword(word: &str) -> bool {
     is_no_type(word) || is_type(word)
 }
 
-/// Whether it is one of [`KEYWORDS`].
+/// Whether `word` is one of [`KEYWORDS`].
 #[must_use]
 pub fn is_no_type(word: &str) -> bool {
     KEYWORDS.binary_search(&word).is_ok()
 }
 
-/// Whether it is one of [`TYPES`].
+/// Whether `word` is one of [`TYPES`].
 #[must_use]
 pub fn is_type(word: &str) -> bool {
     TYPES.binary_search(&word).is_ok()
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    /// The words in quotes of the rules whose names begin so.
+    /// Returns the quoted words in the grammar rules whose names start with one of `prefixes`.
     fn of_rules(prefixes: &[&str]) -> BTreeSet<&'static str> {
         include_str!("cmsl.pest")
             .lines()
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_are_those_of_the_grammar() {
+    fn word_lists_match_the_grammar() {
         let rules = [
             "keyword_a ",
             "keyword_d ",
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_are_in_order() {
+    fn word_lists_are_sorted() {
         assert!(KEYWORDS.is_sorted() && TYPES.is_sorted());
     }
 

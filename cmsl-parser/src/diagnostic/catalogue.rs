@@ -1,20 +1,20 @@
-//! Codes and the rules behind them.
+//! Diagnostic codes and the language rules that they identify.
 //!
-//! A family of rules is declared with [`rules!`](crate::rules): one constant a code, and a table of
-//! the family. The numbers: E01 syntax, E02 names, E03 types, E04 classes, E05 servers and
-//! communication, E06 what is not supported yet, E07 the Rust code behind `extern`, E08
-//! stored data; W for warnings.
+//! [`rules!`](crate::rules) declares a family of rules: one constant per code, and a table of the
+//! whole family. The prefix of a code gives its family: E01 syntax, E02 names, E03 types, E04
+//! classes, E05 servers and communication, E06 features that are not supported yet, E07 the Rust
+//! code behind `extern`, E08 stored data, and W warnings.
 
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
-/// Whether a message stops the compilation.
+/// Whether a diagnostic makes the compilation fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// The program is wrong.
+    /// The program is invalid.
     Error,
-    /// The program is suspect.
+    /// The program is valid but may not do what its author intended.
     Warning,
 }
 
@@ -30,40 +30,40 @@ impl fmt::Display for Severity {
 /// A rule of the language that the compiler enforces.
 #[derive(Debug)]
 pub struct Rule {
-    /// The code: a letter and four digits.
+    /// A letter followed by four digits, such as `E0101`.
     pub code: &'static str,
-    /// Error or warning.
+    /// The severity of every diagnostic with this code.
     pub severity: Severity,
-    /// The rule in a few words.
+    /// A short summary of the problem.
     pub title: &'static str,
-    /// The page: Markdown, one leading space a line as doc comments have it.
+    /// The explanation in Markdown. Each line keeps the leading space of its doc comment.
     pub page: &'static str,
 }
 
-/// A rule by reference: what a diagnostic carries.
+/// A reference to a rule. Codes are compared, ordered and hashed by their code string.
 #[derive(Clone, Copy)]
 pub struct Code(pub &'static Rule);
 
 impl Code {
-    /// The code: a letter and four digits.
+    /// Returns the code string, such as `E0101`.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         self.0.code
     }
 
-    /// Error or warning.
+    /// Returns the severity of diagnostics with this code.
     #[must_use]
     pub fn severity(self) -> Severity {
         self.0.severity
     }
 
-    /// The rule in a few words.
+    /// Returns a short summary of the problem.
     #[must_use]
     pub fn title(self) -> &'static str {
         self.0.title
     }
 
-    /// The page that explains the rule, in Markdown, without a heading.
+    /// Returns the page that explains the rule, in Markdown and without a heading.
     #[must_use]
     pub fn explanation(self) -> String {
         let mut page = String::with_capacity(self.0.page.len());
@@ -113,15 +113,15 @@ impl fmt::Display for Code {
     }
 }
 
-/// Declares a family of rules: a constant a rule, whose doc comment is the page that explains it,
-/// and a table of all.
+/// Declares a family of rules: one constant per rule, and a table that lists them all. The doc
+/// comment of each rule becomes its explanation page.
 ///
 /// ```
 /// cmsl_parser::rules! {
 ///     /// The rules about names.
 ///     pub static NAMES;
 ///
-///     /// A name is used that nothing declares.
+///     /// A name is used but never declared.
 ///     UNKNOWN_NAME = "E0201" Error "unknown name";
 /// }
 /// assert_eq!(UNKNOWN_NAME.as_str(), "E0201");

@@ -1,4 +1,4 @@
-//! Diagnostics as text.
+//! Renders diagnostics as text for a terminal.
 
 use std::ops::Range;
 
@@ -10,7 +10,7 @@ use codespan_reporting::term::{self, Config};
 use super::{Diagnostic, Severity};
 use crate::{FileId, Sources, Span};
 
-/// Whether text carries the colour codes of a terminal.
+/// Whether the output contains terminal colour codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Colours {
     /// Plain text.
@@ -19,11 +19,10 @@ pub enum Colours {
     Ansi,
 }
 
-/// Longer lines are not shown.
+/// Source lines longer than this are left out of the output.
 const LINE_BYTES_MAX: usize = 4_000;
 
-/// All diagnostics as the user sees them, one after the other, each with its source line, the span
-/// underlined and its help.
+/// Renders the diagnostics in order, each with its source line, underlined span and help.
 #[must_use]
 pub fn render(sources: &Sources, diagnostics: &[Diagnostic], colours: Colours) -> String {
     let config = Config::default();
@@ -32,21 +31,21 @@ pub fn render(sources: &Sources, diagnostics: &[Diagnostic], colours: Colours) -
         Colours::Ansi => Buffer::ansi(),
     };
     for diagnostic in diagnostics {
-        // Neither may a span outside its file keep the message from the user, nor a line that fills
-        // the screen.
+        // Fall back to a form without source lines if a span lies outside its file or a line would
+        // fill the screen. The user must see the message in either case.
         let written = are_lines_legible(sources, diagnostic)
             && term::emit_to_write_style(&mut buffer, &config, sources, &convert(diagnostic))
                 .is_ok();
         if !written {
             let text = without_lines(sources, diagnostic);
             std::io::Write::write_all(&mut buffer, text.as_bytes())
-                .expect("a buffer takes every write");
+                .expect("writing to an in-memory buffer cannot fail");
         }
     }
     String::from_utf8_lossy(buffer.as_slice()).into_owned()
 }
 
-/// Whether the lines that would be shown can be read.
+/// Whether the source lines that the diagnostic points to are short enough to display.
 fn are_lines_legible(sources: &Sources, diagnostic: &Diagnostic) -> bool {
     let others = diagnostic.labels.iter().map(|label| label.span);
     std::iter::once(diagnostic.span).chain(others).all(|span| {
@@ -66,7 +65,7 @@ fn without_lines(sources: &Sources, diagnostic: &Diagnostic) -> String {
     let help = diagnostic
         .help
         .as_deref()
-        .unwrap_or("the line is too long to be shown");
+        .unwrap_or("the line is too long to display");
     format!("{diagnostic}\n  ┌─ {name}:{position}\n  = help: {help}\n\n")
 }
 

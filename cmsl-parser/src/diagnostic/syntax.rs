@@ -1,102 +1,122 @@
-//! The rules of the syntax family.
+//! Codes for syntax errors (E01xx).
 
 crate::rules! {
-    /// The rules about the form of a program: what the parser reports.
+    /// All codes that the parser reports.
     pub static SYNTAX;
 
-    /// The text does not fit the grammar at the place that is underlined. The message says what was
-    /// expected there; the help line, what to write.
+    /// The parser found something that the grammar does not allow at the underlined position. The
+    /// message usually says what was expected, and the help line suggests a fix.
     ///
-    /// After a syntax error the compiler goes on at the next statement, member or item, so that one
-    /// run reports several mistakes, and it does not look at names and types before the form is
-    /// right.
-    UNEXPECTED = "E0101" Error "the text does not fit the grammar";
+    /// After a syntax error the compiler resumes at the next statement, member or top-level
+    /// declaration, so one run can report several errors. Some errors about names and types only
+    /// appear once the syntax errors are fixed.
+    UNEXPECTED = "E0101" Error "syntax error";
 
-    /// A bracket is opened and not closed, closed and not opened, or closed by one of another kind.
+    /// A bracket is never closed, has no opening bracket, or is closed by a bracket of a different
+    /// kind.
     ///
     /// ```text
     /// void main () { println ("{}", f (1); }
     /// ```
     ///
-    /// Here the `)` of `println (` is missing.
-    UNBALANCED = "E0102" Error "a bracket has no partner";
+    /// Here the `)` that closes `println (` is missing.
+    UNBALANCED = "E0102" Error "unmatched bracket";
 
-    /// A source file is UTF-8 text of at most 16 MiB without NUL characters. A byte order mark is
-    /// accepted, and so are lines that end in CR LF.
-    NOT_TEXT = "E0103" Error "the file is no source text";
+    /// A source file must be UTF-8 text of at most 16 MiB and must not contain NUL characters. A
+    /// byte order mark and CR LF line endings are allowed.
+    NOT_TEXT = "E0103" Error "invalid source file";
 
-    /// A `/*` has no `*/`. Comments do not nest.
-    UNFINISHED_COMMENT = "E0104" Error "a comment does not end";
+    /// A comment starts with `/*` but has no closing `*/`. Comments do not nest.
+    UNFINISHED_COMMENT = "E0104" Error "unterminated block comment";
 
-    /// A string or a character does not end on the line on which it begins. A line's end inside a
-    /// string is written `\n`; long texts are joined with `+`.
-    UNFINISHED_LITERAL = "E0105" Error "a literal does not end";
+    /// A string or character literal must be closed on the line where it starts. Write `\n` for a
+    /// line break inside a string. To spread a long string over several lines, join the parts with
+    /// `+`.
+    UNFINISHED_LITERAL = "E0105" Error "unterminated literal";
 
-    /// The character belongs to no word, number or operator of the language. Any character may
-    /// stand in strings and comments.
+    /// The character cannot be part of any name, number or operator. Such characters are only
+    /// allowed in string literals, character literals and comments.
     UNKNOWN_CHARACTER = "E0106" Error "unknown character";
 
-    /// Brackets, types, conditionals, operators before an operand, and statements without braces
-    /// nest at most 256 deep; a chain of calls (`a.f ().g ()`) is at most 512 long. Chains of
-    /// operators and of `else if` may be as long as they like. Give the inner part a name: a
-    /// variable, a function or a typedef of its own.
+    /// Brackets, types, conditional expressions, prefix operators and statements without braces can
+    /// be nested at most 256 levels deep. A chain of calls (`a.f ().g ()`) can be at most 512 calls
+    /// long. Chains of binary operators and of `else if` have no limit.
+    ///
+    /// Move the inner part into a separate variable, function or typedef.
     TOO_DEEP = "E0107" Error "nesting is too deep";
 
-    /// A number is not written as the language writes numbers, or no type can hold it.
+    /// A number literal is malformed, or too large for any numeric type.
     ///
-    /// Integers are decimal (`42`) or hexadecimal (`0x2a`), without a leading zero and without a
-    /// suffix, and at most 18446744073709551615. Real numbers have digits on both sides of the
-    /// point (`0.5`), and may have an exponent (`6e23`).
-    BAD_NUMBER = "E0108" Error "the number is malformed or too large";
+    /// Integers are decimal (`42`) or hexadecimal (`0x2a`), have no leading zero and no suffix, and
+    /// cannot exceed 18446744073709551615. Floating-point numbers need digits on both sides of the
+    /// decimal point (`0.5`) and may have an exponent (`6e23`).
+    BAD_NUMBER = "E0108" Error "invalid number literal";
 
-    /// In strings and characters a `\` begins one of `\n`, `\r`, `\t`, `\0`, `\\`, `\'`, `\"`, or
-    /// `\u{1F6E9}`, a Unicode scalar value of up to six hexadecimal digits. A character literal
-    /// holds exactly one character.
-    BAD_LITERAL = "E0109" Error "the literal is malformed";
+    /// A string or character literal contains an unknown escape sequence, or a character literal
+    /// does not contain exactly one character.
+    ///
+    /// The escape sequences are `\n`, `\r`, `\t`, `\0`, `\\`, `\'`, `\"` and `\u{1F6E9}`. The last
+    /// form gives a Unicode scalar value in up to six hexadecimal digits.
+    BAD_LITERAL = "E0109" Error "invalid string or character literal";
 
-    /// An assignment is a statement and has no value: it cannot stand in a condition, and
-    /// assignments are not chained.
+    /// An assignment is a statement, not an expression. It cannot be used as a condition, and
+    /// assignments cannot be chained.
     ///
     /// ```text
     /// a = b = 0;          // write  b = 0; a = 0;
     /// if (a = b) { }      // write  if (a == b) { }
     /// ```
-    ASSIGNMENT_VALUE = "E0110" Error "an assignment has no value";
+    ASSIGNMENT_VALUE = "E0110" Error "assignment used as a value";
 
-    /// What stands before the parentheses is no name: only functions, methods and classes are
-    /// called.
-    NOT_CALLABLE = "E0111" Error "only names are called";
+    /// An argument list follows an expression that cannot be called. Only functions, methods and
+    /// classes can be called, and only by name.
+    ///
+    /// This error is also reported for a conversion such as `double (x)` that does not have exactly
+    /// one argument.
+    NOT_CALLABLE = "E0111" Error "expression cannot be called";
 
-    /// `invoke` stands before a call of a method, `invoke s->m (a)`: it starts the call and returns
-    /// a future at once.
-    INVOKE_FORM = "E0112" Error "`invoke` needs a call of a method";
+    /// `invoke` must be followed by a method call, as in `invoke s->m (a)`. It starts the call and
+    /// immediately returns a future.
+    INVOKE_FORM = "E0112" Error "`invoke` without a method call";
 
-    /// `accept` takes the futures and how many of them to wait for: `accept (futures, n)`, or
-    /// `accept (f, 1)` for a single one.
+    /// `accept` takes the futures and the number of them to wait for: `accept (futures, n)`. To
+    /// wait for a single future, write `accept (f, 1)`.
     ACCEPT_FORM = "E0113" Error "`accept` takes two arguments";
 
-    /// `for every` runs a new variable through a range: `for every i, 0 <= i < n, statement`. Each
-    /// of the two relations is `<` or `<=`, and the variable stands between them.
-    FOR_EVERY_FORM = "E0114" Error "the range of a `for every` is malformed";
+    /// `for every` declares a variable and iterates over a range: `for every i, 0 <= i < n,
+    /// statement`. The variable must appear between the two bounds, and each comparison must be `<`
+    /// or `<=`.
+    FOR_EVERY_FORM = "E0114" Error "invalid range in `for every`";
 
-    /// After `server CLASS` stand properties: `replicas (n)`, `tolerance (t)` (also spelt
-    /// `tolerate`), `model` with `correct`, `crash` or `byzantine`, `hosts (h1, h2)`, `disjoint`,
-    /// `priority (p)`, `protocol NAME`, `name ("…")` and `durable`, in any order.
-    UNKNOWN_PROPERTY = "E0115" Error "no such property of servers";
+    /// A `server` expression uses an unknown property or failure model. These properties can follow
+    /// `server CLASS`, in any order:
+    ///
+    /// - `replicas (n)`
+    /// - `tolerance (t)`, also spelled `tolerate (t)`
+    /// - `model correct`, `model crash` or `model byzantine`
+    /// - `hosts (h1, h2)`
+    /// - `disjoint`
+    /// - `priority (p)`
+    /// - `protocol NAME`
+    /// - `name ("…")`
+    /// - `durable`
+    UNKNOWN_PROPERTY = "E0115" Error "unknown server property";
 
-    /// A property of a server has the wrong number of arguments: `hosts` takes one or more,
-    /// `disjoint` none, `durable` none or a condition, the others one.
-    PROPERTY_FORM = "E0116" Error "a property has the wrong arguments";
+    /// A server property has the wrong number of arguments. `hosts` takes one or more, `disjoint`
+    /// takes none, and `durable` takes an optional condition. The other properties take exactly
+    /// one.
+    PROPERTY_FORM = "E0116" Error "wrong number of arguments for a server property";
 
-    /// `set`, `bag` and `list` take one type, `set<int>`; `map` takes two, `map<string, track>`;
-    /// `future` takes one or none.
-    TYPE_ARGUMENTS = "E0117" Error "a type has the wrong arguments";
+    /// A generic type has the wrong number of type arguments. `set`, `bag` and `list` take one, as
+    /// in `set<int>`. `map` takes two, as in `map<string, track>`. `future` takes one or none.
+    TYPE_ARGUMENTS = "E0117" Error "wrong number of type arguments";
 
-    /// `void` says that a function has no result; nothing else has that type.
-    VOID_VALUE = "E0118" Error "`void` is no type of a value";
+    /// `void` means that a function returns no value. A variable, parameter, attribute or
+    /// collection element cannot have this type.
+    VOID_VALUE = "E0118" Error "`void` used as the type of a value";
 
-    /// State of a class is introduced by `attribute`, or by `relation` where it refers to objects
-    /// of classes.
+    /// Every field of a class must be declared with `attribute`, or with `relation` if it refers to
+    /// objects.
     ///
     /// ```text
     /// class track {
@@ -104,20 +124,27 @@ crate::rules! {
     ///     relation flight_plan plan;
     /// }
     /// ```
-    FIELD_KEYWORD = "E0119" Error "a field without `attribute` or `relation`";
+    FIELD_KEYWORD = "E0119" Error "field without `attribute` or `relation`";
 
-    /// A function or method states its result, or `void`; only a constructor, which has the name of
-    /// its class, goes without.
-    RESULT_MISSING = "E0120" Error "a function has no result type";
+    /// Every function and method must declare a return type. Use `void` if it returns no value.
+    /// Only a constructor, which has the same name as its class, has no return type.
+    RESULT_MISSING = "E0120" Error "missing return type";
 
-    /// The keyword cannot be used as a name.
-    KEYWORD = "E0121" Error "a keyword is no name";
+    /// A keyword appears where a name or an expression is expected. Keywords are reserved and
+    /// cannot be used as names.
+    KEYWORD = "E0121" Error "keyword used as a name";
 
-    /// A declaration has something that its kind cannot have: a constructor has no result and no
-    /// `const`; a base's constructor is called by constructors alone; methods inside a class have
-    /// plain names; what is `extern` has no body; only one relation at a time has an inverse.
-    DECLARATION_FORM = "E0122" Error "a declaration has a part that it cannot have";
+    /// A declaration includes something that is not allowed for that kind of declaration:
+    ///
+    /// - A constructor cannot have a return type or be `const`.
+    /// - Only a constructor can call the constructor of the base class.
+    /// - A method declared inside its class cannot have a qualified name.
+    /// - An `extern` function or method cannot have a body.
+    /// - A declaration of several fields cannot have an `inverse` or `was` clause.
+    /// - A field cannot be `const`.
+    /// - A class can have only one base, which must be a class and cannot be `private`.
+    DECLARATION_FORM = "E0122" Error "invalid declaration";
 
-    /// Only `extern "rust"` exists.
-    EXTERN_LANGUAGE = "E0123" Error "unknown language of an extern block";
+    /// An `extern` block names a language other than Rust. Only `extern "rust"` is supported.
+    EXTERN_LANGUAGE = "E0123" Error "unsupported language in an `extern` block";
 }

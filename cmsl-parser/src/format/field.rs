@@ -1,12 +1,12 @@
-//! `relation` for state that refers to objects of classes, `attribute` for any other, where the
-//! file, or one that it imports, says which of the two it is.
+//! Chooses the keyword of each field: `relation` if the field refers to objects, and `attribute`
+//! otherwise. A field is left unchanged if the file and its imports do not determine its type.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::ast::{Class, FieldKeyword, File, Item, ItemKind, Member, MemberKind, Type, TypeKind};
 
-/// Classes that no file declares.
+/// Predefined classes.
 const PREDEFINED: [&str; 15] = [
     "exception",
     "arithmetic_error",
@@ -25,24 +25,25 @@ const PREDEFINED: [&str; 15] = [
     "reentrant_call",
 ];
 
-/// Types of values that are no keywords.
+/// Predefined value types that are not keywords.
 const VALUES: [&str; 6] = ["date", "time", "timestamp", "interval", "host", "error"];
 
-/// How many names of types may stand for one another.
+/// Maximum length of a typedef chain to follow. This also stops cycles.
 const TYPEDEFS_MAX: usize = 16;
 
-/// What names mean in a file and those that it imports; a name with two meanings is in both sets.
+/// The names declared in a file and its imports. An ambiguous name is in both `classes` and
+/// `others`.
 #[derive(Default)]
 struct Names<'a> {
     classes: BTreeSet<&'a str>,
     others: BTreeSet<&'a str>,
     modules: BTreeSet<&'a str>,
-    /// What names of types stand for; one that is declared twice is among the others, and the
-    /// classes, too.
+    /// The target of each typedef. A typedef that is declared twice is also added to `classes` and
+    /// `others`, which marks it as ambiguous.
     typedefs: BTreeMap<&'a str, &'a Type>,
 }
 
-/// The keywords to be written instead of those in the text, by where they stand.
+/// Returns the replacement keywords, keyed by the offset of the keyword to replace.
 pub(super) fn words(tree: &File, imported: &[File]) -> BTreeMap<usize, &'static str> {
     let mut names = Names::default();
     for file in imported.iter().chain([tree]) {
@@ -71,7 +72,7 @@ fn word(member: &Member, names: &Names<'_>) -> Option<&'static str> {
     }
 }
 
-/// Whether a type refers to objects of classes, if that can be told.
+/// Whether a type refers to objects, or `None` if that cannot be determined.
 fn refers(ty: &Type, names: &Names<'_>, typedefs: usize) -> Option<bool> {
     match &ty.kind {
         TypeKind::Set(element) | TypeKind::Bag(element) | TypeKind::List(element) => {
@@ -80,7 +81,7 @@ fn refers(ty: &Type, names: &Names<'_>, typedefs: usize) -> Option<bool> {
         TypeKind::Map(_, value) => refers(value, names, typedefs),
         TypeKind::Named(path) => {
             let name = path.name.as_str();
-            // A module of a file that is not imported may have anything.
+            // The module is declared in a file that is not imported, so its contents are unknown.
             let outermost = path.qualifiers.first();
             if outermost.is_some_and(|module| !names.modules.contains(module.as_str())) {
                 return None;

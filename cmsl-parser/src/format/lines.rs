@@ -1,30 +1,31 @@
-//! Lines: breaking those that are too long, and putting the comments behind them into a column.
+//! Builds the output lines: wraps long lines and aligns trailing comments.
 
 use super::LINE_COLUMNS;
 use super::marks::Mark;
 use super::spacing::{Piece, space};
 
-/// How much further the rest of a broken line stands in.
+/// Extra indentation of a continuation line.
 pub(super) const CONTINUED: usize = 8;
 
-/// What it costs to break where only a part that then fits is worth it.
+/// Cost of a last-resort line break. A break that costs this much or more is only used if the next
+/// token then fits on the continuation line.
 const DEAR: usize = 45;
 
-/// One printed line.
+/// One output line.
 struct Line {
     text: String,
-    /// The comment behind the code.
+    /// The trailing comment, if any.
     behind: Option<String>,
 }
 
-/// The lines of a file.
+/// The output lines of a file.
 #[derive(Default)]
 pub(super) struct Lines {
     lines: Vec<Line>,
 }
 
 impl Lines {
-    /// A blank line, unless there is one already or nothing stands before it.
+    /// Adds a blank line, except at the start of the file, after `{` or after another blank line.
     pub fn blank(&mut self) {
         let last = self.lines.last();
         if last.is_some_and(|line| !line.text.is_empty() && !line.text.ends_with('{')) {
@@ -35,20 +36,20 @@ impl Lines {
         }
     }
 
-    /// Takes back a blank line.
+    /// Removes the last line if it is blank.
     pub fn no_blank(&mut self) {
         if self.lines.last().is_some_and(|line| line.text.is_empty()) {
             self.lines.pop();
         }
     }
 
-    /// A comment on lines of its own.
+    /// Adds a comment on its own line.
     pub fn comment(&mut self, indent: usize, text: &str) {
         let text = format!("{}{}", " ".repeat(indent), text.trim_end());
         self.lines.push(Line { text, behind: None });
     }
 
-    /// A comment behind the last line.
+    /// Appends a trailing comment to the last line.
     pub fn behind(&mut self, text: &str) {
         let text = text.trim_end();
         match self.lines.last_mut() {
@@ -63,7 +64,7 @@ impl Lines {
         }
     }
 
-    /// Code, broken where it is too long.
+    /// Adds a line of code, wrapping it if it is too long.
     pub fn code(&mut self, indent: usize, pieces: &[Piece<'_>], continued: bool) {
         let mut rest = pieces;
         let mut indent = if continued {
@@ -85,13 +86,13 @@ impl Lines {
         }
     }
 
-    /// The whole text.
+    /// Joins the lines into the formatted file.
     pub fn finish(mut self) -> String {
         self.no_blank();
         let mut text = String::new();
         let mut rest = self.lines.as_slice();
         while !rest.is_empty() {
-            // Neighbours with comments behind them put these into one column.
+            // Align the trailing comments of consecutive lines.
             let group = rest.iter().take_while(|line| line.behind.is_some()).count();
             let (lines, next) = rest.split_at(group.max(1));
             let width = |line: &Line| {
@@ -111,7 +112,7 @@ impl Lines {
             }
             rest = next;
         }
-        // What is left of line ends of the other kind stands inside of comments.
+        // Any remaining CR LF line endings are inside block comments.
         if text.contains('\r') {
             return text.replace("\r\n", "\n");
         }
@@ -119,7 +120,7 @@ impl Lines {
     }
 }
 
-/// The text of pieces on one line.
+/// Joins pieces into a single line, with spaces where needed.
 pub(super) fn text_of(pieces: &[Piece<'_>]) -> String {
     let mut text = String::new();
     let mut before: Option<&Piece<'_>> = None;
@@ -133,7 +134,8 @@ pub(super) fn text_of(pieces: &[Piece<'_>]) -> String {
     text
 }
 
-/// How many pieces go onto a line: all, or those before the best place to break.
+/// Returns the number of pieces to put on the current line: all of them if they fit, otherwise
+/// those before the cheapest break.
 fn fitting(pieces: &[Piece<'_>], indent: usize) -> usize {
     let mut width = indent;
     let mut depth = 0_usize;
@@ -146,7 +148,8 @@ fn fitting(pieces: &[Piece<'_>], indent: usize) -> usize {
                 && (cost < DEAR || indent + CONTINUED + piece.text.chars().count() <= LINE_COLUMNS)
                 && best.is_none_or(|(least, _)| cost <= least || width > LINE_COLUMNS)
             {
-                // Past the edge, the first place is the best.
+                // Once the line is too long, use the best break found so far, or else the first one
+                // available.
                 if width > LINE_COLUMNS && best.is_some() {
                     break;
                 }
@@ -170,10 +173,10 @@ fn fitting(pieces: &[Piece<'_>], indent: usize) -> usize {
     }
 }
 
-/// What it costs to break between two pieces; `None` where no line may end.
+/// Returns the cost of a line break between two pieces, or `None` if no break is allowed there.
 fn cost(before: &Piece<'_>, piece: &Piece<'_>, depth: usize) -> Option<usize> {
     let class = match (before.text, before.mark, piece.text, piece.mark) {
-        // A comment that ends a line would be one behind it.
+        // Breaking after an inline comment would turn it into a trailing comment.
         _ if before.is_comment => return None,
         _ if piece.is_comment => 6,
         (",", _, _, _) => 1,

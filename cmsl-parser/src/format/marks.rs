@@ -1,5 +1,5 @@
-//! What the grammar knows about single tokens: which `<` opens a type's arguments, which `:` ends a
-//! label.
+//! Marks tokens with their grammatical role, such as the `<` that opens type arguments or the `:`
+//! that ends a label.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,10 @@ use super::field;
 use crate::ast::File;
 use crate::parse::{Node, Rule};
 
-/// What the layout has to know about a token.
+/// A role of a token that affects the layout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mark {
-    /// An operator between two operands, with how tightly it binds.
+    /// A binary operator and its precedence class. Higher values bind more tightly.
     Binary(u8),
     Assign,
     Prefix,
@@ -19,30 +19,30 @@ pub(super) enum Mark {
     Generic,
     /// The `)` of a cast.
     CastEnd,
-    /// `case` or `default`, and the `:` behind.
+    /// `case` or `default`. `LabelEnd` marks the `:` that follows.
     Label,
     LabelEnd,
-    /// `public` or `private`, and the `:` behind.
+    /// `public` or `private`. `AccessEnd` marks the `:` that follows.
     Access,
     AccessEnd,
     /// `pre` or `post`.
     Contract,
-    /// The word of a server's property.
+    /// The name of a server property.
     Property,
-    /// The `{` of statements.
+    /// The `{` of a statement block.
     Block,
-    /// The `{` of an enum's values.
+    /// The `{` of an enum.
     Values,
-    /// The `{` of the sections of a `switch`.
+    /// The `{` of a `switch`.
     Sections,
-    /// The `while` behind the body of a `do`.
+    /// The `while` after the body of a `do`.
     DoWhile,
 }
 
-/// The marks of a file, by where the tokens begin.
+/// The marks of a file, keyed by token offset.
 pub(super) struct Marks {
     marks: BTreeMap<usize, Mark>,
-    /// The words to be written for `attribute` and `relation`.
+    /// Replacements for `attribute` and `relation` keywords.
     words: BTreeMap<usize, &'static str>,
 }
 
@@ -123,7 +123,7 @@ fn precedence(operator: &str) -> u8 {
     }
 }
 
-/// Where a child of a pair ends.
+/// Returns the end offset of child `number` (zero-based) of the node at index `parent`.
 fn child_end(nodes: &[Node], parent: usize, number: usize) -> usize {
     let mut at = parent + 1;
     for _ in 0..number {
@@ -132,10 +132,11 @@ fn child_end(nodes: &[Node], parent: usize, number: usize) -> usize {
     nodes.get(at).map_or(0, Node::end)
 }
 
-/// Marks the next token behind an offset that begins with a character; only comments stand between.
+/// Marks the next token after offset `from` if it starts with `first`. Skips whitespace, comments
+/// and closing parentheses.
 fn mark_next(marks: &mut BTreeMap<usize, Mark>, text: &str, from: usize, first: char, mark: Mark) {
     let mut at = crate::parse::skip_blank(text, from);
-    // The `)` of a condition.
+    // Skip the `)` of a condition.
     while text.get(at..).is_some_and(|rest| rest.starts_with(')')) {
         at = crate::parse::skip_blank(text, at + 1);
     }
@@ -144,7 +145,7 @@ fn mark_next(marks: &mut BTreeMap<usize, Mark>, text: &str, from: usize, first: 
     }
 }
 
-/// The angles of one type: behind its word, and behind its last argument.
+/// Marks the angle brackets of a generic type or of `find<…>`.
 fn generics(marks: &mut BTreeMap<usize, Mark>, nodes: &[Node], index: usize, text: &str) {
     let Some(node) = nodes.get(index) else {
         return;

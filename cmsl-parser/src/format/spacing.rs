@@ -1,9 +1,9 @@
-//! Whether a space stands between two tokens of a line.
+//! Decides whether adjacent tokens on a line are separated by a space.
 
 use super::marks::Mark;
 use crate::parse::would_join;
 
-/// A token with what is known about it.
+/// A token or comment on an output line, with its mark.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Piece<'a> {
     pub text: &'a str,
@@ -26,7 +26,7 @@ impl Piece<'_> {
     }
 }
 
-/// Whether a space stands between two neighbours.
+/// Whether two adjacent pieces are separated by a space.
 pub(super) fn space(before: &Piece<'_>, next: &Piece<'_>) -> bool {
     if wants_space(before, next) {
         return true;
@@ -37,7 +37,8 @@ pub(super) fn space(before: &Piece<'_>, next: &Piece<'_>) -> bool {
     !both_close && !touches(before, next) && would_join(last, first)
 }
 
-/// Tokens that stand side by side and would, by their letters alone, seem to be one: `a.b`, `1]`.
+/// Whether the pieces are a `.` and a non-numeric neighbour, as in `a.b`. They need no space,
+/// although `would_join` treats `.` as part of a word.
 fn touches(before: &Piece<'_>, next: &Piece<'_>) -> bool {
     let dot = before.is(&["."]) || next.is(&["."]);
     let digit = |piece: &Piece<'_>| {

@@ -1,18 +1,18 @@
-//! Tokens and comments, and how they stood to one another in the text.
+//! Splits source code into tokens and comments, and records their original line layout.
 
 use crate::ast::{Comment, CommentKind};
 use crate::parse::token;
 
-/// What a token is, as far as the layout cares.
+/// The kinds of token that the layout distinguishes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// A word, a number, a literal, an operator, a bracket.
+    /// Anything other than a comment.
     Code,
     /// A comment on a line of its own.
     Alone,
-    /// A comment behind something, with nothing behind it on its line.
+    /// A trailing comment, which follows other text and ends its line.
     Behind,
-    /// A block comment before something on its line.
+    /// A block comment that is followed by more text on the same line.
     Before,
 }
 
@@ -22,20 +22,20 @@ pub(super) struct Token<'a> {
     pub text: &'a str,
     pub start: usize,
     pub kind: Kind,
-    /// Whether it is the first on its line.
+    /// Whether the token is the first on its line.
     pub starts_line: bool,
-    /// Whether there is a blank line before it.
+    /// Whether a blank line precedes the token.
     pub after_blank_line: bool,
 }
 
 impl Token<'_> {
-    /// Whether it is the text of code, not of a comment.
+    /// Whether this is a code token (not a comment) with the given text.
     pub fn is(&self, text: &str) -> bool {
         self.kind == Kind::Code && self.text == text
     }
 }
 
-/// Cuts a text that has the form of a program.
+/// Tokenises source code, which must be free of syntax errors.
 pub(super) fn tokens<'a>(text: &'a str, comments: &[Comment]) -> Vec<Token<'a>> {
     let mut tokens = Vec::new();
     let mut comments = comments.iter().peekable();

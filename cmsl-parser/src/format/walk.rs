@@ -1,4 +1,4 @@
-//! The walk over the tokens: where lines end and how far they stand in.
+//! The formatter's main pass over the tokens, which decides on line ends and indentation.
 
 use super::LINE_COLUMNS;
 use super::lines::{Lines, text_of};
@@ -6,19 +6,19 @@ use super::marks::{Mark, Marks};
 use super::spacing::Piece;
 use super::tokens::{Kind, Token};
 
-/// How far the inside of braces stands in.
+/// Indentation per level of braces.
 const STEP: usize = 4;
 
-/// What a pair of braces is around.
+/// The contents of a pair of braces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Braces {
     /// Statements, members or items.
     Lines,
-    /// The sections of a `switch`; whether a label has come.
+    /// The sections of a `switch`. The flag is set once the first label has been seen.
     Sections(bool),
-    /// The values of an enum, one a line.
+    /// The values of an enum, one per line.
     Values,
-    /// Something on one line.
+    /// Contents that stay on the same line as the braces.
     Inline,
 }
 
@@ -28,17 +28,17 @@ pub(super) struct Walk<'a> {
     at: usize,
     lines: Lines,
     pieces: Vec<Piece<'a>>,
-    /// Whether a part of the present line of code has been printed.
+    /// Whether part of the current logical line has already been printed.
     continued: bool,
-    /// Round and square brackets that are open since the last brace.
+    /// Number of open parentheses and square brackets inside the innermost braces.
     brackets: usize,
     outer_brackets: Vec<usize>,
     braces: Vec<Braces>,
-    /// Up to which token a label and its statements share a line.
+    /// Index of the first token after the statements that share a line with their label.
     shared_line: usize,
-    /// Whether the present line is a contract.
+    /// Whether the current line is a `pre` or `post` clause.
     in_contract: bool,
-    /// Whether the present line is an access or a label.
+    /// Whether the current line is an access specifier or a `switch` label.
     outdented: bool,
 }
 
@@ -100,7 +100,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Keeps one blank line before what begins a line.
+    /// Preserves one blank line before a token that starts an output line.
     fn blank_line(&mut self, token: Token<'a>) {
         if token.after_blank_line && self.pieces.is_empty() && !self.continued {
             self.lines.blank();
@@ -123,7 +123,7 @@ impl<'a> Walk<'a> {
         });
     }
 
-    /// Prints what has been gathered; the line of code may go on.
+    /// Prints the buffered pieces without ending the logical line.
     fn print(&mut self) {
         let pieces = std::mem::take(&mut self.pieces);
         if pieces.is_empty() {
@@ -218,7 +218,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// How many tokens behind a label stay on its line: simple statements that stood there and fit.
+    /// Returns the number of tokens after a label that stay on its line. Simple statements stay if
+    /// they were on that line in the input and still fit.
     fn statements_behind_label(&self) -> usize {
         let rest = self.tokens.get(self.at..).unwrap_or_default();
         let length = rest.iter().position(|token| token.starts_line);
@@ -241,7 +242,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Whether more tokens fit onto the present line.
+    /// Whether `tokens` fit on the current line.
     fn fits(&self, tokens: &[Token<'a>]) -> bool {
         let mut pieces = self.pieces.clone();
         pieces.extend(tokens.iter().map(|token| Piece {
@@ -260,8 +261,8 @@ impl<'a> Walk<'a> {
         if self.stays_on_its_line(mark) {
             self.braces.push(Braces::Inline);
         } else {
-            // The head of a line that goes on in braces: what is inside belongs to no bracket
-            // outside.
+            // The braces span several lines. Their contents are not continuation lines, even if the
+            // braces are inside parentheses.
             self.print();
             self.continued = false;
             self.braces.push(match mark {
@@ -293,8 +294,9 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Whether braces and what they hold stay on one line: nothing, the values of an enum that fit,
-    /// and a single statement that stood on the line of its braces and fits.
+    /// Whether the braces just opened stay on one line. They do if they are empty, if they hold
+    /// enum values that fit, or if they hold a single statement that fits and was on one line with
+    /// them in the input.
     fn stays_on_its_line(&self, mark: Option<Mark>) -> bool {
         let rest = self.tokens.get(self.at..).unwrap_or_default();
         let Some(length) = rest.iter().position(|token| token.is("}")) else {
@@ -327,8 +329,8 @@ impl<'a> Walk<'a> {
         )
     }
 
-    /// Whether an `else` or a `catch` goes on behind the brace that closes here, or stands before
-    /// it.
+    /// Whether this block is part of a multi-block statement (`if`/`else`, `try`/`catch` or
+    /// `do`/`while`), judging by the keyword before or after it.
     fn before_else(&self, length: usize) -> bool {
         let next = self.tokens.get(self.at + length + 1);
         let first = self.pieces.first();

@@ -1,9 +1,11 @@
-//! A text that is parsed again after each change: of its pieces, those that are new.
+//! Incremental parsing for editors. After an edit, only the new pieces of the file are parsed (see
+//! `split`).
 //!
-//! The pieces of all its versions stand in the source one behind the other, each at a place of its
-//! own for as long as its text stays the same, wherever the text moves it: so the spans of a tree
-//! stay, too, and what was found out about an item holds until somebody changes the item. A [`Map`]
-//! leads from these places to those in the present text and back.
+//! The file's entry in `Sources` is an append-only buffer of the pieces of all versions. A piece
+//! keeps its offset in that buffer as long as its text is unchanged, even if it moves within the
+//! document. Its spans therefore stay valid, and so does any analysis of the item, until the item
+//! itself is edited. A [`Map`] translates between offsets in the buffer (the "source") and offsets
+//! in the current version (the "text").
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -18,16 +20,16 @@ use crate::ast::{File, Function, Item, ItemKind};
 use crate::source::decode;
 use crate::{Diagnostic, FileId, Sources, Span};
 
-/// How much text is kept before all is forgotten and parsed anew.
+/// Buffer size above which the cache is discarded and the file is parsed from scratch.
 const KEPT_BYTES_MAX: usize = 64 << 20;
 
-/// A text that changes.
+/// A source file that is parsed incrementally as it is edited.
 #[derive(Debug)]
 pub struct Document {
     file: FileId,
     names: Names,
-    /// The pieces that were ever parsed, by what their trees depend on; several where a text has
-    /// the same piece twice.
+    /// Cache of all pieces parsed so far, keyed by everything that affects their trees. A key has
+    /// several entries if a version contained the same piece more than once.
     known: BTreeMap<Key, Vec<Arc<Known>>>,
 }
 
@@ -40,32 +42,32 @@ struct Key {
 
 #[derive(Debug)]
 struct Known {
-    /// Where it stands in the source.
+    /// Offset of the piece in the source buffer.
     start: usize,
     parsed: Parsed,
-    /// The hash of all that is no body.
+    /// Hash of the tokens outside function bodies.
     declarations: u64,
 }
 
-/// What a version of a text was read to.
+/// The result of parsing one version of a [`Document`].
 #[derive(Debug)]
 pub struct Reading {
-    /// The tree.
+    /// The syntax tree.
     pub file: File,
-    /// What is wrong with its form.
+    /// The syntax errors.
     pub diagnostics: Vec<Diagnostic>,
-    /// Where the spans of both are in this version.
+    /// Translates the spans in `file` and `diagnostics` to offsets in this version.
     pub map: Map,
-    /// A number that is another one when something but the inside of a body has changed.
+    /// A hash that changes when any token outside a function body changes.
     pub declarations: u64,
-    /// What was known before is known no longer: spans of older versions mean something else.
+    /// Whether the cache was discarded, which invalidates all spans from earlier versions.
     pub is_anew: bool,
-    /// How many pieces were parsed.
+    /// Number of pieces that were parsed rather than found in the cache.
     pub parsed: usize,
 }
 
 impl Document {
-    /// No version yet of a file that is to be shown by a name.
+    /// Adds an empty file to `sources`. Diagnostics refer to it as `name`.
     pub fn new(sources: &mut Sources, name: &str) -> Self {
         Self {
             file: sources.add(name, ""),
@@ -74,13 +76,13 @@ impl Document {
         }
     }
 
-    /// Its file.
+    /// Returns the id of the document's file.
     #[must_use]
     pub fn file(&self) -> FileId {
         self.file
     }
 
-    /// Reads a version.
+    /// Parses a new version of the document, reusing unchanged pieces.
     pub fn read(&mut self, sources: &mut Sources, bytes: Vec<u8>) -> Reading {
         let is_anew = sources.source(self.file).text().len() > KEPT_BYTES_MAX;
         if is_anew {
@@ -125,7 +127,8 @@ impl Document {
         }
     }
 
-    /// The pieces of a text, and how many of them were parsed now.
+    /// Splits `text` and parses the pieces that are not cached. Returns all pieces and the number
+    /// that were parsed.
     fn find(&mut self, sources: &mut Sources, text: &str) -> (Vec<(Piece, Arc<Known>)>, usize) {
         let mut taken: BTreeMap<usize, usize> = BTreeMap::new();
         let mut found: Vec<(Piece, Option<Arc<Known>>)> = Vec::new();
@@ -137,7 +140,8 @@ impl Document {
                 kind: piece.kind,
                 modules: piece.modules,
             };
-            // The first piece of a text is the first of those that are known, and so on.
+            // The nth occurrence of a piece in the text uses the nth cached copy, so that
+            // duplicates have distinct spans.
             let twins = self.known.get(&key).map_or(&[][..], Vec::as_slice);
             let known = twins.first().and_then(|first| {
                 let count = taken.entry(first.start).or_default();
@@ -176,7 +180,7 @@ impl Document {
     }
 }
 
-/// The hash of the words of a piece that stand in no body.
+/// Hashes the tokens of a piece that are outside function bodies.
 fn declarations(source: &str, piece: &Piece, items: &[Arc<Item>]) -> u64 {
     let mut hasher = DefaultHasher::new();
     let mut bodies: Vec<Span> = Vec::new();
@@ -213,13 +217,13 @@ fn collect(kind: &ItemKind, bodies: &mut Vec<Span>) {
     }
 }
 
-/// Where the spans of a [`Reading`] are in the text that was read.
+/// Translates between the spans of a [`Reading`] and offsets in the text that was parsed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Map {
-    /// Where each piece stands in the text, where in the source, and how long it is; in the order
-    /// of the text.
+    /// For each piece: its offset in the text, its offset in the source buffer, and its length.
+    /// Sorted by text offset.
     places: Vec<(usize, usize, usize)>,
-    /// The same by the places in the source.
+    /// The non-empty entries of `places`, sorted by source offset.
     by_source: Vec<(usize, usize, usize)>,
 }
 
@@ -231,8 +235,8 @@ impl Map {
         Self { places, by_source }
     }
 
-    /// Where an offset of the source is in the text; nothing if that piece is no part of it any
-    /// longer.
+    /// Converts a source offset to a text offset. Returns `None` if the piece is no longer part of
+    /// the text.
     #[must_use]
     pub fn to_text(&self, offset: u32) -> Option<usize> {
         let offset = offset as usize;
@@ -242,14 +246,13 @@ impl Map {
         (inside <= length).then_some(text + inside)
     }
 
-    /// The range of a span in the text.
+    /// Converts a span to a byte range in the text.
     #[must_use]
     pub fn range(&self, span: Span) -> Option<std::ops::Range<usize>> {
         Some(self.to_text(span.start)?..self.to_text(span.end)?)
     }
 
-    /// The places in the source of an offset in the text: two where one piece ends and another
-    /// begins.
+    /// Converts a text offset to source offsets. There are two at the boundary between two pieces.
     pub fn to_source(&self, offset: usize) -> impl Iterator<Item = u32> + '_ {
         let after = self.places.partition_point(|place| place.0 <= offset);
         let before = self.places.get(..after).unwrap_or_default();
@@ -268,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_moves_keeps_its_place_and_is_not_parsed_again() {
+    fn moved_item_keeps_its_span_and_is_not_reparsed() {
         let mut sources = Sources::new();
         let mut document = Document::new(&mut sources, "test.cmsl");
         let read = |document: &mut Document, sources: &mut Sources, text: &str| {
@@ -280,11 +283,14 @@ mod tests {
         let moved = two.file.items.first().map(|item| item.span);
         assert_eq!(moved, one.file.items.get(1).map(|item| item.span));
         assert_eq!(moved.and_then(|span| two.map.range(span)), Some(1..14));
-        assert_eq!(two.parsed, 1, "only `int a;` stands behind a newline now");
+        assert_eq!(
+            two.parsed, 1,
+            "only `int a;` has changed: it now follows a newline"
+        );
     }
 
     #[test]
-    fn only_what_is_inside_bodies_leaves_the_declarations_the_same() {
+    fn declarations_hash_ignores_only_function_bodies() {
         let mut sources = Sources::new();
         let mut document = Document::new(&mut sources, "test.cmsl");
         let mut declarations = |text: &str| {

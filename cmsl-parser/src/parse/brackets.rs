@@ -1,39 +1,39 @@
-//! Which bracket closes which.
+//! Bracket matching.
 //!
-//! In a text that is balanced the innermost open bracket is the one. Where it is not, whoever
-//! matches by the innermost alone finds the gap at the end of the text; people find it by the
-//! indentation, and so does this on request: a `}` at the start of a line closes the `{` of a
-//! statement that begins at the same column.
+//! In balanced code, a closing bracket matches the innermost open one. If a brace is missing, that
+//! rule only detects the problem at the end of the file. A reader finds it sooner by looking at the
+//! indentation, and the `by_column` mode does the same: a `}` at the start of a line closes the `{`
+//! of a statement that starts in the same column.
 
 /// An open bracket.
 pub(super) struct Bracket {
-    /// Which.
+    /// `(`, `[` or `{`.
     pub byte: u8,
-    /// Where it stands.
+    /// Byte offset in the source.
     pub at: usize,
-    /// `for (`, in which a `;` is no end.
+    /// Whether this is the `(` of a `for` header, inside which `;` does not end the statement.
     pub of_for: bool,
-    /// The column of the statement or item that it belongs to.
+    /// Indentation of the statement or item that the bracket belongs to.
     column: usize,
 }
 
-/// Where a token stands on its line.
+/// Tracks the indentation of the current line and statement during a scan.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Lines {
-    /// The column of the first token of the line.
+    /// Column of the first token on the current line.
     column: usize,
-    /// No token of the line has been met yet.
+    /// Whether the next token is the first on its line.
     pub is_first: bool,
-    /// The next token begins a statement or item.
+    /// Whether the next token starts a statement or item.
     begins: bool,
-    /// The column of the line on which the present statement or item began.
+    /// Indentation of the line on which the current statement or item started.
     statement: usize,
-    /// How the last token begins.
+    /// First byte of the previous token.
     last: u8,
 }
 
 impl Lines {
-    /// At the start of a text.
+    /// Returns the state at the start of the input.
     pub fn new() -> Self {
         Self {
             is_first: true,
@@ -42,7 +42,7 @@ impl Lines {
         }
     }
 
-    /// Passes over blanks and says where they end.
+    /// Skips whitespace from `start` and returns the offset after it.
     pub fn blanks(&mut self, text: &str, start: usize) -> usize {
         let mut at = start;
         let mut line = None;
@@ -61,7 +61,7 @@ impl Lines {
         at
     }
 
-    /// A token was met.
+    /// Records a token that starts with `byte`.
     pub fn token(&mut self, byte: u8) {
         if std::mem::take(&mut self.begins) {
             self.statement = self.column;
@@ -71,13 +71,13 @@ impl Lines {
         self.begins = matches!(byte, b';' | b'{' | b'}');
     }
 
-    /// The column of a token that is the first of its line.
+    /// Returns the column of the next token if it is the first on its line.
     pub fn column(&self) -> Option<usize> {
         self.is_first.then_some(self.column)
     }
 }
 
-/// The brackets that are open.
+/// The stack of open brackets.
 #[derive(Default)]
 pub(super) struct Brackets {
     open: Vec<Bracket>,
@@ -85,7 +85,7 @@ pub(super) struct Brackets {
 }
 
 impl Brackets {
-    /// None yet. Braces are matched by their columns if that is wanted.
+    /// Creates an empty stack. With `by_column`, braces are matched by indentation.
     pub fn new(by_column: bool) -> Self {
         Self {
             open: Vec::new(),
@@ -93,27 +93,25 @@ impl Brackets {
         }
     }
 
-    /// Whether none is open.
     pub fn is_empty(&self) -> bool {
         self.open.is_empty()
     }
 
-    /// Whether a brace is open.
+    /// Whether any `{` is open.
     pub fn has_brace(&self) -> bool {
         self.open.iter().any(|open| open.byte == b'{')
     }
 
-    /// Forgets all of them.
     pub fn clear(&mut self) {
         self.open.clear();
     }
 
-    /// The innermost one, which is forgotten.
+    /// Removes and returns the innermost open bracket.
     pub fn pop(&mut self) -> Option<Bracket> {
         self.open.pop()
     }
 
-    /// A bracket is opened, as the next token of a line.
+    /// Pushes an opening bracket. Call this after `Lines::token` has recorded it.
     pub fn open(&mut self, byte: u8, at: usize, of_for: bool, lines: &Lines) {
         self.open.push(Bracket {
             byte,
@@ -123,8 +121,10 @@ impl Brackets {
         });
     }
 
-    /// A bracket is closed, before its token is counted to its line: those inside it that are not,
-    /// and whether there was one to close.
+    /// Handles a closing bracket. Call this before `Lines::token` records it.
+    ///
+    /// Returns the brackets left unclosed inside the pair, innermost first, and whether a matching
+    /// opening bracket was found.
     pub fn close(&mut self, byte: u8, lines: &Lines) -> (Vec<Bracket>, bool) {
         let Some(partner) = self.partner(byte, lines) else {
             return (Vec::new(), false);
@@ -136,8 +136,8 @@ impl Brackets {
     }
 
     fn partner(&self, byte: u8, lines: &Lines) -> Option<usize> {
-        // A brace closes whatever is open inside it; a round or square bracket closes its like
-        // alone, within its brace.
+        // A `}` also closes any brackets that are still open inside it. A `)` or `]` only matches
+        // its own kind, and only within the innermost braces.
         let last = |wanted: u8| {
             let stops = |open: &Bracket| open.byte == wanted || open.byte == b'{';
             let found = self.open.iter().rposition(stops)?;
@@ -162,8 +162,9 @@ impl Brackets {
         }
     }
 
-    /// A `{` is met, before its token is counted to its line: the brackets that it ends. Within
-    /// brackets a block stands behind a `)` alone.
+    /// Handles a `{`, and returns the brackets that it shows to be unclosed. Inside parentheses or
+    /// square brackets, a block is only valid directly after a `)`. Call this before `Lines::token`
+    /// records the brace.
     pub fn block(&mut self, lines: &Lines) -> Vec<Bracket> {
         if lines.last == b')' {
             return Vec::new();
@@ -174,7 +175,7 @@ impl Brackets {
         unclosed
     }
 
-    /// A `;` is met: the brackets that it ends.
+    /// Handles a `;`, and returns the brackets that it shows to be unclosed.
     pub fn semicolon(&mut self) -> Vec<Bracket> {
         let goes_on = |open: &Bracket| open.byte == b'{' || open.of_for;
         let kept = self.open.iter().rposition(goes_on).map_or(0, |at| at + 1);

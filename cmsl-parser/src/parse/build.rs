@@ -1,7 +1,8 @@
-//! From the pairs of the grammar to the tree.
+//! Builds the syntax tree from pest's pairs.
 //!
-//! The grammar fixes which pairs follow which; [`Parts`] reads them in that order. What the grammar
-//! cannot say (the value of a number, `invoke` before a method call alone, …) is reported here.
+//! The grammar fixes the order of the pairs, and [`Parts`] reads them in that order. The builder
+//! also checks the rules that the grammar cannot express, for example that a number is in range and
+//! that `invoke` is followed by a method call.
 
 mod class;
 mod damage;
@@ -30,24 +31,24 @@ use crate::ast::{Comment, CommentKind, Doc, Item, Name, Path};
 use crate::diagnostic::{Code, Diagnostic, KEYWORD, UNEXPECTED};
 use crate::{FileId, Span};
 
-/// Makes the tree of one file.
+/// Builds the syntax tree of one piece of a file.
 pub(super) struct Builder<'a> {
     file: FileId,
-    /// The text as the user wrote it, up to the end of the piece.
+    /// The original source, up to the end of the piece.
     text: &'a str,
-    /// Where the piece begins in it.
+    /// Offset of the piece in `text`.
     start: usize,
-    /// The text that the grammar saw.
+    /// The text that the grammar parsed.
     squeezed: &'a Squeezed,
     comments: Vec<Comment>,
     diagnostics: Vec<Diagnostic>,
-    /// How many of them are the scanner's.
+    /// Number of leading entries in `diagnostics` that came from the scanner.
     scanned: usize,
-    /// Where the scanner found something wrong, in order and apart: text there is not reported
-    /// again.
+    /// Sorted, disjoint ranges affected by scanner errors. Further errors in them are suppressed.
     damage: Vec<Span>,
     names: &'a mut Names,
-    /// So much is wrong before this piece that nobody will read why its text does not fit.
+    /// Whether earlier pieces have already reached the diagnostic limit. If so, skipped text gets a
+    /// generic message, which is cheaper than a diagnosis.
     pub(super) is_brief: bool,
 }
 
@@ -76,16 +77,17 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The items of the whole text.
+    /// Builds all items of the piece.
     pub(super) fn file(&mut self, mut pairs: Parts<'a>) -> Vec<Arc<Item>> {
         pairs
             .next()
             .map_or_else(Vec::new, |file| self.items(file.parts()))
     }
 
-    /// The grammar took no part of the text: only a stack that is too small does that.
+    /// Reports that the grammar rejected the whole piece. Because of the recovery rules, this only
+    /// happens when the stack is too small.
     pub(super) fn refused(&mut self, error: &pest::error::Error<Rule>) {
-        let message = format!("the text cannot be parsed: {}", error.variant.message());
+        let message = format!("cannot parse the file: {}", error.variant.message());
         let span = super::span(self.file, 0, 0);
         self.error(
             UNEXPECTED,
@@ -95,7 +97,8 @@ impl<'a> Builder<'a> {
         );
     }
 
-    /// The comments, and all diagnostics but those about text that the scanner has reported.
+    /// Returns the comments and diagnostics, omitting builder errors in ranges that are affected by
+    /// a scanner error.
     pub(super) fn finish(mut self) -> (Vec<Comment>, Vec<Diagnostic>) {
         let of_builder = self.diagnostics.split_off(self.scanned);
         let sound = of_builder
@@ -106,7 +109,8 @@ impl<'a> Builder<'a> {
         (self.comments, self.diagnostics)
     }
 
-    /// The text in which it is not sure what belongs to what.
+    /// Returns the ranges whose structure is uncertain because of an unmatched brace or an
+    /// unterminated comment.
     pub(super) fn doubtful(&self) -> impl Iterator<Item = Span> {
         let scanned = self.diagnostics.get(..self.scanned).unwrap_or_default();
         let leaks = scanned
@@ -135,18 +139,19 @@ impl<'a> Builder<'a> {
     }
 
     fn keyword(&mut self, word: &str, span: Span) {
-        let message = format!("`{word}` is a keyword and cannot stand here");
+        let message = format!("`{word}` is a keyword and cannot be used here");
         let help = match word {
             "boolean" | "char" | "octet" | "short" | "int" | "long" | "float" | "double"
             | "string" | "void" => {
-                "a type stands before a name, as in `int n`, or in a collection, as in `list<int> c`; a name is another word; there are no pointers"
+                "use a type before a name (`int n`) or as a type argument (`list<int> c`); it \
+                 cannot be used as a name, and there are no pointers"
             }
             _ => "choose another name",
         };
         self.error(KEYWORD, span, message, help);
     }
 
-    /// Reports text that the grammar skipped, unless the scanner has said what is wrong with it.
+    /// Reports text that the grammar skipped, unless the scanner already reported an error there.
     fn skipped(&mut self, pair: Pair<'a>) -> Span {
         let span = self.span(pair);
         let full = self.diagnostics.len() >= DIAGNOSTICS_MAX;
@@ -154,8 +159,8 @@ impl<'a> Builder<'a> {
             self.error(
                 UNEXPECTED,
                 span,
-                "this does not fit here",
-                "mend what is reported before it",
+                "syntax error",
+                "fix the earlier errors first",
             );
         } else if !full && !self.is_damaged(span) {
             let region = explain::Region {
@@ -173,12 +178,12 @@ impl<'a> Builder<'a> {
         span
     }
 
-    /// From the first byte of a pair to the last of its last token.
+    /// Returns the source span of a pair, without trailing whitespace.
     fn span(&self, pair: Pair<'a>) -> Span {
         super::span(self.file, pair.start(), pair.end())
     }
 
-    /// The `///` lines right before an offset.
+    /// Returns the doc comment that directly precedes offset `start`.
     fn doc(&self, start: u32) -> Option<Doc> {
         let after = self
             .comments
@@ -214,7 +219,7 @@ impl<'a> Builder<'a> {
         self.names.intern(text)
     }
 
-    /// A name of a rule that takes a single token.
+    /// Builds a name from a pair that consists of a single token.
     fn name(&mut self, pair: Pair<'a>) -> Name {
         let text = pair.text();
         let start = pair.start();
@@ -247,7 +252,7 @@ impl<'a> Builder<'a> {
             at += segment.len() + 2;
         }
         let span = self.span(pair);
-        let name = names.pop().expect("a path has a name");
+        let name = names.pop().expect("a path has at least one segment");
         Path {
             qualifiers: names,
             name,

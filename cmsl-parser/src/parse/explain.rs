@@ -1,7 +1,8 @@
-//! Why the grammar did not take a piece of text.
+//! Diagnoses text that the grammar skipped during error recovery.
 //!
-//! The piece is parsed again by the strict rule of its place, with pest's record of what was tried
-//! at the furthest position; what was expected there and what was found make the message.
+//! The text is parsed again with the strict rule for its context, while pest records what it tried
+//! at the furthest position reached. The message is built from the tokens that were expected there
+//! and the token that was found.
 
 mod expected;
 mod first_word;
@@ -23,28 +24,28 @@ use expected::Expected;
 use place::Place;
 pub(crate) use place::{skip_blank, token};
 
-/// A piece of text that a `bad_…` rule took.
+/// Text that was skipped by a `bad_…` rule.
 pub(super) struct Region<'a> {
     pub file: FileId,
-    /// The source.
+    /// The original source.
     pub text: &'a str,
     pub squeezed: &'a Squeezed,
-    /// The piece in the squeezed text.
+    /// Range of the region in the squeezed text.
     pub piece: Range<usize>,
-    /// Where it begins in the source.
+    /// Start offset of the region in the source.
     pub start: usize,
     pub rule: Rule,
 }
 
 impl Region<'_> {
-    /// Where a word of the piece stands in the source.
+    /// Returns the source offset of the first occurrence of `word` from the start of the region.
     fn find(&self, word: &str) -> Option<usize> {
         let rest = self.text.get(self.start..)?;
         rest.find(word).map(|at| self.start + at)
     }
 }
 
-/// Makes the message, unless the next piece of text says it.
+/// Returns the diagnostic for a region, or `None` if the next region will report the error.
 pub(super) fn explain(region: &Region<'_>) -> Option<Diagnostic> {
     let piece = region.squeezed.text.get(region.piece.clone());
     let piece = piece.unwrap_or_default();
@@ -61,11 +62,11 @@ pub(super) fn explain(region: &Region<'_>) -> Option<Diagnostic> {
     Some(message::message(region, &place, &expected))
 }
 
-/// While it lives, pest keeps what it tries, which makes parsing several times as slow on all
-/// threads.
+/// A guard that makes pest record its parse attempts. The setting is global, and makes parsing
+/// several times slower on all threads.
 struct Recording;
 
-/// How many live.
+/// Number of `Recording` guards that currently exist.
 static RECORDINGS: Mutex<usize> = Mutex::new(0);
 
 impl Recording {

@@ -1,21 +1,22 @@
-//! How deep a text nests, counted token by token.
+//! Computes an upper bound on the nesting depth, token by token.
 //!
-//! Every recursion of the grammar is counted by something here that grows at least as fast:
-//! brackets; words that a statement may follow directly (`if`, `while`, `for`, `do`); `?` without
-//! its `:`; `<` after the word of a generic type. Counting too high for a moment is harmless,
-//! counting too low would let a hostile text overflow the stack. Operators before one operand are
-//! no recursion of the grammar; the builder counts them.
+//! Every recursive rule of the grammar has a counter here that grows at least as fast as the
+//! recursion. The counted constructs are brackets, keywords that can be followed directly by a
+//! statement (`if`, `while`, `for`, `do`), a `?` without its `:`, and a `<` after the name of a
+//! generic type. A temporary overestimate is harmless, but an underestimate would let malicious
+//! input overflow the stack. Prefix operators are not recursive in the grammar, so the builder
+//! counts them instead.
 
 use crate::ast::NESTING_MAX;
 
-/// The counters of one bracket's inside.
+/// The counters for the contents of one pair of brackets.
 #[derive(Clone, Copy, Default)]
 struct Level {
-    /// Words that a statement follows, since the last complete statement.
+    /// Number of `if`, `while`, `for` and `do` keywords since the last complete statement.
     statements: usize,
-    /// `?` without `:`.
+    /// Number of `?` without a matching `:`.
     questions: usize,
-    /// `<` of generic types without `>`.
+    /// Number of unclosed `<` of generic types.
     generics: usize,
 }
 
@@ -25,11 +26,11 @@ impl Level {
     }
 }
 
-/// The counters of a text up to the present token.
+/// The nesting state at the current token.
 #[derive(Default)]
 pub(super) struct Nesting {
     outer: Vec<Level>,
-    /// What `outer` adds up to, brackets included.
+    /// Total depth of the levels in `outer`, including their brackets.
     outer_sum: usize,
     level: Level,
     after_else: bool,
@@ -38,7 +39,7 @@ pub(super) struct Nesting {
 }
 
 impl Nesting {
-    /// Inside so many modules.
+    /// Creates the state for a piece that is nested in `modules` modules.
     pub(super) fn inside(modules: usize) -> Self {
         Self {
             outer_sum: modules,
@@ -47,7 +48,8 @@ impl Nesting {
         }
     }
 
-    /// The word if it matters here or to the scanner, else a word that does not.
+    /// Classifies a word. Returns the word itself if it matters to nesting or to the scanner,
+    /// `"list"` for any word that takes type arguments, and `"x"` for all others.
     pub(super) fn known(word: &str) -> &'static str {
         match word {
             "if" => "if",
@@ -65,8 +67,8 @@ impl Nesting {
         let after_else = std::mem::take(&mut self.after_else);
         self.after_generic = word == "list";
         match word {
-            // `else if` goes on with a chain and nests no deeper; any other `else` nests its
-            // statement in the `if`, which still counts.
+            // `else if` continues a chain and adds no depth. After any other `else`, the statement
+            // is nested in the `if`, which is still counted.
             "if" if after_else => {}
             "if" | "while" | "for" | "do" => self.level.statements += 1,
             "else" => self.after_else = true,
@@ -108,7 +110,7 @@ impl Nesting {
         self.note();
     }
 
-    /// A bracket is closed: a block's or another.
+    /// Handles a closing bracket. `block` is true for `}`.
     pub(super) fn close(&mut self, block: bool, else_follows: bool) {
         self.operand();
         let Some(level) = self.outer.pop() else {

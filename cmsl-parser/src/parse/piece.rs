@@ -1,4 +1,4 @@
-//! From the pieces of a text to one tree.
+//! Parses the pieces of a file and assembles them into one syntax tree.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,13 +14,13 @@ use crate::ast::{Comment, File, Item, ItemKind, Module};
 use crate::diagnostic::{self, UNBALANCED, UNEXPECTED};
 use crate::{Diagnostic, FileId, Span};
 
-/// Nesting up to which the stack of any thread suffices.
+/// Maximum nesting depth that is safe to parse on any thread's stack.
 const SHALLOW: usize = 24;
 
-/// The stack for texts that nest deeper: far more than 256 levels take.
+/// Stack size for parsing more deeply nested code. This is far more than 256 levels need.
 const DEEP_STACK_BYTES: usize = 256 << 20;
 
-/// What a piece became.
+/// The result of parsing one piece.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Parsed {
     pub items: Vec<Arc<Item>>,
@@ -28,7 +28,7 @@ pub(super) struct Parsed {
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// Parses the pieces of a text.
+/// Parses each piece. Switches to a thread with a large stack at the first deeply nested piece.
 pub(super) fn parse_all(
     file: FileId,
     text: &str,
@@ -52,7 +52,7 @@ pub(super) fn parse_all(
     parsed
 }
 
-/// Parses pieces on a thread of its own, with a stack for those that nest deeply.
+/// Parses the remaining pieces on a separate thread with a large stack.
 fn parse_deep(
     file: FileId,
     text: &str,
@@ -88,10 +88,10 @@ fn parse_deep(
 }
 
 fn no_stack(file: FileId, piece: &Piece) -> Parsed {
-    let message = "there is no memory to parse nesting this deep";
+    let message = "not enough memory to parse code that is nested this deeply";
     let place = span(file, piece.range.start, piece.range.start);
     let diagnostic = Diagnostic::new(UNEXPECTED, place, message)
-        .help("nest less deeply, or run with more memory");
+        .help("reduce the nesting, or make more memory available");
     Parsed {
         diagnostics: vec![diagnostic],
         ..Parsed::default()
@@ -100,12 +100,13 @@ fn no_stack(file: FileId, piece: &Piece) -> Parsed {
 
 fn scan_piece(file: FileId, text: &str, piece: &Piece) -> Scan {
     let Range { start, end } = piece.range;
-    // The brace of a module's head or end has its partner in another piece.
+    // Exclude the brace of a module's header or end, because the matching brace is in another
+    // piece.
     let end = end - usize::from(piece.kind != Kind::Items && start < end);
     scan(file, text, start..end, piece.modules)
 }
 
-/// Parses a piece before which there are so many diagnostics.
+/// Parses a scanned piece. `told` is the number of diagnostics in earlier pieces.
 fn apply(
     file: FileId,
     text: &str,
@@ -148,7 +149,7 @@ fn apply(
     }
 }
 
-/// Text of which it is not known what it declares.
+/// Creates an error item for code whose declarations are unknown.
 fn error(span: Span) -> Arc<Item> {
     Arc::new(Item {
         doc: None,
@@ -157,7 +158,7 @@ fn error(span: Span) -> Arc<Item> {
     })
 }
 
-/// All that the grammar makes of a text without mistakes.
+/// Returns the raw parse tree of a whole file, which must be free of syntax errors.
 pub(super) fn nodes(file: FileId, text: &str) -> Vec<Node> {
     let run = || {
         let scan = scan(file, text, 0..text.len(), 0);
@@ -177,15 +178,15 @@ pub(super) fn nodes(file: FileId, text: &str) -> Vec<Node> {
     })
 }
 
-/// A module whose end has not come yet.
+/// A module whose closing brace has not been reached yet.
 struct Open {
     head: Option<Arc<Item>>,
     brace: Span,
-    /// The items before it.
+    /// The items that precede the module in the enclosing scope.
     before: Vec<Arc<Item>>,
 }
 
-/// A tree on the way.
+/// A syntax tree under construction.
 pub(super) struct Assembly {
     file: FileId,
     items: Vec<Arc<Item>>,
@@ -205,7 +206,7 @@ impl Assembly {
         }
     }
 
-    /// Adds the next piece, which stands at `range`.
+    /// Adds the next piece, which occupies `range` in the source.
     pub fn add(&mut self, kind: Kind, range: Range<usize>, mut parsed: Parsed) {
         self.comments.append(&mut parsed.comments);
         self.diagnostics.append(&mut parsed.diagnostics);
@@ -227,7 +228,7 @@ impl Assembly {
         let items = std::mem::replace(&mut self.items, open.before);
         if range.is_empty() {
             let diagnostic = Diagnostic::new(UNBALANCED, open.brace, "this `{` is not closed");
-            self.report(diagnostic.help("write the missing `}`"));
+            self.report(diagnostic.help("add the missing `}`"));
         }
         let Some(head) = open.head else { return };
         let ItemKind::Module(module) = &head.kind else {
@@ -251,7 +252,7 @@ impl Assembly {
         self.diagnostics.push(diagnostic);
     }
 
-    /// The tree, and what is wrong.
+    /// Returns the tree and the sorted diagnostics.
     pub fn finish(mut self) -> (File, Vec<Diagnostic>) {
         diagnostic::sort(&mut self.diagnostics);
         self.diagnostics.truncate(DIAGNOSTICS_MAX);

@@ -1,10 +1,11 @@
-//! The pass before the grammar: what a grammar cannot say well or could not survive.
+//! The scanner, which runs before the grammar and handles errors that the grammar would report
+//! poorly or could not recover from.
 //!
-//! One walk over the bytes takes out the comments, and reports unfinished comments and literals,
-//! characters that no token has, brackets without partner, and nesting that would overflow the
-//! stack of a recursive parser. Its promise to the grammar: in [`Scan::squeezed`] there are no
-//! comments and hardly a blank, braces are balanced and literals are finished, so that skipping to
-//! the next `;` or `}` always succeeds.
+//! One pass over the bytes removes comments and reports unterminated comments and literals, unknown
+//! characters, unmatched brackets, and nesting deep enough to overflow the stack of a recursive
+//! parser. It guarantees that [`Scan::squeezed`] has no comments, minimal whitespace, balanced
+//! braces and no unterminated literals. The grammar can therefore always recover by skipping to the
+//! next `;` or `}`.
 
 use std::ops::Range;
 
@@ -17,22 +18,22 @@ use crate::diagnostic::{
 };
 use crate::{Diagnostic, FileId, Span};
 
-/// What the walk found.
+/// The result of scanning one piece.
 pub(super) struct Scan {
-    /// All comments in order.
+    /// All comments, in source order.
     pub comments: Vec<Comment>,
-    /// What is wrong.
     pub diagnostics: Vec<Diagnostic>,
-    /// The text without blanks, comments and wrong places, with missing braces at the end.
+    /// The text without whitespace, comments and invalid tokens, and with missing `}` inserted.
     pub squeezed: Squeezed,
-    /// Whether the text must not be given to the grammar.
+    /// Whether the text is nested too deeply to be passed to the grammar.
     pub fatal: bool,
-    /// The deepest nesting.
+    /// The maximum nesting depth.
     pub depth: usize,
 }
 
-/// Walks over a part of a text that lies inside so many modules. What stands behind it does not
-/// matter; what stands before it does not, either.
+/// Scans `range` of `text`, which is nested in `modules` modules. The result does not depend on the
+/// text outside the range. If the braces are unbalanced, scans again and matches them by
+/// indentation.
 pub(super) fn scan(file: FileId, text: &str, range: Range<usize>, modules: usize) -> Scan {
     let text = text.get(..range.end).unwrap_or_default();
     let run = |by_column| {
@@ -59,28 +60,28 @@ pub(super) fn scan(file: FileId, text: &str, range: Range<usize>, modules: usize
     }
 }
 
-/// Where a word ends that begins at an offset.
+/// Returns the end offset of the word that starts at `start`.
 pub(super) fn word_end(text: &str, start: usize) -> usize {
     let rest = text.as_bytes().get(start..).unwrap_or_default();
     let is_part = |byte: &&u8| byte.is_ascii_alphanumeric() || **byte == b'_';
     start + rest.iter().take_while(is_part).count()
 }
 
-/// Where the line of an offset ends.
+/// Returns the end offset of the line that contains `start`, excluding the newline.
 pub(super) fn line_end(text: &str, start: usize) -> usize {
     let rest = text.get(start..).unwrap_or_default();
     start + rest.find('\n').unwrap_or(rest.len())
 }
 
-/// Where the block comment ends that begins at an offset; nothing if it does not.
+/// Returns the end offset of the block comment at `start`, or `None` if it is unterminated.
 pub(super) fn block_comment_end(text: &str, start: usize) -> Option<usize> {
     let body = text.get(start + 2..).unwrap_or_default();
     Some(start + 2 + body.find("*/")? + 2)
 }
 
-/// Where the string or character ends that begins at an offset, and whether it is closed there. One
-/// that is not ends before the brackets and the `;` at the end of its line: they were hardly meant
-/// to be a part of it.
+/// Returns the end offset of the string or character literal at `start`, and whether it is
+/// terminated. An unterminated literal excludes any closing brackets and `;` at the end of its
+/// line, because they were probably not meant to be part of it.
 pub(super) fn literal_end(text: &str, start: usize) -> (usize, bool) {
     let bytes = text.as_bytes();
     let quote = bytes.get(start);
@@ -113,9 +114,9 @@ struct Scanner<'a> {
     brackets: Brackets,
     lines: Lines,
     nesting: Nesting,
-    /// The end of the line on which a character was reported last: one message a line suffices.
+    /// End of the last line with an unknown character. Only the first one on a line is reported.
     unknown_until: usize,
-    /// A brace has no partner.
+    /// Whether an unmatched `}` was found.
     unbalanced: bool,
     fatal: bool,
 }
@@ -200,7 +201,7 @@ impl Scanner<'_> {
         self.at = line_end(self.text, start);
         let line = self.text.get(start..self.at).unwrap_or_default();
         let line = line.trim_end_matches('\r');
-        // `////…` is a rule drawn across the page, not documentation.
+        // `////…` is a separator line, not a doc comment.
         let kind = if line.starts_with("///") && !line.starts_with("////") {
             CommentKind::Doc
         } else {
@@ -221,7 +222,7 @@ impl Scanner<'_> {
                 Diagnostic::new(
                     UNFINISHED_COMMENT,
                     self.span(start, start + 2),
-                    "this comment does not end",
+                    "unterminated block comment",
                 )
                 .help("close it with `*/`; comments do not nest"),
             );
@@ -244,10 +245,10 @@ impl Scanner<'_> {
             Diagnostic::new(
                 UNFINISHED_LITERAL,
                 self.span(start, start + 1),
-                format!("this {what} does not end on its line"),
+                format!("unterminated {what} literal"),
             )
             .help(format!(
-                "close it with `{}`; a line's end inside is written `\\n`",
+                "close it with `{}` on the same line; write `\\n` for a line break",
                 quote as char
             )),
         );
@@ -282,7 +283,7 @@ impl Scanner<'_> {
             _ => '{',
         };
         let message = format!("this `{}` closes nothing", byte as char);
-        let help = format!("remove it, or open it with `{opener}`");
+        let help = format!("remove it, or add a matching `{opener}`");
         let span = self.span(start, start + 1);
         self.report(Diagnostic::new(UNBALANCED, span, message).help(help));
         self.squeezer.leave_out(start, start + 1);
@@ -296,7 +297,8 @@ impl Scanner<'_> {
         self.nesting.semicolon(self.next_is_else());
     }
 
-    /// Reports a bracket that is not closed, at the place where that shows.
+    /// Reports an unclosed bracket. `met` is the offset of the token that revealed the error, or
+    /// `None` at the end of the input.
     fn unclosed(&mut self, bracket: &Bracket, met: Option<usize>) {
         self.nesting.close(bracket.byte == b'{', false);
         let closer = match bracket.byte {
@@ -315,16 +317,16 @@ impl Scanner<'_> {
             format!("this `{}` is not closed", bracket.byte as char),
         );
         if let Some(met) = met {
-            let note = format!("a `{closer}` is missing before this");
+            let note = format!("expected `{closer}` before this");
             diagnostic = diagnostic.label(self.span(met, met + 1), note);
         }
-        self.report(diagnostic.help(format!("write the missing `{closer}`")));
+        self.report(diagnostic.help(format!("add the missing `{closer}`")));
     }
 
     fn next_is_else(&self) -> bool {
         let rest = self.text.get(self.at..).unwrap_or_default().trim_start();
-        // A comment may hide an `else`; taking it for one only counts nesting too high for a
-        // moment.
+        // A comment may be followed by `else`. Assuming that it is can only overestimate the
+        // nesting depth temporarily.
         rest.starts_with("else") || rest.starts_with('/')
     }
 
@@ -344,26 +346,27 @@ impl Scanner<'_> {
         let rest = self.text.get(start..).unwrap_or_default();
         self.unknown_until = start + rest.find('\n').unwrap_or(rest.len());
         let help = match character {
-            '#' => "there is no preprocessor; `import \"file.cmsl\";` and `const` do its work",
-            '“' | '”' | '„' => "strings stand between straight quotes, \"…\"",
-            '‘' | '’' => "characters stand between straight quotes, '…'",
+            '#' => "there is no preprocessor; use `import \"file.cmsl\";` and `const` instead",
+            '“' | '”' | '„' => "use straight quotes for strings: \"…\"",
+            '‘' | '’' => "use straight quotes for characters: '…'",
             _ => {
-                "names consist of letters from `a` to `z`, digits and `_`; other characters stand in strings"
+                "names can only contain ASCII letters, digits and `_`; other characters belong in \
+                 strings"
             }
         };
-        let message = format!(
-            "`{}` is not a character of the language",
-            character.escape_debug()
-        );
+        let message = format!("unknown character `{}`", character.escape_debug());
         let span = self.span(start, self.at);
         self.report(Diagnostic::new(UNKNOWN_CHARACTER, span, message).help(help));
     }
 
     fn too_deep(&mut self, start: usize) {
-        let message = format!("nesting is deeper than {}", crate::ast::NESTING_MAX);
+        let message = format!(
+            "code is nested more than {} levels deep",
+            crate::ast::NESTING_MAX
+        );
         self.report(
             Diagnostic::new(TOO_DEEP, self.span(start, self.at.max(start + 1)), message)
-                .help("give the inner part a name: a variable, a function or a typedef of its own"),
+                .help("move the inner part into a separate variable, function or typedef"),
         );
         self.fatal = true;
     }

@@ -1,23 +1,23 @@
-//! A text as a row of pieces that are parsed one by one: items, and the heads and ends of modules.
+//! Splits a file into *pieces* that are parsed independently: items, module headers and module
+//! ends.
 //!
-//! A piece ends where an item can end: at a `;` or `}` outside of brackets. It begins where the one
-//! before it ended, so that it has the comments before its item. What a piece parses to depends on
-//! its text alone; therefore an editor parses again only the pieces that somebody changed. Where
-//! braces are not balanced, a piece ends before what looks, by its column, like the next item, so
-//! that a missing brace spoils the item that misses it and no other.
+//! A piece ends where an item can end, at a `;` or `}` outside any brackets. It starts where the
+//! previous piece ended, so it includes the comments before its item. The tree of a piece depends
+//! only on its text, so an editor needs to reparse only the pieces that changed. If the braces are
+//! unbalanced, a piece ends before the next line whose indentation suggests a new item. A missing
+//! brace then affects only the item that lacks it.
 
 use super::brackets::{Brackets, Lines};
 use super::scan::{block_comment_end, line_end, literal_end, word_end};
 use crate::words;
 use std::ops::Range;
 
-/// How deep modules may lie in each other and still have pieces.
+/// Maximum module nesting depth at which a module is still split into pieces.
 const MODULES_MAX: usize = 16;
 
-/// What a piece is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
-    /// Items, mostly one.
+    /// One or more items, usually one.
     Items,
     /// `module name {`
     Head,
@@ -25,23 +25,22 @@ pub enum Kind {
     End,
 }
 
-/// A part of a text.
+/// A part of a file that can be parsed on its own.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Piece {
-    /// What it is.
     pub kind: Kind,
-    /// Where it stands.
+    /// Byte range in the source.
     pub range: Range<usize>,
-    /// How many modules it lies in.
+    /// Number of enclosing modules.
     pub modules: usize,
 }
 
-/// Whether a word begins a line of an item, but no item.
+/// Whether `word` can start a line inside an item but cannot start an item.
 fn is_inside(word: &str) -> bool {
     matches!(word, "post" | "pre") || (words::is_no_type(word) && !words::ITEMS.contains(&word))
 }
 
-/// Cuts a text into its pieces.
+/// Splits a file into pieces. If its braces are unbalanced, splits again using indentation.
 pub fn split(text: &str) -> Vec<Piece> {
     let mut pieces = Splitter::new(text, false);
     pieces.run();
@@ -53,7 +52,7 @@ pub fn split(text: &str) -> Vec<Piece> {
     pieces.pieces
 }
 
-/// How much of `module name {` has been met.
+/// Progress in matching `module name {` at the start of the current piece.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Met {
     Nothing,
@@ -69,15 +68,15 @@ struct Splitter<'a> {
     by_column: bool,
     unbalanced: bool,
     at: usize,
-    /// Where the piece begins, and where its last token ends.
+    /// Start offset of the current piece. `end` is the end offset of its last token.
     start: usize,
     end: usize,
-    /// The column at which its first token stands.
+    /// Column of the piece's first token, or `usize::MAX` if that token does not start a line.
     column: usize,
     met: Met,
     brackets: Brackets,
     lines: Lines,
-    /// The columns of the modules that are open.
+    /// Columns of the open modules.
     modules: Vec<usize>,
     pieces: Vec<Piece>,
 }
@@ -156,7 +155,7 @@ impl<'a> Splitter<'a> {
         }
     }
 
-    /// The end of a module that is not in the text.
+    /// Adds an empty piece for a module's missing `}`.
     fn missing_end(&mut self) {
         self.push(Kind::End, self.start..self.start);
     }
@@ -169,7 +168,7 @@ impl<'a> Splitter<'a> {
         });
     }
 
-    /// Ends the piece behind its last token.
+    /// Ends the current piece after its last token.
     fn cut(&mut self, kind: Kind) {
         if self.start < self.end {
             self.push(kind, self.start..self.end);
@@ -178,7 +177,7 @@ impl<'a> Splitter<'a> {
         self.met = Met::Nothing;
     }
 
-    /// Counts a token to its piece.
+    /// Records a token as part of the current piece.
     fn token(&mut self, byte: u8) {
         if self.met == Met::Nothing {
             self.column = self.lines.column().unwrap_or(usize::MAX);
@@ -208,8 +207,9 @@ impl<'a> Splitter<'a> {
         self.met = met;
     }
 
-    /// A line begins at a column with what may be an item: it is one if it stands no deeper than
-    /// the one before, and outside of modules that stand no higher.
+    /// Handles a line that may start an item at `column`. Ends the current piece unless the line is
+    /// indented further than that piece, then closes the modules that are indented at least as far
+    /// as the line.
     fn begins_item(&mut self, column: usize) {
         if self.met != Met::Nothing && self.column != usize::MAX && column <= self.column {
             self.brackets.clear();
@@ -249,7 +249,7 @@ impl<'a> Splitter<'a> {
         let ends_module = byte == b'}' && !found && self.is_end(column);
         self.unbalanced |= byte == b'}' && !found && !ends_module;
         if ends_module && self.met != Met::Nothing {
-            // What was begun before it is no part of it.
+            // An unfinished item before the module's `}` becomes a separate piece.
             self.brackets.clear();
             self.cut(Kind::Items);
         }
@@ -265,7 +265,7 @@ impl<'a> Splitter<'a> {
         }
     }
 
-    /// Whether a `}` that closes nothing else closes the innermost module.
+    /// Whether an otherwise unmatched `}` closes the innermost module.
     fn is_end(&self, column: Option<usize>) -> bool {
         match (self.modules.last(), column.filter(|_| self.by_column)) {
             (Some(&module), Some(column)) => module == usize::MAX || column <= module,
@@ -274,8 +274,9 @@ impl<'a> Splitter<'a> {
         }
     }
 
-    /// Whether what follows stands on the same line or deeper than the item, or closes it, and so
-    /// belongs to it.
+    /// Whether the layout shows that the next token belongs to the current item: it is on the same
+    /// line, is indented further, or is the item's `}`. Always false unless splitting by
+    /// indentation.
     fn goes_deeper(&self) -> bool {
         if !self.by_column || self.column == usize::MAX {
             return false;
@@ -288,7 +289,8 @@ impl<'a> Splitter<'a> {
         !trimmed.is_empty() && column.is_none_or(|column| column >= least)
     }
 
-    /// Whether what follows a `}` cannot begin an item; a `;` is taken along.
+    /// Whether the token after a `}` continues the current item because it cannot start a new one.
+    /// A `;` is consumed as the end of the current item instead.
     fn goes_on(&mut self) -> bool {
         let rest = self.text.get(self.at..).unwrap_or_default();
         let trimmed = rest.trim_start_matches([' ', '\t', '\r', '\n']);

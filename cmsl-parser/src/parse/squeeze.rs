@@ -1,32 +1,31 @@
-//! The text as the grammar gets it: without comments, and with blanks only where two tokens would
-//! otherwise become one, so that no rule has to look for them.
+//! Produces the "squeezed" text that the grammar parses. Comments are removed, and a space remains
+//! only where two tokens would otherwise merge, so the grammar needs no general whitespace rule.
 
-/// A text without its blanks, and the way back to the text that it was made of.
+/// Squeezed text, with a mapping back to offsets in the original source.
 pub(super) struct Squeezed {
-    /// What is left of the text.
     pub text: String,
-    /// In order of both numbers.
+    /// Sorted by offset in both the squeezed text and the source.
     gaps: Vec<Gap>,
-    /// The length of the text that it was made of.
+    /// Length of the original source.
     length: usize,
 }
 
-/// From an offset on, so many bytes were taken out before it; fewer than none where some were
-/// added.
+/// From squeezed offset `at` onwards, adding `removed` gives the source offset. `removed` is
+/// negative if more bytes were inserted than removed.
 struct Gap {
     at: u32,
     removed: i32,
 }
 
 impl Squeezed {
-    /// Where the byte at an offset stood.
+    /// Converts a squeezed offset to a source offset.
     pub fn original(&self, at: usize) -> usize {
         let after = self.gaps.partition_point(|gap| gap.at as usize <= at);
         let gap = after.checked_sub(1).and_then(|last| self.gaps.get(last));
         self.add(at, gap)
     }
 
-    /// A walk that asks for offsets in ascending order.
+    /// Returns a cursor for converting offsets in ascending order.
     pub fn walk(&self) -> Walk<'_> {
         Walk {
             squeezed: self,
@@ -40,14 +39,14 @@ impl Squeezed {
     }
 }
 
-/// Finds original offsets in one walk over the gaps.
+/// Converts ascending offsets in a single pass over the gaps.
 pub(super) struct Walk<'a> {
     squeezed: &'a Squeezed,
     next: usize,
 }
 
 impl Walk<'_> {
-    /// Where the byte at an offset stood; no offset may be smaller than the one before.
+    /// Converts a squeezed offset to a source offset. Offsets must not decrease between calls.
     pub fn original(&mut self, at: usize) -> usize {
         let gaps = &self.squeezed.gaps;
         while gaps.get(self.next).is_some_and(|gap| gap.at as usize <= at) {
@@ -57,25 +56,26 @@ impl Walk<'_> {
         self.squeezed.add(at, gap)
     }
 
-    /// Where the byte stood that followed the one at an offset; the same condition holds.
+    /// Returns the source offset just past the byte at `at`. Offsets must not decrease between
+    /// calls.
     pub fn after(&mut self, at: usize) -> usize {
         (self.original(at) + 1).min(self.squeezed.length)
     }
 }
 
-/// Makes a [`Squeezed`] of a text while something else walks over it.
+/// Builds a [`Squeezed`] while the scanner walks over the source.
 pub(super) struct Squeezer<'a> {
     source: &'a str,
     text: String,
     gaps: Vec<Gap>,
-    /// What the last gap says; nothing if the next run needs one of its own.
+    /// The `removed` value of the last gap, or `None` if the next run of text needs a new gap.
     removed: Option<i32>,
-    /// Up to where the source has been taken over or left out.
+    /// Source offset up to which the text has been copied or skipped.
     done: usize,
 }
 
 impl<'a> Squeezer<'a> {
-    /// Nothing yet of a text, of which what stands before an offset is left out.
+    /// Creates a squeezer that ignores the source before `start`.
     pub fn new(source: &'a str, start: usize) -> Self {
         let length = source.len() - start.min(source.len());
         Self {
@@ -87,14 +87,14 @@ impl<'a> Squeezer<'a> {
         }
     }
 
-    /// Adds what is missing before a place in the source that lies behind those before.
+    /// Inserts `missing` before source offset `at`. Calls must be made in source order.
     pub fn insert(&mut self, at: usize, missing: &str) {
         self.take_to(at);
         self.text.push_str(missing);
         self.removed = None;
     }
 
-    /// Leaves out a stretch of the source that lies behind those before.
+    /// Skips `start..end` of the source. Calls must be made in source order.
     pub fn leave_out(&mut self, start: usize, end: usize) {
         self.take_to(start);
         self.done = end;
@@ -122,7 +122,7 @@ impl<'a> Squeezer<'a> {
         self.done = end;
     }
 
-    /// The rest of the source, and what is missing at its end.
+    /// Copies the rest of the source and appends `missing`.
     pub fn finish(mut self, missing: &str) -> Squeezed {
         self.take_to(self.source.len());
         self.text.push_str(missing);
@@ -134,7 +134,7 @@ impl<'a> Squeezer<'a> {
     }
 }
 
-/// Whether two characters that were apart could be taken for one token side by side.
+/// Whether two characters could be read as one token if the space between them were removed.
 pub(crate) fn would_join(last: u8, first: u8) -> bool {
     let word = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'.';
     let operator = |byte: u8| b"+-*/%<>=!&|^~:".contains(&byte);
@@ -142,7 +142,7 @@ pub(crate) fn would_join(last: u8, first: u8) -> bool {
         || (operator(last) && (first == last || first == b'=' || (last == b'-' && first == b'>')))
 }
 
-/// Offsets stay below the length of a source.
+/// Converts an offset to `u32`. It always fits, because the size of a source file is limited.
 fn number(value: usize) -> u32 {
     u32::try_from(value).unwrap_or(u32::MAX)
 }

@@ -1,4 +1,5 @@
-//! Hostile and unfinished texts: never a panic, never an overflow of the stack, always a message.
+//! Parser tests. Malicious or incomplete input must produce a diagnostic, and must never cause a
+//! panic or a stack overflow.
 
 use std::fmt::Write as _;
 
@@ -21,7 +22,7 @@ fn parsed(text: impl Into<Vec<u8>>) -> (File, Vec<Diagnostic>) {
         let text = sources.source(file).text();
         assert!(
             text.get(diagnostic.span.range()).is_some(),
-            "{diagnostic} outside of the text"
+            "the span of {diagnostic} is outside the source"
         );
         assert!(diagnostic.help.is_some(), "{diagnostic} has no help");
     }
@@ -34,7 +35,7 @@ fn valid(text: &str) -> File {
     tree
 }
 
-/// The statements of a function's body.
+/// Parses `statements` as a function body.
 fn body(statements: &str) -> Vec<Stmt> {
     let tree = valid(&format!("void f () {{ {statements} }}"));
     match tree.items[0].kind.clone() {
@@ -43,7 +44,7 @@ fn body(statements: &str) -> Vec<Stmt> {
     }
 }
 
-/// An expression with all its parentheses.
+/// Prints an expression fully parenthesised.
 fn tree(expr: &Expr) -> String {
     match &expr.kind {
         ExprKind::Literal(Literal::Integer(value)) => value.to_string(),
@@ -103,7 +104,7 @@ fn operators_bind_as_in_cpp() {
 }
 
 #[test]
-fn blanks_and_comments_part_tokens_as_they_stand() {
+fn whitespace_and_comments_separate_tokens() {
     for (text, expected) in [
         ("a + +b", "(a + (+b))"),
         ("a - - -b", "(a - (-(-b)))"),
@@ -135,7 +136,7 @@ fn blanks_and_comments_part_tokens_as_they_stand() {
 }
 
 #[test]
-fn a_name_may_be_a_word_that_is_a_keyword_elsewhere() {
+fn contextual_keywords_are_valid_names() {
     let statements = body(
         "int replicas = 1, name = 2, model = 3, timeout = 4, every = 5, inverse = 6, pre = 7, find = 8;
          m.set (find, list); format (acceptable); returned = done; newer = classes;",
@@ -144,7 +145,7 @@ fn a_name_may_be_a_word_that_is_a_keyword_elsewhere() {
 }
 
 #[test]
-fn properties_stand_in_any_order() {
+fn server_properties_may_appear_in_any_order() {
     let statements =
         body("s = server c (1) [2] model crash durable tolerate (1) hosts (a, b) name (\"x\");");
     let StmtKind::Assign { value, .. } = &statements[0].kind else {
@@ -177,7 +178,7 @@ fn accept_with_a_block_needs_no_semicolon() {
 }
 
 #[test]
-fn doc_comments_belong_to_what_follows_and_all_comments_are_kept() {
+fn doc_comments_attach_to_the_next_declaration_and_all_comments_are_kept() {
     let tree = valid(
         "/// One.\n///   Two.\nclass a {\r\n  /// Of b.\r\n  attribute int b; // tail\n /* c */ }\n\n//// rule\nint x;",
     );
@@ -234,7 +235,7 @@ fn a_byte_order_mark_and_crlf_are_accepted() {
 }
 
 #[test]
-fn bytes_that_are_no_text_are_refused() {
+fn non_text_and_oversized_files_are_rejected() {
     for bytes in [
         b"int x;\xff".to_vec(),
         b"int\0x;".to_vec(),
@@ -246,7 +247,7 @@ fn bytes_that_are_no_text_are_refused() {
     }
 }
 
-/// The programs item by item: what is quadratic in the length stays quick.
+/// Splits the sample programs at blank lines, which keeps the quadratic tests fast.
 fn parts() -> impl Iterator<Item = &'static str> {
     PROGRAM.split("\n\n").chain(CLASSES.split("\n\n"))
 }
@@ -262,7 +263,7 @@ fn no_prefix_of_a_program_makes_the_parser_panic() {
 }
 
 #[test]
-fn a_program_without_one_of_its_characters_gives_few_messages() {
+fn deleting_one_character_causes_few_diagnostics() {
     for program in parts() {
         for at in (0..program.len()).filter(|at| !program.as_bytes()[*at].is_ascii_whitespace()) {
             let mut bytes = program.as_bytes().to_vec();
@@ -273,7 +274,7 @@ fn a_program_without_one_of_its_characters_gives_few_messages() {
     }
 }
 
-/// A production that nests: what is repeated before, the middle, what is repeated behind.
+/// Constructs that nest, as (prefix, repeated opener, middle, repeated closer, suffix).
 const PRODUCTIONS: [(&str, &str, &str, &str, &str); 27] = [
     ("void f () { x = ", "(", "1", ")", "; }"),
     ("void f () { x = ", "a[", "1", "]", "; }"),
@@ -348,9 +349,9 @@ fn every_production_nests_a_hundred_deep() {
 }
 
 #[test]
-fn no_production_nests_without_bound() {
+fn excessive_nesting_is_rejected() {
     for production in PRODUCTIONS {
-        // Chains are not nested, however long they are.
+        // Flat chains do not count as nesting, however long they are.
         let chain = production.1.contains("else if") || production.1 == "1 + ";
         for depth in [NESTING_MAX + 1, 3_000, 20_000] {
             let (_, diagnostics) = parsed(nested(production, depth));
@@ -368,7 +369,7 @@ fn no_production_nests_without_bound() {
 }
 
 #[test]
-fn productions_that_do_not_end_take_linear_time() {
+fn unterminated_productions_take_linear_time() {
     for production in PRODUCTIONS {
         let mut text = nested((production.0, production.1, "", "", ""), 60);
         parsed(&*text);
@@ -390,7 +391,7 @@ fn many_terms_are_a_flat_chain() {
 }
 
 #[test]
-fn messages_about_one_file_are_bounded() {
+fn diagnostics_per_file_are_limited() {
     for line in [
         "x = = 1;\n",
         "@\n",
@@ -410,12 +411,12 @@ fn messages_about_one_file_are_bounded() {
 }
 
 #[test]
-fn five_hundred_terms_are_not_too_many() {
+fn five_hundred_terms_are_accepted() {
     valid(&format!("string s = \"a\"{};", " + \"b\"".repeat(500)));
 }
 
 #[test]
-fn members_keep_the_access_that_was_stated_before_them() {
+fn members_take_the_preceding_access_label() {
     let tree = valid("class c { int a (); public: c (); private: invariant (a ()); }");
     let ItemKind::Class(class) = &tree.items[0].kind else {
         panic!()

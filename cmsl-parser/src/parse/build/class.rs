@@ -1,4 +1,4 @@
-//! Classes.
+//! Builds classes and their members.
 
 use super::{Builder, Pair};
 use crate::ast::{Access, Class, Field, FieldKeyword, FormerName, Member, MemberKind, Name, Path};
@@ -6,7 +6,7 @@ use crate::diagnostic::{DECLARATION_FORM, FIELD_KEYWORD};
 use crate::parse::grammar::Rule;
 
 impl<'a> Builder<'a> {
-    /// A class whose members have an access until one is stated.
+    /// Builds a class. `access` applies to the members before the first `public:` or `private:`.
     pub(super) fn class(&mut self, pair: Pair<'a>, access: Access) -> Class {
         let mut parts = pair.parts();
         let server = parts
@@ -29,7 +29,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The names behind the `was` of a class or module.
+    /// Builds the names after `was` in a class or module declaration.
     pub(super) fn former_names(&mut self, was: Option<Pair<'a>>) -> Vec<FormerName> {
         let names = was.into_iter().flat_map(Pair::parts);
         let names = names.filter(|part| part.rule() == Rule::former);
@@ -54,19 +54,23 @@ impl<'a> Builder<'a> {
             let span = self.span(part);
             match part.rule() {
                 Rule::access_word if part.text() == "private" => {
-                    let message = "a base is never private";
-                    let help = "write `public`, or no word: what the base has, the class has, too";
+                    let message = "a base class cannot be private";
+                    let help = "write `public` or omit the keyword; inheritance is always public";
                     self.error(DECLARATION_FORM, span, message, help);
                 }
                 Rule::path => base = Some(self.path(part)),
                 Rule::generic => {
-                    let message = "a class derives from classes only";
-                    let help = format!("keep it as state, `attribute {} items;`", part.text());
+                    let message = "a class can only inherit from another class";
+                    let help = format!(
+                        "store it in an attribute instead: `attribute {} items;`",
+                        part.text()
+                    );
                     self.error(DECLARATION_FORM, span, message, &help);
                 }
                 Rule::other_base => {
-                    let message = "a class has one base";
-                    let help = "derive from one, and refer to an object of the other: `relation other it;`";
+                    let message = "a class cannot have more than one base class";
+                    let help = "inherit from one class and refer to an object of the other: \
+                                `relation other it;`";
                     self.error(DECLARATION_FORM, span, message, help);
                 }
                 _ => {}
@@ -94,7 +98,7 @@ impl<'a> Builder<'a> {
             }
             let kind = self.member(part, class);
             if matches!(kind, MemberKind::Error) {
-                // It may have had a `public:` before it.
+                // The skipped text may have included a `public:` label.
                 access = Access::Public;
             }
             members.push(Member {
@@ -118,9 +122,9 @@ impl<'a> Builder<'a> {
             Rule::dropped => MemberKind::Dropped(self.names(pair)),
             Rule::plain_field => {
                 let span = self.span(pair);
-                let message = "this state lacks the word that introduces it";
-                let help = "write `attribute` before the type, or `relation` if it refers to objects \
-                            of classes";
+                let message = "missing `attribute` or `relation` before this field";
+                let help = "write `attribute` before the type, or `relation` if the field refers \
+                            to objects";
                 self.error(FIELD_KEYWORD, span, message, help);
                 let mut variables = self.variables(pair.parts().required());
                 variables.constant = None;
@@ -138,7 +142,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The names in a list of them.
+    /// Builds the identifiers that are direct children of `pair`.
     fn names(&mut self, pair: Pair<'a>) -> Vec<Name> {
         let names = pair.parts().filter(|part| part.rule() == Rule::ident);
         names.map(|name| self.name(name)).collect()
@@ -154,20 +158,15 @@ impl<'a> Builder<'a> {
         };
         let mut variables = self.variables(parts.required());
         if let Some(span) = variables.constant.take() {
-            let help = "declare a constant outside of the class";
-            self.error(
-                DECLARATION_FORM,
-                span,
-                "state of an object is never `const`",
-                help,
-            );
+            let help = "declare the constant outside the class";
+            self.error(DECLARATION_FORM, span, "a field cannot be `const`", help);
         }
         let was = parts.optional(Rule::was);
         let was = was.map_or(Vec::new(), |was| self.names(was));
         if let Some(former) = was.first()
             && variables.declarators.len() > 1
         {
-            let help = "declare each attribute by itself";
+            let help = "declare each attribute separately";
             let message = "several attributes cannot share one former name";
             self.error(DECLARATION_FORM, former.span, message, help);
         }
@@ -178,7 +177,7 @@ impl<'a> Builder<'a> {
         if let Some(inverse) = &inverse
             && variables.declarators.len() > 1
         {
-            let help = "declare each relation by itself";
+            let help = "declare each relation separately";
             let message = "several relations cannot share one inverse";
             self.error(DECLARATION_FORM, inverse.span, message, help);
         }
@@ -193,8 +192,8 @@ impl<'a> Builder<'a> {
     fn method(&mut self, pair: Pair<'a>, class: &Name) -> MemberKind {
         let function = self.function(pair);
         if !function.name.qualifiers.is_empty() {
-            let help = format!("inside the class write `{}` alone", function.name.name);
-            let message = "a member's name is not qualified inside its class";
+            let help = format!("remove the qualifier and write `{}`", function.name.name);
+            let message = "a member name cannot be qualified inside its class";
             self.error(DECLARATION_FORM, function.name.span, message, &help);
             return MemberKind::Error;
         }
@@ -202,11 +201,11 @@ impl<'a> Builder<'a> {
         match (&function.result, of_class) {
             (None, true) => MemberKind::Constructor(function),
             (Some(result), true) => {
-                let help = "remove the type before it";
+                let help = "remove the return type";
                 self.error(
                     DECLARATION_FORM,
                     result.span,
-                    "a constructor has no result",
+                    "a constructor cannot have a return type",
                     help,
                 );
                 MemberKind::Error

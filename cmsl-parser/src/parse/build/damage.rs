@@ -1,13 +1,13 @@
-//! How far the trouble reaches that the scanner has found.
+//! Computes the source ranges that are affected by scanner errors.
 //!
-//! One mistake gives one message: what the grammar has against text near a mistake of the scanner's
-//! is a consequence of it.
+//! Each error should produce one diagnostic. A grammar error near a scanner error is assumed to be
+//! a consequence of it, and is suppressed.
 
 use crate::diagnostic::{Diagnostic, UNBALANCED, UNFINISHED_COMMENT};
 use crate::{FileId, Span};
 
-/// The stretches of text that the scanner's diagnostics make suspect, in order, none touching
-/// another.
+/// Returns the ranges affected by the scanner's diagnostics, sorted and merged so that no two
+/// touch.
 pub(super) fn all(text: &str, start: usize, diagnostics: &[Diagnostic]) -> Vec<Span> {
     let mut stretches: Vec<Span> = diagnostics
         .iter()
@@ -24,14 +24,14 @@ pub(super) fn all(text: &str, start: usize, diagnostics: &[Diagnostic]) -> Vec<S
     merged
 }
 
-/// Whether it is not sure what belongs to what around a diagnostic of the scanner's.
+/// Whether a scanner error makes the structure of the surrounding code uncertain.
 pub(super) fn leaks(text: &str, diagnostic: &Diagnostic) -> bool {
     let at = diagnostic.span.start as usize;
     let is_brace = matches!(text.as_bytes().get(at), Some(b'{' | b'}'));
     diagnostic.code == UNFINISHED_COMMENT || (diagnostic.code == UNBALANCED && is_brace)
 }
 
-/// The stretches of text that a diagnostic of the scanner's makes suspect.
+/// Returns the ranges affected by one scanner error.
 pub(super) fn of(text: &str, start: usize, diagnostic: &Diagnostic) -> Vec<Span> {
     let span = diagnostic.span;
     let at = span.start as usize;
@@ -39,7 +39,7 @@ pub(super) fn of(text: &str, start: usize, diagnostic: &Diagnostic) -> Vec<Span>
     let brace = byte.filter(|_| diagnostic.code == UNBALANCED);
     match brace {
         _ if diagnostic.code == UNFINISHED_COMMENT => vec![stretch(span.file, at, text.len())],
-        // Where the partner is missing, nobody knows: somewhere in the item.
+        // The matching brace could be missing anywhere in the item.
         Some(b'}') => vec![stretch(
             span.file,
             item_start(text, start, at),
@@ -68,8 +68,8 @@ fn line_end(text: &str, at: usize) -> usize {
     at + rest.find('\n').unwrap_or(rest.len())
 }
 
-/// The start of the last line, up to a place, that is not indented and does not close a brace: by
-/// how people write, an item begins there.
+/// Guesses where the item that contains offset `at` starts: at the nearest line, searching
+/// backwards, that begins with an unindented letter.
 fn item_start(text: &str, first: usize, at: usize) -> usize {
     let before = text.get(first..line_end(text, at)).unwrap_or_default();
     let mut end = first + before.len();

@@ -1,8 +1,9 @@
-//! Expressions: from the flat list of the grammar to a tree, by precedence.
+//! Builds expression trees from the grammar's flat list of operands and operators, using operator
+//! precedence.
 //!
-//! Nothing here recurses but into brackets, so that a chain of a million operands is read in a
-//! loop. Since everything after the parser recurses, a long chain becomes a flat node, and any
-//! other tree that would get too high is reported and cut off.
+//! The builder only recurses into brackets, so a chain of a million operands is processed in a
+//! loop. Later phases do recurse over the tree. A long chain therefore becomes a flat node, and any
+//! other tree that would be too deep is reported and replaced with an error node.
 
 use super::{Builder, Pair, Parts};
 use crate::Span;
@@ -10,11 +11,11 @@ use crate::ast::{BinaryOp, EXPRESSION_HEIGHT_MAX, Expr, ExprKind, Link};
 use crate::diagnostic::TOO_DEEP;
 use crate::parse::grammar::Rule;
 
-/// A chain that is as high as this becomes flat.
+/// Height at which a chain of binary operators is flattened.
 const CHAIN_HEIGHT_MAX: u16 = 256;
 
 impl<'a> Builder<'a> {
-    /// An `expr` or a `case_value`.
+    /// Builds an `expr` or a `case_value`.
     pub(super) fn expr(&mut self, pair: Pair<'a>) -> Expr {
         let mut parts = pair.parts();
         let first = self.chain(&mut parts);
@@ -26,7 +27,7 @@ impl<'a> Builder<'a> {
             let middle = self.expr(middle);
             rest.push((middle, self.chain(&mut parts)));
         }
-        // `a ? b : c ? d : e` leans to the right: the last condition is the innermost.
+        // `a ? b : c ? d : e` is right-associative, so the last condition is the innermost.
         let mut links = vec![first];
         let mut middles = Vec::with_capacity(rest.len());
         for (middle, last) in rest {
@@ -53,7 +54,8 @@ impl<'a> Builder<'a> {
         self.node(kind, span, height)
     }
 
-    /// Operands and operators up to something else: the two stacks of precedence climbing.
+    /// Builds a sequence of operands and binary operators, using an operand stack and an operator
+    /// stack.
     fn chain(&mut self, parts: &mut Parts<'a>) -> Expr {
         let first = self.operand(parts);
         if parts.peek() != Some(Rule::binary_op) {
@@ -109,7 +111,8 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// A node over parts of at most a height; an error, reported, if it would get too high.
+    /// Creates a node whose tallest child has the given height. If the node would exceed the height
+    /// limit, reports an error and returns an error node.
     pub(super) fn node(&mut self, kind: ExprKind, span: Span, height: u16) -> Expr {
         self.bounded(kind, span, height.saturating_add(1))
     }
@@ -129,15 +132,15 @@ impl<'a> Builder<'a> {
 
     pub(super) fn too_high(&mut self, span: Span) {
         let message =
-            format!("the tree of this expression is more than {EXPRESSION_HEIGHT_MAX} high");
-        // Only where it begins: the chain itself may be a megabyte.
+            format!("this expression is nested more than {EXPRESSION_HEIGHT_MAX} levels deep");
+        // Underline only the start, because the expression may be a megabyte long.
         let span = Span::new(
             span.file,
             span.start,
             span.end.min(span.start.saturating_add(16)),
         );
         let span = self.whole_characters(span);
-        let help = "compute it in several statements";
+        let help = "split it into several statements";
         self.error(TOO_DEEP, span, message, help);
     }
 
@@ -149,7 +152,8 @@ impl<'a> Builder<'a> {
     }
 }
 
-/// A high chain that leans to the left, as a flat one; anything else as it is.
+/// Flattens a left-associative chain that has reached `CHAIN_HEIGHT_MAX`. Returns any other
+/// expression unchanged.
 fn flat(expr: Expr) -> Expr {
     if expr.height < CHAIN_HEIGHT_MAX || !matches!(expr.kind, ExprKind::Binary { .. }) {
         return expr;
@@ -185,7 +189,7 @@ fn flat(expr: Expr) -> Expr {
     }
 }
 
-/// What stands where no expression could be made.
+/// Creates the placeholder for an invalid expression.
 pub(super) fn error(span: Span) -> Expr {
     Expr {
         kind: ExprKind::Error,

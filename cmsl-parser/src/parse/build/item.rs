@@ -1,4 +1,4 @@
-//! Items.
+//! Builds items: the declarations at the top level of a file or module.
 
 use std::sync::Arc;
 
@@ -61,7 +61,7 @@ impl<'a> Builder<'a> {
         Item { doc, kind, span }
     }
 
-    /// Reports that no `;` stands behind a declaration.
+    /// Reports a missing `;` after a declaration.
     pub(super) fn end_missing(&mut self, declaration: Span) {
         let text = self.text.get(declaration.range()).unwrap_or_default();
         let last = text.chars().next_back().map_or(0, char::len_utf8);
@@ -73,7 +73,7 @@ impl<'a> Builder<'a> {
         };
         let end = declaration.end as usize;
         let span = crate::parse::span(self.file, end - last, end);
-        self.error(UNEXPECTED, span, "expected `;` behind this", &help);
+        self.error(UNEXPECTED, span, "expected `;` after this", &help);
     }
 
     fn import(&mut self, pair: Pair<'a>) -> ItemKind {
@@ -130,7 +130,7 @@ impl<'a> Builder<'a> {
         let language_span = self.span(language);
         let language: Arc<str> = self.string(language);
         if &*language != "rust" {
-            let message = format!("no code in `{language}` can be used");
+            let message = format!("unsupported language `{language}` in `extern` block");
             self.error(
                 EXTERN_LANGUAGE,
                 language_span,
@@ -175,13 +175,13 @@ impl<'a> Builder<'a> {
             .map(|body| body.span)
             .collect::<Vec<Span>>()
         {
-            let message = "what is `extern` has its body in Rust";
+            let message = "an `extern` function cannot have a body";
             let span = Span::new(span.file, span.start, span.start + 1);
             self.error(
                 DECLARATION_FORM,
                 span,
                 message,
-                "write `;` in place of the body",
+                "replace the body with `;` and implement the function in Rust",
             );
         }
     }
@@ -194,7 +194,7 @@ impl<'a> Builder<'a> {
         self.declarators(constant, ty, parts)
     }
 
-    /// The names behind a type.
+    /// Builds a variable declaration from its type and the declarators that follow.
     pub(super) fn declarators(
         &mut self,
         constant: Option<Span>,
@@ -227,7 +227,8 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// A function outside of a class: a constructor or method is qualified there.
+    /// Builds a function outside a class. It needs a return type unless its name is qualified, in
+    /// which case it may be a constructor.
     fn free_function(&mut self, pair: Pair<'a>) -> Function {
         let function = self.function(pair);
         if function.result.is_none() && function.name.qualifiers.is_empty() {
@@ -238,7 +239,7 @@ impl<'a> Builder<'a> {
 
     pub(super) fn result_missing(&mut self, function: &Function) {
         let name = &function.name;
-        let message = format!("`{name}` does not say what it returns");
+        let message = format!("missing return type for `{name}`");
         let help = format!("write a type before the name, or `void {name} (…)`");
         self.report(Diagnostic::new(RESULT_MISSING, name.span, message).help(help));
     }
@@ -249,10 +250,11 @@ impl<'a> Builder<'a> {
         let mut function = self.head(head);
         function.body = parts.optional(Rule::block).map(|block| self.block(block));
         let wrong = match (&function.result, &function.base_call, function.constant) {
-            (Some(_), Some(call), _) => {
-                Some((call.span, "only a constructor calls a base's constructor"))
-            }
-            (None, _, Some(word)) => Some((word, "a constructor is never `const`")),
+            (Some(_), Some(call), _) => Some((
+                call.span,
+                "only a constructor can call the base class constructor",
+            )),
+            (None, _, Some(word)) => Some((word, "a constructor cannot be `const`")),
             _ => None,
         };
         if let Some((span, message)) = wrong {

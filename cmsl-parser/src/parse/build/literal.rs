@@ -1,4 +1,4 @@
-//! The values of literals.
+//! Parses the values of literals.
 
 use std::sync::Arc;
 
@@ -8,7 +8,8 @@ use crate::diagnostic::{BAD_LITERAL, BAD_NUMBER};
 use crate::parse::span;
 
 impl<'a> Builder<'a> {
-    /// `12`, `0x1f`, `1.5e3`; `None` once a malformed one has been reported.
+    /// Parses a number such as `12`, `0x1f` or `1.5e3`. Reports an error and returns `None` if it
+    /// is invalid.
     pub(super) fn number(&mut self, pair: Pair<'a>) -> Option<Literal> {
         match number(pair.text()) {
             Ok(literal) => Some(literal),
@@ -20,7 +21,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// `"text"`, escapes resolved.
+    /// Parses a string literal and decodes its escape sequences.
     pub(super) fn string(&mut self, pair: Pair<'a>) -> Arc<str> {
         let text = pair.text();
         let body = text.get(1..text.len() - 1).unwrap_or_default();
@@ -31,7 +32,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// `'c'`; `None` once a malformed one has been reported.
+    /// Parses a character literal. Reports an error and returns `None` if it is invalid.
     pub(super) fn character(&mut self, pair: Pair<'a>) -> Option<Literal> {
         let text = pair.text();
         let body = text.get(1..text.len() - 1).unwrap_or_default();
@@ -43,12 +44,12 @@ impl<'a> Builder<'a> {
         }
         if self.diagnostics.len() == reported {
             let span = self.span(pair);
-            let message = "a character literal holds exactly one character";
+            let message = "a character literal must contain exactly one character";
             self.error(
                 BAD_LITERAL,
                 span,
                 message,
-                "write a string, \"…\", for any other number",
+                "if you meant a string, use double quotes: \"…\"",
             );
         }
         None
@@ -66,8 +67,8 @@ impl<'a> Builder<'a> {
                 None => self.error(
                     BAD_LITERAL,
                     span(self.file, at, at + 1 + length),
-                    "this escape does not exist",
-                    "the escapes are \\n \\r \\t \\0 \\\\ \\' \\\" and \\u{1F6E9}",
+                    "unknown escape sequence",
+                    "the valid escapes are \\n \\r \\t \\0 \\\\ \\' \\\" and \\u{1F6E9}",
                 ),
             }
             rest = escape.get(length..).unwrap_or_default();
@@ -77,7 +78,8 @@ impl<'a> Builder<'a> {
     }
 }
 
-/// The character after a backslash, and how many bytes it takes.
+/// Decodes the escape sequence after a backslash. Returns the character, or `None` if the sequence
+/// is invalid, and the number of bytes consumed.
 fn escaped(text: &str) -> (Option<char>, usize) {
     let Some(first) = text.chars().next() else {
         return (None, 0);
@@ -94,7 +96,7 @@ fn escaped(text: &str) -> (Option<char>, usize) {
     (Some(simple), 1)
 }
 
-/// `u{1F6E9}`
+/// Decodes a Unicode escape such as `u{1F6E9}`.
 fn unicode(text: &str) -> (Option<char>, usize) {
     let digits = text
         .strip_prefix("u{")
@@ -108,12 +110,12 @@ fn unicode(text: &str) -> (Option<char>, usize) {
 }
 
 fn number(text: &str) -> Result<Literal, (String, &'static str)> {
-    const LARGE: &str =
-        "the largest integer is 18446744073709551615; real numbers have a point, `1.0`";
+    const LARGE: &str = "the largest integer is 18446744073709551615; for a floating-point \
+                         number, add a decimal point: `1.0`";
     if let Some(digits) = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")) {
         if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             let help = "hexadecimal numbers look like `0x1f`";
-            return Err((format!("`{}` is no number", shown(text)), help));
+            return Err((format!("invalid number `{}`", shown(text)), help));
         }
         let too_large = |_| (format!("`{}` is too large", shown(text)), LARGE);
         return u64::from_str_radix(digits, 16)
@@ -122,8 +124,8 @@ fn number(text: &str) -> Result<Literal, (String, &'static str)> {
     }
     if text.bytes().all(|byte| byte.is_ascii_digit()) {
         if text.len() > 1 && text.starts_with('0') {
-            let help = "drop the zeros in front; octal numbers do not exist";
-            return Err((format!("`{}` begins with a zero", shown(text)), help));
+            let help = "remove the leading zeros; octal numbers are not supported";
+            return Err((format!("`{}` has a leading zero", shown(text)), help));
         }
         let too_large = |_| (format!("`{}` is too large", shown(text)), LARGE);
         return text.parse().map(Literal::Integer).map_err(too_large);
@@ -131,24 +133,24 @@ fn number(text: &str) -> Result<Literal, (String, &'static str)> {
     let known =
         |byte: u8| byte.is_ascii_digit() || matches!(byte, b'.' | b'e' | b'E' | b'+' | b'-');
     if !text.bytes().all(known) {
-        let help = "numbers look like `12`, `0x1f`, `1.5` or `2e6`, without a suffix; \
-                    a cast, `(float) 1.5`, chooses the type";
-        return Err((format!("`{}` is no number", shown(text)), help));
+        let help = "numbers look like `12`, `0x1f`, `1.5` or `2e6` and have no suffix; \
+                    use a cast to choose the type: `(float) 1.5`";
+        return Err((format!("invalid number `{}`", shown(text)), help));
     }
     match text.parse::<f64>() {
         Ok(value) if value.is_finite() => Ok(Literal::Real(value)),
         Ok(_) => Err((
             format!("`{}` is too large", shown(text)),
-            "the largest real number is about 1.797e308",
+            "the largest floating-point number is about 1.797e308",
         )),
         Err(_) => Err((
-            format!("`{}` is no number", shown(text)),
-            "an exponent has digits, `2e6`",
+            format!("invalid number `{}`", shown(text)),
+            "an exponent needs at least one digit, as in `2e6`",
         )),
     }
 }
 
-/// A literal as a message shows it: its beginning, if it is long.
+/// Truncates a long literal for display in a message.
 fn shown(text: &str) -> String {
     match text.char_indices().nth(40) {
         Some((end, _)) => format!("{}…", text.get(..end).unwrap_or_default()),

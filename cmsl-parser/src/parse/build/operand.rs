@@ -1,4 +1,4 @@
-//! Operands: a primary expression with what stands before and behind it.
+//! Builds operands: primary expressions with their prefix and postfix operators.
 
 use super::expr::error;
 use super::ty::primitive;
@@ -30,7 +30,7 @@ impl<'a> Builder<'a> {
         operand
     }
 
-    /// An operand that begins with a primary expression.
+    /// Builds a primary expression and applies the postfix operators that follow it.
     pub(super) fn operand_from(&mut self, primary: Pair<'a>, parts: &mut Parts<'a>) -> Expr {
         let mut operand = self.primary(primary, parts);
         while let Some(Rule::member | Rule::arguments | Rule::index | Rule::postfix_op) =
@@ -94,7 +94,7 @@ impl<'a> Builder<'a> {
         )
     }
 
-    /// `double (x)`
+    /// Builds a function-style cast such as `double (x)`.
     fn conversion(&mut self, pair: Pair<'a>, parts: &mut Parts<'a>) -> Expr {
         let word = pair.text();
         let ty = self.ty(pair);
@@ -114,7 +114,7 @@ impl<'a> Builder<'a> {
                 height,
             ),
             _ => {
-                let message = "a conversion takes one value";
+                let message = "a conversion takes exactly one argument";
                 self.error(
                     NOT_CALLABLE,
                     span,
@@ -126,7 +126,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The expressions between parentheses, and the greatest of their heights.
+    /// Builds an argument list. Also returns the height of the tallest argument.
     pub(super) fn arguments(&mut self, pair: Pair<'a>) -> (Vec<Expr>, u16) {
         let mut arguments = Vec::new();
         for part in pair.parts() {
@@ -140,7 +140,7 @@ impl<'a> Builder<'a> {
         (arguments, height)
     }
 
-    /// The expression between square brackets.
+    /// Builds the expression between square brackets.
     pub(super) fn index(&mut self, pair: Pair<'a>) -> Expr {
         let expr = pair.parts().required();
         self.expr(expr)
@@ -170,11 +170,11 @@ impl<'a> Builder<'a> {
             _ => {
                 let help = match &object.kind {
                     ExprKind::New(_) | ExprKind::Server(_) => {
-                        "the arguments stand before the size, `new c (a) [n]`"
+                        "put the arguments before the size: `new c (a) [n]`"
                     }
-                    _ => "write the name of a function, `f (a)`, or of a method, `x->m (a)`",
+                    _ => "call a function, `f (a)`, or a method, `x->m (a)`, by its name",
                 };
-                self.error(NOT_CALLABLE, span, "this cannot be called", help);
+                self.error(NOT_CALLABLE, span, "this expression cannot be called", help);
                 error(span)
             }
         }
@@ -236,7 +236,7 @@ impl<'a> Builder<'a> {
             Rule::invoke_word => match operand.kind {
                 ExprKind::MethodCall { .. } | ExprKind::Error => ExprKind::Invoke(operand),
                 _ => {
-                    let message = "`invoke` needs a call of a server's method";
+                    let message = "`invoke` must be followed by a call of a server's method";
                     self.error(INVOKE_FORM, span, message, "write `invoke s->m (a)`");
                     ExprKind::Error
                 }
@@ -263,7 +263,7 @@ impl<'a> Builder<'a> {
         let Some(arguments) = parts.optional(Rule::arguments) else {
             let name = parts.next().map_or("\"name\"", Pair::text);
             let help = format!("write `find<{class_text}> ({name})`");
-            let message = "the name of the server stands in parentheses";
+            let message = "the server name must be in parentheses";
             self.error(UNEXPECTED, span, message, &help);
             return error(span);
         };
@@ -285,7 +285,7 @@ impl<'a> Builder<'a> {
         let (Some(futures), Some(count), None) =
             (arguments.next(), arguments.next(), arguments.next())
         else {
-            let message = "`accept` takes the futures and how many of them to wait for";
+            let message = "`accept` takes two arguments: the futures and the number to wait for";
             let help = "write `accept (futures, n)`, or `accept (f, 1)` for a single future";
             self.error(ACCEPT_FORM, span, message, help);
             return error(span);

@@ -1,7 +1,8 @@
-//! The pairs of the grammar in one flat list.
+//! A flat copy of pest's parse tree. A *pair* is pest's term for one match of a grammar rule.
 //!
-//! pest's own pairs count references and their children whenever one looks inside; these are copied
-//! like numbers. A pair's children follow it in the list, and it knows where they end.
+//! pest's own pairs are reference-counted and count their children on every access, whereas these
+//! are cheap `Copy` handles. The nodes are stored in pre-order, and each records where its
+//! descendants end.
 
 use std::ops::Range;
 
@@ -11,47 +12,47 @@ use pest::iterators::Pairs;
 use crate::parse::grammar::Rule;
 use crate::parse::squeeze::Squeezed;
 
-/// All pairs of a text, each before its children.
+/// All pairs of a parse, in pre-order.
 pub struct Nodes<'a> {
     text: &'a str,
     nodes: Vec<Node>,
 }
 
-/// One pair.
+/// The stored data of one pair.
 pub struct Node {
     rule: Rule,
-    /// Where it begins and ends in the text that the grammar saw, a blank behind it left out.
+    /// Start and end offsets in the squeezed text, excluding a trailing space.
     squeezed: (u32, u32),
-    /// The same in the source.
+    /// Start and end offsets in the source.
     original: (u32, u32),
-    /// The place of the first pair that is not inside this one.
+    /// Index of the first node after this node's descendants.
     after: u32,
 }
 
 impl Node {
-    /// Which rule took it.
+    /// Returns the grammar rule that matched.
     pub fn rule(&self) -> Rule {
         self.rule
     }
 
-    /// Where it begins in the source.
+    /// Returns the start offset in the source.
     pub fn start(&self) -> usize {
         self.original.0 as usize
     }
 
-    /// Where it ends in the source.
+    /// Returns the end offset in the source.
     pub fn end(&self) -> usize {
         self.original.1 as usize
     }
 
-    /// The place in the list of the first pair that is not inside this one.
+    /// Returns the index of the first node after this node's descendants.
     pub fn after(&self) -> usize {
         self.after as usize
     }
 }
 
 impl<'a> Nodes<'a> {
-    /// The pairs that the grammar made of a text.
+    /// Flattens pest's pairs and maps their offsets back to the source.
     pub fn new(squeezed: &'a Squeezed, pairs: Pairs<'_, Rule>) -> Self {
         let text = squeezed.text.as_bytes();
         let is_blank = |at: usize| text.get(at) == Some(&b' ');
@@ -94,12 +95,12 @@ impl<'a> Nodes<'a> {
         }
     }
 
-    /// All pairs, each before its children.
+    /// Returns all nodes in pre-order.
     pub fn into_list(self) -> Vec<Node> {
         self.nodes
     }
 
-    /// The pairs that are inside no other.
+    /// Returns the top-level pairs.
     pub fn outermost(&self) -> Parts<'_> {
         Parts {
             text: self.text,
@@ -110,12 +111,13 @@ impl<'a> Nodes<'a> {
     }
 }
 
-/// Offsets and counts stay below the length of a source, doubled.
+/// Converts an offset or count to `u32`. It always fits, because the size of a source file is
+/// limited.
 fn number(value: usize) -> u32 {
     u32::try_from(value).unwrap_or(u32::MAX)
 }
 
-/// What one rule took.
+/// A handle to one match of a grammar rule.
 #[derive(Clone, Copy)]
 pub struct Pair<'a> {
     text: &'a str,
@@ -127,35 +129,35 @@ impl<'a> Pair<'a> {
     fn node(self) -> &'a Node {
         self.nodes
             .get(self.at as usize)
-            .expect("a pair is made of a place in the list")
+            .expect("a pair holds a valid node index")
     }
 
     pub fn rule(self) -> Rule {
         self.node().rule
     }
 
-    /// Where it begins in the source.
+    /// Returns the start offset in the source.
     pub fn start(self) -> usize {
         self.node().original.0 as usize
     }
 
-    /// Where it ends in the source.
+    /// Returns the end offset in the source.
     pub fn end(self) -> usize {
         self.node().original.1 as usize
     }
 
-    /// Where it stands in the text that the grammar saw.
+    /// Returns the byte range in the squeezed text.
     pub fn squeezed(self) -> Range<usize> {
         let (start, end) = self.node().squeezed;
         start as usize..end as usize
     }
 
-    /// The text that the grammar saw.
+    /// Returns the matched part of the squeezed text.
     pub fn text(self) -> &'a str {
         self.text.get(self.squeezed()).unwrap_or_default()
     }
 
-    /// The pairs inside this one.
+    /// Returns the direct children.
     pub fn parts(self) -> Parts<'a> {
         Parts {
             text: self.text,
@@ -166,7 +168,7 @@ impl<'a> Pair<'a> {
     }
 }
 
-/// The pairs inside one pair, read in order.
+/// An iterator over the direct children of a pair.
 pub struct Parts<'a> {
     text: &'a str,
     nodes: &'a [Node],
@@ -175,9 +177,10 @@ pub struct Parts<'a> {
 }
 
 impl<'a> Parts<'a> {
-    /// The next pair, which the grammar requires.
+    /// Returns the next pair, which the grammar guarantees to exist.
     pub fn required(&mut self) -> Pair<'a> {
-        self.next().expect("the grammar requires another part here")
+        self.next()
+            .expect("the grammar guarantees another pair here")
     }
 
     fn first(&self) -> Option<Pair<'a>> {
@@ -185,12 +188,12 @@ impl<'a> Parts<'a> {
         (at < self.end).then_some(Pair { text, nodes, at })
     }
 
-    /// The rule of the next pair.
+    /// Returns the rule of the next pair without consuming it.
     pub fn peek(&self) -> Option<Rule> {
         self.first().map(Pair::rule)
     }
 
-    /// The next pair, if it is of a rule.
+    /// Consumes and returns the next pair if it matched `rule`.
     pub fn optional(&mut self, rule: Rule) -> Option<Pair<'a>> {
         if self.peek() == Some(rule) {
             self.next()

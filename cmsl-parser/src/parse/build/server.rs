@@ -1,4 +1,4 @@
-//! `new` and `server`.
+//! Builds `new` and `server` expressions.
 
 use super::{Builder, Pair, Parts};
 use crate::Span;
@@ -104,7 +104,7 @@ impl<'a> Builder<'a> {
     }
 
     fn unknown_property(&mut self, name: &Name, before: Option<&Property>) {
-        let message = format!("servers have no property `{name}`");
+        let message = format!("unknown server property `{name}`");
         let switch = before.filter(|before| {
             let is_switch = matches!(before.name.as_str(), "durable" | "disjoint");
             is_switch && matches!(name.as_str(), "on" | "off" | "yes" | "no")
@@ -126,7 +126,7 @@ impl<'a> Builder<'a> {
             "crash" => FailureModel::Crash,
             "byzantine" => FailureModel::Byzantine,
             unknown => {
-                let message = format!("there is no failure model `{unknown}`");
+                let message = format!("unknown failure model `{unknown}`");
                 let help = match nearest(unknown, MODELS) {
                     Some(near) => format!("did you mean `model {near}`?"),
                     None => "write `model correct`, `model crash` or `model byzantine`".to_owned(),
@@ -174,10 +174,10 @@ impl<'a> Builder<'a> {
     }
 }
 
-/// How a property is written that is on where it is written.
+/// Returns the help for a flag property (`durable` or `disjoint`) that was given an on/off value.
 pub(in crate::parse) fn switch_help(name: &str) -> String {
     match name {
-        "durable" => "`durable` alone switches it on, and `durable (false)` off".to_owned(),
-        word => format!("`{word}` alone switches it on; leave it out for off"),
+        "durable" => "write `durable` to enable it, or `durable (false)` to disable it".to_owned(),
+        word => format!("write `{word}` to enable it, or omit it to disable it"),
     }
 }

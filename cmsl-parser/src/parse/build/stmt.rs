@@ -1,4 +1,4 @@
-//! Statements.
+//! Builds statements.
 
 use super::{Builder, Pair, Parts};
 use crate::Span;
@@ -79,7 +79,7 @@ impl<'a> Builder<'a> {
         self.stmt(pair)
     }
 
-    /// The expression behind the word of a statement, if there is one.
+    /// Builds the expression that is a direct child of `pair`, such as the value of a `return`.
     fn operand_of(&mut self, pair: Pair<'a>) -> Option<Expr> {
         let expr = pair.parts().find(|part| part.rule() == Rule::expr)?;
         Some(self.expr(expr))
@@ -90,7 +90,8 @@ impl<'a> Builder<'a> {
             .unwrap_or_else(|| super::expr::error(span))
     }
 
-    /// What begins with a path: a declaration, an assignment or an expression, without the `;`.
+    /// Builds a declaration, assignment or expression statement that starts with a path. The span
+    /// excludes the `;`.
     fn plain(&mut self, pair: Pair<'a>, span: Span) -> Stmt {
         let mut parts = pair.parts();
         let path = parts.required();
@@ -104,7 +105,7 @@ impl<'a> Builder<'a> {
         self.assignment(target, parts, span)
     }
 
-    /// An expression or an assignment, without the `;`.
+    /// Builds an expression statement or assignment. The span excludes the `;`.
     fn simple(&mut self, pair: Pair<'a>) -> Stmt {
         let span = self.span(pair);
         let mut parts = pair.parts();
@@ -130,12 +131,12 @@ impl<'a> Builder<'a> {
         }
         if let Some(second) = parts.optional(Rule::assign_op) {
             let span = self.span(second);
-            let message = "an assignment has no value that another could take";
+            let message = "assignments cannot be chained";
             self.error(
                 ASSIGNMENT_VALUE,
                 span,
                 message,
-                "write a statement for each assignment",
+                "write each assignment as a separate statement",
             );
         }
         let op = op.text().strip_suffix('=').filter(|op| !op.is_empty());
@@ -151,7 +152,8 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// `T * x` and `T & x`, which C++ declares: reported, and taken for a declaration.
+    /// Detects the C++ declarations `T * x` and `T & x`. Reports an error, and recovers by treating
+    /// them as `T x`.
     fn pointer(&mut self, target: &Expr, value: Option<&Expr>) -> Option<Variables> {
         let ExprKind::Binary {
             op: op @ (BinaryOp::Multiply | BinaryOp::BitAnd),
@@ -166,9 +168,9 @@ impl<'a> Builder<'a> {
             return None;
         };
         let name = name.single()?.clone();
-        let message = format!("`{}` has no meaning between a type and a name", op.symbol());
-        let help =
-            "there are no pointers: a variable of a class refers to objects by itself; remove it";
+        let message = format!("unexpected `{}` between a type and a name", op.symbol());
+        let help = "remove it; there are no pointers, and a variable of a class type is already a \
+             reference";
         self.error(UNEXPECTED, *op_span, message, help);
         let span = value.map_or(name.span, |value| name.span.to(value.span));
         Some(Variables {
@@ -206,12 +208,12 @@ impl<'a> Builder<'a> {
             let rest = self.text.get(stmt.span.end as usize..).unwrap_or_default();
             let on_line = rest.lines().next().unwrap_or_default().trim_start();
             if timeout.is_some() && on_line.starts_with(|c: char| c.is_ascii_alphabetic()) {
-                let message = "what is done when the time is over is a block";
-                let help = "write it in braces, `timeout (2) { … }`";
+                let message = "the body of a `timeout` must be a block";
+                let help = "enclose it in braces: `timeout (2) { … }`";
                 self.error(UNEXPECTED, end, message, help);
             } else {
                 let help = "end the statement with `;`";
-                self.error(UNEXPECTED, end, "expected `;` behind this", help);
+                self.error(UNEXPECTED, end, "expected `;` after this", help);
             }
         }
         stmt
@@ -258,7 +260,7 @@ impl<'a> Builder<'a> {
             })),
             Err(reported) => {
                 if !reported {
-                    let message = format!("this is no range of `{name}`");
+                    let message = format!("invalid range for `{name}`");
                     let help = format!("write `for every {name}, 0 <= {name} < n, statement`");
                     self.error(FOR_EVERY_FORM, span, message, &help);
                 }
@@ -371,7 +373,8 @@ impl<'a> Builder<'a> {
     }
 }
 
-/// The two ends of `low <= name < high`; the error says whether it has been reported before.
+/// Extracts the bounds from `low <= name < high`. Returns `Err(true)` if the range is invalid and
+/// an error has already been reported for it, and `Err(false)` if the caller must report one.
 fn bounds(range: Expr, name: &str) -> Result<(Bound, Bound), bool> {
     let reported = matches!(range.kind, ExprKind::Error);
     let ExprKind::Binary {

@@ -1,4 +1,4 @@
-//! Types.
+//! Builds types.
 
 use super::{Builder, Pair};
 use crate::Span;
@@ -7,16 +7,16 @@ use crate::diagnostic::{TYPE_ARGUMENTS, VOID_VALUE};
 use crate::parse::grammar::Rule;
 
 impl<'a> Builder<'a> {
-    /// A type of a value.
+    /// Builds the type of a value, which cannot be `void`.
     pub(super) fn ty(&mut self, pair: Pair<'a>) -> Type {
         let ty = self.result(pair);
         if matches!(ty.kind, TypeKind::Void) {
-            let message = "`void` is no type of a value";
+            let message = "a value cannot have type `void`";
             self.error(
                 VOID_VALUE,
                 ty.span,
                 message,
-                "write the type of the value; a function without parameters has `()`",
+                "write the type of the value; for a function without parameters, write `()`",
             );
             return Type {
                 kind: TypeKind::Error,
@@ -26,7 +26,7 @@ impl<'a> Builder<'a> {
         ty
     }
 
-    /// A type of a result, which may be `void`.
+    /// Builds a return type, which may be `void`.
     pub(super) fn result(&mut self, pair: Pair<'a>) -> Type {
         let span = self.span(pair);
         let kind = match pair.rule() {
@@ -46,7 +46,7 @@ impl<'a> Builder<'a> {
         match path.single().map(|name| name.as_str()) {
             Some("future") => TypeKind::Future(None),
             Some(word @ ("list" | "set" | "bag" | "map")) => {
-                let message = format!("`{word}` does not say of what");
+                let message = format!("missing type arguments for `{word}`");
                 let help = format!("write {}", form(word));
                 self.error(TYPE_ARGUMENTS, path.span, message, &help);
                 TypeKind::Error
@@ -60,7 +60,7 @@ impl<'a> Builder<'a> {
         let word = parts.required().text();
         let mut types = Vec::with_capacity(2);
         for part in parts {
-            // A method may return nothing: its futures say only that it was done.
+            // `future<void>` is valid: it only signals that a `void` method has completed.
             let ty = if word == "future" {
                 self.result(part)
             } else {
@@ -77,7 +77,7 @@ impl<'a> Builder<'a> {
             ("future", Some(reply), None) => TypeKind::Future(Some(reply)),
             ("map", Some(key), Some(value)) if count == 2 => TypeKind::Map(key, value),
             _ => {
-                let message = format!("`{word}` does not take {count} types");
+                let message = format!("`{word}` does not take {count} type arguments");
                 let help = format!("write {}", form(word));
                 self.error(TYPE_ARGUMENTS, span, message, &help);
                 TypeKind::Error
@@ -88,15 +88,15 @@ impl<'a> Builder<'a> {
 
 fn form(word: &str) -> &'static str {
     match word {
-        "set" => "`set<T>` with the type T of its elements",
-        "bag" => "`bag<T>` with the type T of its elements",
-        "list" => "`list<T>` with the type T of its elements",
-        "map" => "`map<K, V>` with the types of its keys and values",
-        _ => "`future<T>` with the type T of the reply, or plain `future`",
+        "set" => "`set<T>`, where T is the element type",
+        "bag" => "`bag<T>`, where T is the element type",
+        "list" => "`list<T>`, where T is the element type",
+        "map" => "`map<K, V>`, where K is the key type and V is the value type",
+        _ => "`future<T>`, where T is the reply type, or plain `future`",
     }
 }
 
-/// The predefined types that are one keyword.
+/// Returns the primitive type that a single keyword names.
 pub(super) fn primitive(word: &str) -> Option<TypeKind> {
     Some(match word {
         "void" => TypeKind::Void,

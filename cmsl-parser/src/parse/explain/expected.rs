@@ -1,15 +1,15 @@
-//! What the grammar would have taken at the furthest position.
+//! Interprets the tokens that the grammar expected at the furthest position reached.
 
 use pest::error::Error;
 
 use crate::parse::grammar::Rule;
 
-/// The tokens that would have fitted, put into the words of a message.
+/// The expected tokens, in pest's notation. A character range is written like `A..Z`.
 pub(super) struct Expected {
     tokens: Vec<String>,
 }
 
-/// Punctuation in the order in which a message names it.
+/// Punctuation, in the order in which messages list it.
 const PUNCTUATION: [&str; 10] = [";", ">", ",", ")", "]", "}", "{", "(", ":", "="];
 
 /// The words of `begin_word` in the grammar.
@@ -56,12 +56,12 @@ impl Expected {
         self.tokens.iter().any(|expected| expected == token)
     }
 
-    /// Whether an operand could begin here.
+    /// Whether an operand could start here.
     pub fn expression(&self) -> bool {
         self.has("this") && self.has("\"")
     }
 
-    /// Whether an operand ended here.
+    /// Whether an operand has just ended, so that an operator could follow.
     pub fn operator(&self) -> bool {
         self.has("?") || self.has("(..(")
     }
@@ -70,13 +70,13 @@ impl Expected {
         self.has("_.._") && self.has("A..Z") && !self.expression() && !self.has("unsigned")
     }
 
-    /// Whether the letters that would have fitted may go on with the word before.
+    /// Whether the expected letters could merely be a continuation of the previous word.
     pub fn goes_on(&self) -> bool {
         self.has("0..9") && !self.expression()
     }
 
-    /// Whether only the letters of a longer word would have fitted: the word before is a keyword
-    /// where none can stand.
+    /// Whether only further identifier characters were expected. This means that the previous word
+    /// is a keyword in a position that requires a name.
     pub fn only_more_letters(&self) -> bool {
         self.has("_.._")
             && self
@@ -85,7 +85,7 @@ impl Expected {
                 .all(|token| matches!(token.as_str(), "_.._" | "0..9" | "A..Z" | "a..z"))
     }
 
-    /// What would have fitted, most helpful first.
+    /// Describes the expected tokens for a message, most helpful first.
     pub fn words(&self) -> Vec<String> {
         let mut words = Vec::new();
         if self.expression() {
@@ -104,7 +104,7 @@ impl Expected {
         });
         words.extend(punctuation.map(|token| format!("`{token}`")));
         if !self.expression() && !self.has("unsigned") {
-            // What begins the next declaration is said of no `;` that is missing.
+            // If `;` is expected, omit the keywords that would start the next declaration.
             let is_next = |token: &String| self.has(";") && BEGINNINGS.contains(&token.as_str());
             let is_word = |token: &String| {
                 let is_lower = token.bytes().all(|byte| byte.is_ascii_lowercase());

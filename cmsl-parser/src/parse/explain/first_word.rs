@@ -1,4 +1,4 @@
-//! A declaration or statement whose first word is not the one that was meant.
+//! Diagnoses a declaration or statement that starts with a misspelled or superfluous word.
 
 use super::Region;
 use super::place::{Place, skip_blank, token};
@@ -17,24 +17,24 @@ const STATEMENTS: [&str; 16] = [
     "if", "return", "switch", "throw", "try", "while",
 ];
 
-/// Words that other languages have before a class or function.
+/// Modifiers that other languages allow before a class or function.
 const MODIFIERS: [&str; 4] = ["export", "internal", "private", "public"];
 
-/// The message for such a mistake.
+/// Detects a modifier on a top-level item, an unquoted import path or a misspelled keyword.
 pub(super) fn mistake(region: &Region<'_>, place: &Place<'_>) -> Option<Diagnostic> {
     let first = place.first;
     let is_item = matches!(region.rule, Rule::bad_item | Rule::bad_extern_item);
     let start = skip_blank(region.text, region.start);
     let at = |start: usize, word: &str| span(region.file, start, start + word.len());
     if is_item && MODIFIERS.contains(&first) {
-        let message = format!("`{first}` means nothing outside of a class");
-        let help = "what stands outside of classes can be used everywhere: remove the word";
+        let message = format!("`{first}` is not allowed outside a class");
+        let help = "remove it; declarations outside classes are always public";
         return Some(Diagnostic::new(UNEXPECTED, at(start, first), message).help(help));
     }
     let second_at = skip_blank(region.text, start + first.len());
     let second = token(region.text, second_at);
     if first == "import" && is_word(second) {
-        let message = "the file of an import stands in quotes";
+        let message = "the path of an import must be in quotes";
         let rest = region.text.get(second_at..).unwrap_or_default();
         let is_path = |c: char| c.is_ascii_alphanumeric() || "_./-".contains(c);
         let path = rest.get(..rest.len() - rest.trim_start_matches(is_path).len());
@@ -73,7 +73,7 @@ pub(super) fn mistake(region: &Region<'_>, place: &Place<'_>) -> Option<Diagnost
     meant.map(|meant| misspelt(at(start, first), first, meant))
 }
 
-/// The message for a word before a declaration that is none of the language.
+/// Detects an unknown word in front of a declaration.
 pub(super) fn stray(region: &Region<'_>, place: &Place<'_>) -> Option<Diagnostic> {
     const DECLARE: [&str; 5] = ["attribute", "class", "const", "relation", "server"];
     let word = place.first;
@@ -84,14 +84,14 @@ pub(super) fn stray(region: &Region<'_>, place: &Place<'_>) -> Option<Diagnostic
     if !declares || !is_there || !is_word(word) || is_keyword(word) {
         return None;
     }
-    let message = format!("`{word}` means nothing here");
-    let help = format!("remove it: the declaration begins with `{next}`");
+    let message = format!("unexpected `{word}`");
+    let help = format!("remove it, so that the declaration starts with `{next}`");
     let at = span(region.file, start, start + word.len());
     Some(Diagnostic::new(UNEXPECTED, at, message).help(help))
 }
 
 fn misspelt(at: crate::Span, word: &str, meant: &str) -> Diagnostic {
-    let message = format!("`{word}` means nothing here");
+    let message = format!("unexpected `{word}`");
     Diagnostic::new(UNEXPECTED, at, message).help(format!("did you mean `{meant}`?"))
 }
 

@@ -1,4 +1,4 @@
-//! What people write who come from other languages, and what to write here.
+//! Recognises syntax from other programming languages and suggests the CMSL equivalent.
 
 use super::Region;
 use super::expected::Expected;
@@ -8,42 +8,46 @@ use crate::diagnostic::UNEXPECTED;
 use crate::parse::grammar::Rule;
 use crate::parse::span;
 
-const FUNCTION: &str = "a function begins with the type of its result, `int f (int x)`";
+const FUNCTION: &str = "start a function with its return type: `int f (int x)`";
 const TYPE_FIRST: &str = "write the type of the variable";
-const BASE: &str = "write the base behind a colon, `class c : public base`";
+const BASE: &str = "write the base class after a colon: `class c : public base`";
 const EACH: &str = "write `for (T x : c)`";
 const ELSE_IF: &str = "write `else if`";
 
-/// Words of other languages, and what to write here.
+/// Keywords of other languages, each with its help text.
 const WORDS: [(&str, &str); 41] = [
-    ("virtual", "every method is virtual: remove the word"),
+    ("virtual", "remove it; every method is virtual"),
     (
         "override",
-        "every method overrides the one of its name in the base: remove the word",
+        "remove it; a method automatically overrides the base class method of the same name",
     ),
     (
         "static",
-        "write a function outside of the class, or a constant",
+        "declare a function or constant outside the class instead",
     ),
     ("struct", "write `class`"),
     ("namespace", "write `module`"),
     (
         "template",
-        "there are no templates; the collections `list<T>`, `set<T>`, `bag<T>`, `map<K, V>` exist",
+        "there are no templates; the built-in collections are `list<T>`, `set<T>`, `bag<T>` and \
+         `map<K, V>`",
     ),
-    ("friend", "there are no friends; make the member `public:`"),
-    ("protected", "members are `public:` or `private:`"),
+    (
+        "friend",
+        "there are no friend declarations; make the member `public:`",
+    ),
+    ("protected", "members are either `public:` or `private:`"),
     (
         "goto",
         "there is no `goto`; use a loop with `break` or `continue`, or a function with `return`",
     ),
     (
         "operator",
-        "operators are not overloaded; write a method with a name",
+        "operators cannot be overloaded; write a named method instead",
     ),
     (
         "sizeof",
-        "there is no `sizeof`; `length (x)` counts elements",
+        "there is no `sizeof`; use `length (x)` to count elements",
     ),
     ("bool", "the type is called `boolean`"),
     ("auto", TYPE_FIRST),
@@ -55,18 +59,19 @@ const WORDS: [(&str, &str); 41] = [
     ("def", FUNCTION),
     (
         "interface",
-        "write `class`: the methods of a class are virtual, and those that derive from it override them",
+        "write `class`; all methods are virtual, so derived classes can override them",
     ),
     ("implements", BASE),
     ("extends", BASE),
+    ("abstract", "remove it; every class can be instantiated"),
     (
-        "abstract",
-        "every class can be instantiated: remove the word",
+        "final",
+        "remove it; every class can be used as a base class",
     ),
-    ("final", "every class may be derived from: remove the word"),
     (
         "finally",
-        "write behind the `try` what is to happen in any case; `catch (exception e)` catches everything, and `throw;` throws it on",
+        "put the cleanup code after the `try`; to run it on errors too, use `catch (exception e)` \
+         and rethrow with `throw;`",
     ),
     ("foreach", EACH),
     ("elif", ELSE_IF),
@@ -74,7 +79,8 @@ const WORDS: [(&str, &str); 41] = [
     ("elseif", ELSE_IF),
     (
         "std",
-        "there is no `std`; the collections are `list<T>`, `set<T>`, `bag<T>`, `map<K, V>`, and the type of text is `string`",
+        "there is no `std`; use the built-in types `string`, `list<T>`, `set<T>`, `bag<T>` and \
+         `map<K, V>`",
     ),
     (
         "async",
@@ -82,53 +88,52 @@ const WORDS: [(&str, &str); 41] = [
     ),
     (
         "await",
-        "`f->result` waits for the reply of a future, `accept (f, n)` for the next of several",
+        "use `f->result` to wait for one future, or `accept (f, n)` for the next of several",
     ),
     ("package", "write `module`"),
     (
         "synchronized",
-        "a server runs one method at a time: remove the word",
+        "remove it; a server runs one method at a time",
     ),
-    ("mut", "every variable can be changed: remove the word"),
+    ("mut", "remove it; variables are mutable by default"),
     ("constexpr", "write `const`"),
     (
         "instanceof",
-        "a cast, `(c) x`, raises `bad_cast` where the object is of another class; or write a method that each class overrides",
+        "use a cast, `(c) x`, which throws `bad_cast` if the object has a different class, or \
+         write a method that each class overrides",
     ),
     (
         "throws",
-        "a function does not say what it throws: remove it",
+        "remove it; functions do not declare the exceptions that they throw",
     ),
     ("and", "write `&&`"),
     ("or", "write `||`"),
     ("not", "write `!`"),
 ];
 
-/// A word of another language.
+/// Detects a keyword or destructor from another language.
 pub(super) fn word(region: &Region<'_>, place: &Place<'_>) -> Option<Diagnostic> {
     if place.first == "using"
         && [place.before, place.found].contains(&"namespace")
         && let Some(start) = region.find("namespace")
     {
         let span = span(region.file, start, start + "namespace".len());
-        let help = "`using` opens a module by its name alone, `using airspace;`; there is no `std`";
-        return Some(
-            Diagnostic::new(UNEXPECTED, span, "`namespace` means nothing here").help(help),
-        );
+        let help = "write only the module name, as in `using airspace;`; there is no `std`";
+        return Some(Diagnostic::new(UNEXPECTED, span, "unexpected `namespace`").help(help));
     }
     if region.rule == Rule::bad_member
         && [place.first, place.found].contains(&"~")
         && let Some(start) = region.find("~")
     {
         let span = span(region.file, start, start + 1);
-        let help =
-            "objects go by themselves when nothing refers to them; `delete s;` stops a server";
-        return Some(Diagnostic::new(UNEXPECTED, span, "there are no destructors").help(help));
+        let help = "objects are freed automatically when nothing refers to them; use `delete s;` to stop \
+             a server";
+        return Some(Diagnostic::new(UNEXPECTED, span, "destructors are not supported").help(help));
     }
     let near = [place.first, place.before, place.found];
     let &(word, mut help) = WORDS.iter().find(|(word, _)| near.contains(word))?;
     if word == "protected" && matches!(place.first, "class" | "server") {
-        help = "write `public`, or no word: what the base has, the class has, too";
+        help = "write `public` or omit the keyword; inheritance is always public";
     }
     let start = if place.found == word {
         place.at
@@ -138,10 +143,10 @@ pub(super) fn word(region: &Region<'_>, place: &Place<'_>) -> Option<Diagnostic>
         region.find(word)?
     };
     let span = span(region.file, start, start + word.len());
-    Some(Diagnostic::new(UNEXPECTED, span, format!("`{word}` means nothing here")).help(help))
+    Some(Diagnostic::new(UNEXPECTED, span, format!("unexpected `{word}`")).help(help))
 }
 
-/// Something that other languages write in another way.
+/// Detects a construct that is written as in another language.
 pub(super) fn idiom(
     region: &Region<'_>,
     place: &Place<'_>,
@@ -155,91 +160,92 @@ pub(super) fn idiom(
     Some(Diagnostic::new(UNEXPECTED, found, message).help(help))
 }
 
-/// What is wrong, and what to write.
+/// An error message and its help text.
 type Advice = Option<(&'static str, &'static str)>;
 
-/// In numbers, texts and collections.
+/// Checks for foreign syntax in numbers, strings and collections.
 fn of_value(region: &Region<'_>, place: &Place<'_>, expected: &Expected) -> Advice {
     let (rest, piece) = around(region, place);
     Some(match place.found {
         ":" if place.first == "for" && !piece.contains([';', '<']) => {
-            ("the variable of a loop is declared there", EACH)
+            ("the loop variable must be declared with a type", EACH)
         }
-        "in" if place.first == "for" => ("a loop over a collection is written with `:`", EACH),
+        "in" if place.first == "for" => ("a loop over a collection uses `:` instead of `in`", EACH),
         "[" if expected.expression() => (
-            "collections have no literals",
-            "declare an empty one, `list<int> c;`, and `append` to it",
+            "collection literals are not supported",
+            "declare an empty collection, `list<int> c;`, and `append` to it",
         ),
         "{" if expected.expression() && matches!(place.before, "=" | "return") => (
-            "collections and objects have no literals",
-            "declare an empty collection and `append` to it; objects are made with `new`",
+            "collection and object literals are not supported",
+            "declare an empty collection and `append` to it, or create an object with `new`",
         ),
         "]" if place.before == "[" => (
-            "the size of an array is missing",
-            "an array is declared with its size behind the name, `int a[3];`, and a list grows: `list<int> a;`",
+            "missing array size",
+            "write the size after the name, `int a[3];`, or use a list, which can grow: `list<int> \
+             a;`",
         ),
         found if found != "." && ends_in_a_point(piece) => (
-            "a number has digits on both sides of its point",
+            "a number needs digits on both sides of the decimal point",
             "write `1.0`",
         ),
         "." if expected.expression() && begins_with_a_point(rest) => (
-            "a number has digits on both sides of its point",
+            "a number needs digits on both sides of the decimal point",
             "write `0.5`",
         ),
         found if found.starts_with('"') && place.before.ends_with('"') => (
-            "two strings side by side are not joined",
+            "adjacent string literals are not concatenated",
             "write `+` between them",
         ),
         _ => return None,
     })
 }
 
-/// In statements.
+/// Checks for foreign syntax in statements.
 fn of_statement(region: &Region<'_>, place: &Place<'_>) -> Advice {
     let (rest, piece) = around(region, place);
     Some(match place.found {
         "while" if place.first == "do" => (
-            "the condition of a `do` ends with `;`",
+            "a `do` loop must end with `;` after its condition",
             "write `do { … } while (c);`",
         ),
         ")" | ";" | "," if matches!(place.before, "(" | ">") && makes_a_collection(piece) => (
-            "a collection is a value, not an object",
-            "declare it, and it is there and empty: `list<int> c;`",
+            "a collection is a value and cannot be created with `new`",
+            "declaring a collection creates an empty one: `list<int> c;`",
         ),
         "=" if rest.starts_with("=>") => (
-            "there are no functions as values",
-            "write a loop, or a function with a name",
+            "anonymous functions are not supported",
+            "use a loop or a named function",
         ),
         ":" if rest.starts_with(":=") => (
-            "`:=` means nothing here",
-            "write `=` to assign; a declaration begins with the type, `int x = 1;`",
+            "unexpected `:=`",
+            "use `=` to assign; a declaration starts with the type: `int x = 1;`",
         ),
         "(" if region.rule == Rule::bad_statement && has_body(rest) && is_name(place.before) => (
-            "a function does not stand in a function",
-            "write it outside of the function around it",
+            "functions cannot be nested",
+            "move it outside the enclosing function",
         ),
         "(" if region.rule == Rule::bad_statement && declares(place) => (
-            "a variable gets its value behind `=`",
-            "write `C x = new C (…);` for an object, `int n = 1;` for a value",
+            "a variable must be initialised with `=`",
+            "write `C x = new C (…);` for an object, or `int n = 1;` for a value",
         ),
         "." if rest.starts_with("..") || place.before == "." => (
-            "there are no ranges",
+            "range expressions are not supported",
             "write `for (int i = 0; i < n; i++)`, or `for every i, 0 <= i < n, statement`",
         ),
         "," if place.first == "case" || piece.trim_start().starts_with("case ") => (
-            "a `case` has one value",
-            "write a `case` for each, `case 1: case 2: …`",
+            "a `case` label takes a single value",
+            "write one label per value: `case 1: case 2: …`",
         ),
         "," if place.first == "assert" => (
-            "`assert` takes a condition alone",
-            "write `assert (condition);`: the message shows the condition and its place",
+            "`assert` takes only a condition",
+            "write `assert (condition);`; the failure message shows the condition and its location",
         ),
         "<" | ">" | "<=" | ">=" | "!=" | "==" | "++" | "--"
             if place.first == "for" && !piece.contains(';') && piece.contains(',') =>
         {
             (
-                "the parts of this `for` are not separated",
-                "write `;` between them: `for (int i = 0; i < n; i++)`",
+                "missing `;` between the parts of this `for`",
+                "separate them with `;`: `for (int i = 0; i < n; i++)`",
             )
         }
         _ if place.first == "for"
@@ -248,79 +254,82 @@ fn of_statement(region: &Region<'_>, place: &Place<'_>) -> Advice {
             && !piece.contains("every") =>
         {
             (
-                "a loop over a collection has one variable",
-                "a map gives its keys: `for (string k : m)`, and `m[k]` is the value",
+                "a loop over a collection takes a single variable",
+                "a loop over a map yields its keys: write `for (string k : m)` and use `m[k]` for \
+                 the value",
             )
         }
         _ => return None,
     })
 }
 
-/// In items, members and types.
+/// Checks for foreign syntax in items, members and types.
 fn of_declaration(region: &Region<'_>, place: &Place<'_>, expected: &Expected) -> Advice {
     let (rest, piece) = around(region, place);
     Some(match place.found {
         _ if place.before == "const" && place.first != "const" && expected.only_more_letters() => (
-            "`const` has no meaning before the type of a parameter",
-            "leave `const` out: values are copied, objects are referred to",
+            "a parameter cannot be `const`",
+            "remove `const`; values are copied and objects are passed by reference",
         ),
         "int" | "long" | "double" | "string" | "void" | "boolean"
             if region.rule == Rule::bad_member && matches!(place.before, "public" | "private") =>
         {
             (
-                "`public:` and `private:` stand before a group of members",
-                "write a colon behind the word; it counts for all members that follow",
+                "missing `:` after `public` or `private`",
+                "add a colon; `public:` and `private:` apply to all members that follow",
             )
         }
         "=" if matches!(region.rule, Rule::bad_item | Rule::bad_member) && in_parameters(piece) => {
             (
-                "a parameter has no default value",
-                "write a second function of that name without the parameter, which calls the first",
+                "parameters cannot have default values",
+                "add an overload without the parameter that calls this function",
             )
         }
         _ if place.first == "enum" && [place.before, place.found].contains(&"class") => (
-            "an enumeration is no class",
+            "`enum class` is not supported",
             "write `enum color { red, green }`",
         ),
         "[" if rest.starts_with("[]") => (
-            "the type of an array does not stand alone",
-            "return and pass a `list<int>`; a variable is declared with its size, `int a[3];`",
+            "`[]` cannot be part of a type",
+            "use a `list<int>` to pass or return elements; declare an array variable with its \
+             size: `int a[3];`",
         ),
         "," if piece.contains(") :") && region.rule == Rule::bad_member => (
-            "a constructor calls the one of its base alone",
+            "a constructor's initialiser list can only call the base class constructor",
             "assign to attributes in the body: `this->x = x;`",
         ),
         _ if is_inside(region) && stands_outside(place) => (
-            "this stands outside of classes and functions",
-            "write it before what is around it; a module, `module m { … }`, keeps names apart",
+            "this declaration is not allowed inside a class or function",
+            "move it before the enclosing class or function; use a module, `module m { … }`, to \
+             keep names separate",
         ),
         _ if place.before == "unsigned" => (
-            "`unsigned` is a part of a type",
+            "`unsigned` must be followed by an integer type",
             "write `unsigned int`, `unsigned short` or `unsigned long`",
         ),
         _ => return None,
     })
 }
 
-/// The text from the token that does not fit on, and the piece before it.
+/// Returns the source from the unexpected token onwards, and the part of the region before it.
 fn around<'a>(region: &Region<'a>, place: &Place<'_>) -> (&'a str, &'a str) {
     let rest = region.text.get(place.at..).unwrap_or_default();
     let piece = region.text.get(region.start..place.at).unwrap_or_default();
     (rest, piece)
 }
 
-/// Whether a round bracket is open at the end of the head of a function.
+/// Whether `piece` ends inside the parameter list of a function.
 fn in_parameters(piece: &str) -> bool {
     let count = |sign: char| piece.matches(sign).count();
     count('(') > count(')') && !piece.contains(['{', ';', '='])
 }
 
-/// Whether the piece is a part of a class or function.
+/// Whether the region is inside a class or function.
 fn is_inside(region: &Region<'_>) -> bool {
     matches!(region.rule, Rule::bad_member | Rule::bad_statement)
 }
 
-/// Whether the piece begins as an item does.
+/// Whether the region starts with a keyword that is only allowed at the top level or in a module.
 fn stands_outside(place: &Place<'_>) -> bool {
     let items = [
         "class", "enum", "extern", "import", "module", "typedef", "using",
@@ -328,13 +337,13 @@ fn stands_outside(place: &Place<'_>) -> bool {
     items.contains(&place.first)
 }
 
-/// `.5`
+/// Whether `rest` starts with a number like `.5`.
 fn begins_with_a_point(rest: &str) -> bool {
     rest.strip_prefix('.')
         .is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_digit()))
 }
 
-/// `5.`
+/// Whether `piece` ends with a number like `5.`.
 fn ends_in_a_point(piece: &str) -> bool {
     piece.trim_end().strip_suffix('.').is_some_and(|number| {
         let word = number
@@ -349,18 +358,18 @@ fn is_name(word: &str) -> bool {
     word.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') && !is_statement
 }
 
-/// `track t (`
+/// Whether the region starts like the C++ declaration `track t (`.
 fn declares(place: &Place<'_>) -> bool {
     place.first != place.before && is_name(place.first) && is_name(place.before)
 }
 
-/// Whether a `{` follows the parentheses that open here.
+/// Whether a `{` follows the first `)` in `rest`.
 fn has_body(rest: &str) -> bool {
     let behind = rest.split_once(')').map_or("", |(_, behind)| behind);
     behind.trim_start().starts_with('{')
 }
 
-/// Whether `new X<…> (` stands at the end.
+/// Whether `piece` ends in an expression like `new X<…> (`.
 fn makes_a_collection(piece: &str) -> bool {
     piece.rfind("new ").is_some_and(|at| {
         let made = piece.get(at..).unwrap_or_default();

@@ -1,4 +1,5 @@
-//! The words of a message about text that does not fit.
+//! Chooses the message for a syntax error. Tries the specific diagnoses in order, and falls back to
+//! "expected …, found …".
 
 use super::Region;
 use super::expected::Expected;
@@ -31,12 +32,12 @@ pub(super) fn message(region: &Region<'_>, place: &Place<'_>, expected: &Expecte
         .unwrap_or_else(|| unexpected(region, place, expected, found))
 }
 
-/// The second half of a statement without the first.
+/// Detects `else`, `catch`, `case` or `default` outside the statement that it belongs to.
 fn orphan(region: &Region<'_>, place: &Place<'_>) -> Option<Diagnostic> {
     let (belongs, help) = match place.first {
         "else" => (
             "if",
-            "an `else` follows one statement, or several in braces",
+            "`else` must directly follow the body of an `if`; enclose several statements in braces",
         ),
         "catch" => ("try", "write `try { … } catch (…) { … }`"),
         "case" | "default" if place.before.is_empty() => {
@@ -47,11 +48,11 @@ fn orphan(region: &Region<'_>, place: &Place<'_>) -> Option<Diagnostic> {
     let start = region.find(place.first)?;
     let span = span(region.file, start, start + place.first.len());
     if place.first == "catch" && place.found == "{" {
-        let message = "a `catch` says what it takes";
-        let help = "write `catch (exception e) { … }`, which takes everything";
+        let message = "missing exception type after `catch`";
+        let help = "to catch every exception, write `catch (exception e) { … }`";
         return Some(Diagnostic::new(UNEXPECTED, span, message).help(help));
     }
-    let message = format!("this `{}` belongs to no `{belongs}`", place.first);
+    let message = format!("`{}` without a matching `{belongs}`", place.first);
     Some(Diagnostic::new(UNEXPECTED, span, message).help(help))
 }
 
@@ -66,7 +67,7 @@ fn missing_semicolon(
     }
     let last = place.before.chars().next_back().map_or(0, char::len_utf8);
     let span = span(region.file, place.before_end - last, place.before_end);
-    let diagnostic = Diagnostic::new(UNEXPECTED, span, "expected `;` behind this");
+    let diagnostic = Diagnostic::new(UNEXPECTED, span, "expected `;` after this");
     Some(diagnostic.help(if place.before.ends_with(is_letter) {
         format!("write `{};`", place.before)
     } else {
@@ -79,9 +80,9 @@ fn pointer(place: &Place<'_>, expected: &Expected, found: Span) -> Option<Diagno
     if !matches!(place.found, "*" | "&") || !fits {
         return None;
     }
-    let message = format!("`{}` has no meaning before a name", place.found);
+    let message = format!("unexpected `{}` before a name", place.found);
     let help =
-        "there are no pointers: a variable of a class refers to objects by itself; remove it";
+        "remove it; there are no pointers, and a variable of a class type is already a reference";
     Some(Diagnostic::new(UNEXPECTED, found, message).help(help))
 }
 
@@ -93,8 +94,15 @@ fn assignment(place: &Place<'_>, expected: &Expected, found: Span) -> Option<Dia
     if !assigns || expected.expression() || (place.found == "=" && !expected.operator()) {
         return None;
     }
-    let help = "write `==` to compare; to assign, write a statement of its own";
-    Some(Diagnostic::new(ASSIGNMENT_VALUE, found, "an assignment has no value here").help(help))
+    let help = "use `==` to compare, or move the assignment into a separate statement";
+    Some(
+        Diagnostic::new(
+            ASSIGNMENT_VALUE,
+            found,
+            "an assignment cannot be used as a value",
+        )
+        .help(help),
+    )
 }
 
 fn keyword(
@@ -110,7 +118,7 @@ fn keyword(
     } else {
         return None;
     };
-    let message = format!("`{word}` is a keyword and cannot stand here");
+    let message = format!("`{word}` is a keyword and cannot be used here");
     Some(Diagnostic::new(KEYWORD, span, message).help("choose another name"))
 }
 
@@ -145,15 +153,15 @@ fn unexpected(
         token => format!("`{}`", shorten(token)),
     };
     let (Some(first), false) = (words.first(), words.len() > 6) else {
-        let message = format!("{shown} does not fit here");
+        let message = format!("{shown} is not expected here");
         let help = match region.rule {
             crate::parse::grammar::Rule::bad_item => {
-                "here stands a class, a function, a variable, an enum, a typedef, a module or an import"
+                "expected a class, function, variable, enum, typedef, module or import"
             }
             crate::parse::grammar::Rule::bad_member => {
-                "here stands an attribute, a relation, a method, a constructor or an invariant"
+                "expected an attribute, relation, method, constructor or invariant"
             }
-            _ => "here stands a statement",
+            _ => "expected a statement",
         };
         return Diagnostic::new(UNEXPECTED, found, message).help(help);
     };
@@ -166,7 +174,7 @@ fn unexpected(
         ";" if words.iter().any(|word| word == "`,`")
             && !words.iter().any(|word| word == "`)`") =>
         {
-            "write `,` in place of `;`".to_owned()
+            "replace `;` with `,`".to_owned()
         }
         _ => format!("write {first} before {shown}"),
     };

@@ -1,23 +1,23 @@
-//! The tokens around the position at which a parse failed.
+//! Finds the tokens around the position at which parsing failed.
 
-/// The tokens around the furthest position.
+/// The tokens around the furthest position that the parser reached.
 pub(super) struct Place<'a> {
-    /// The first token of the piece.
+    /// The first token of the skipped region.
     pub first: &'a str,
-    /// The token that did not fit; empty at the end of the file.
+    /// The unexpected token; empty at the end of the file.
     pub found: &'a str,
-    /// Where it stands.
+    /// Start offset of `found`.
     pub at: usize,
-    /// The token before it in the piece.
+    /// The token before `found`; empty if `found` starts the region.
     pub before: &'a str,
-    /// Where that one ends.
+    /// End offset of `before`.
     pub before_end: usize,
-    /// Whether a line ends between the two.
+    /// Whether there is a line break between `before` and `found`.
     pub new_line: bool,
 }
 
 impl<'a> Place<'a> {
-    /// Walks over the tokens from the start of a piece up to the furthest position.
+    /// Tokenises `text` from `start` up to the offset `furthest`.
     pub fn find(text: &'a str, start: usize, furthest: usize) -> Self {
         let (mut before, mut before_end) = ("", start);
         let mut at = skip_blank(text, start);
@@ -42,7 +42,7 @@ impl<'a> Place<'a> {
     }
 }
 
-/// Where the next token begins, at an offset or behind it.
+/// Skips whitespace and comments from `at`, and returns the offset of the next token.
 pub(crate) fn skip_blank(text: &str, mut at: usize) -> usize {
     loop {
         let rest = text.get(at..).unwrap_or_default();
@@ -59,7 +59,8 @@ pub(crate) fn skip_blank(text: &str, mut at: usize) -> usize {
     }
 }
 
-/// The token at an offset, cut as the eye does: names, numbers, literals, operators.
+/// Returns the token at an offset: a name, number, literal, operator or single character. Returns
+/// an empty string at the end of the text.
 pub(crate) fn token(text: &str, at: usize) -> &str {
     let rest = text.get(at..).unwrap_or_default();
     let Some(first) = rest.chars().next() else {

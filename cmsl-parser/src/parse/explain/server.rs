@@ -1,4 +1,4 @@
-//! Mistakes in what is said of servers, loops and timeouts, and what to write.
+//! Diagnoses common syntax errors in `server` expressions, timeouts and `for every` loops.
 
 use super::Region;
 use super::expected::Expected;
@@ -21,7 +21,7 @@ const WITH_VALUE: [&str; 6] = [
 
 const FOR_EVERY: &str = "write `for every i, 0 <= i < n, statement`";
 
-/// Whether a word at the end of a piece stands in parentheses or behind a comma.
+/// Whether `piece` ends with `word`, directly after a `(` or a comma.
 fn in_arguments(piece: &str, word: &str) -> bool {
     let before = piece.trim_end().strip_suffix(word).unwrap_or_default();
     before.trim_end().ends_with(['(', ','])
@@ -31,12 +31,12 @@ fn is_name(token: &str) -> bool {
     token.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') && !is_keyword(token)
 }
 
-/// Whether a token looks like the value of a switch.
+/// Whether a token looks like an attempt to give a value to a flag property such as `durable`.
 fn is_value(found: &str) -> bool {
     matches!(found, "=" | "true" | "false" | "1" | "0")
 }
 
-/// Whether `… server … name (` stands at the end.
+/// Whether `piece` ends with `server … name (`.
 fn is_name_of_server(piece: Option<&str>) -> bool {
     let piece = piece.unwrap_or_default();
     let before = piece.trim_end().strip_suffix('(').unwrap_or_default();
@@ -44,8 +44,9 @@ fn is_name_of_server(piece: Option<&str>) -> bool {
     word.is_some_and(|rest| rest.ends_with(char::is_whitespace) && rest.contains("server "))
 }
 
-/// The token that does not fit, and the one before it: a keyword where a name could stand was read
-/// as the beginning of a longer name.
+/// Returns the previous token and the unexpected token. If a keyword was used where a name is
+/// required, the parser only fails after it, having tried it as the start of a longer name. In that
+/// case the keyword is the unexpected token.
 fn tokens<'a>(region: &Region<'a>, place: &Place<'a>, expected: &Expected) -> (&'a str, &'a str) {
     if !is_keyword(place.before) || !expected.only_more_letters() {
         return (place.before, place.found);
@@ -63,32 +64,32 @@ fn tokens<'a>(region: &Region<'a>, place: &Place<'a>, expected: &Expected) -> (&
     (last, place.before)
 }
 
-/// What is known of a mistake.
+/// The context of a syntax error.
 struct Clue<'a> {
     region: &'a Region<'a>,
     place: &'a Place<'a>,
     expected: &'a Expected,
-    /// The text before the place.
+    /// The part of the region before the error position.
     piece: &'a str,
-    /// The token before the one that does not fit.
+    /// The token before `found`.
     before: &'a str,
-    /// The token that does not fit.
+    /// The unexpected token.
     found: &'a str,
-    /// Where that begins.
+    /// Start offset of `found`.
     start: usize,
 }
 
 impl Clue<'_> {
-    /// Whether this word stands before the place.
+    /// Whether `word` occurs in the region before the error position.
     fn says(&self, word: &str) -> bool {
         self.piece.split_whitespace().any(|known| known == word)
     }
 }
 
-/// What is wrong, and what to write.
+/// An error message and its help text.
 type Advice = Option<(String, String)>;
 
-/// The message for such a mistake.
+/// Returns a diagnostic if the error matches one of this module's patterns.
 pub(super) fn mistake(
     region: &Region<'_>,
     place: &Place<'_>,
@@ -119,7 +120,8 @@ pub(super) fn mistake(
     Some(Diagnostic::new(UNEXPECTED, at, message).help(help))
 }
 
-/// A property, it seems, but it stands on a line of its own: the next statement.
+/// Detects a missing `;` after a `server` expression, which makes the first word of the next line
+/// look like a property.
 fn unfinished_server(clue: &Clue<'_>) -> Option<Diagnostic> {
     if !clue.expected.has(";") || !clue.says("server") || !is_name(clue.before) {
         return None;
@@ -137,23 +139,24 @@ fn unfinished_server(clue: &Clue<'_>) -> Option<Diagnostic> {
     let last = end.chars().next_back().map_or(0, char::len_utf8);
     let at = span(region.file, end.len() - last, end.len());
     let help = "end the statement with `;`";
-    Some(Diagnostic::new(UNEXPECTED, at, "expected `;` behind this").help(help))
+    Some(Diagnostic::new(UNEXPECTED, at, "expected `;` after this").help(help))
 }
 
-/// In the properties of a server.
+/// Checks for errors in server properties.
 fn of_property(clue: &Clue<'_>) -> Advice {
     let Clue { region, piece, .. } = *clue;
     Some(match (clue.before, clue.found) {
         (property, "=") if WITH_VALUE.contains(&property) && in_arguments(piece, property) => (
-            "the properties of a server stand behind the class".to_owned(),
+            "server properties cannot be passed as constructor arguments".to_owned(),
             format!(
-                "write `server c {property} (…)`: the parentheses of the class are for its constructor"
+                "write `server c {property} (…)`; parentheses directly after the class name hold \
+                 the constructor arguments"
             ),
         ),
         (property, found)
             if WITH_VALUE.contains(&property) && clue.says("server") && found != "(" =>
         {
-            let message = format!("the value of `{property}` stands in parentheses");
+            let message = format!("the value of `{property}` must be in parentheses");
             let behind = skip_blank(region.text, clue.place.at + 1);
             let value = if found == "=" {
                 token(region.text, behind)
@@ -163,15 +166,15 @@ fn of_property(clue: &Clue<'_>) -> Advice {
             (message, format!("write `{property} ({value})`"))
         }
         (switch @ ("durable" | "disjoint"), found) if clue.says("server") && is_value(found) => (
-            format!("`{switch}` is a word of its own"),
+            format!("`{switch}` cannot be followed directly by a value"),
             switch_help(switch),
         ),
         ("(", found) if is_name_of_server(piece.get(..clue.start - region.start)) => (
-            "the name of a server is a text".to_owned(),
+            "the name of a server must be a string".to_owned(),
             format!("write `name (\"{found}\")`"),
         ),
         (named @ ("model" | "protocol"), "(") if clue.says("server") => (
-            format!("the value of `{named}` stands without parentheses"),
+            format!("the value of `{named}` must not be in parentheses"),
             format!(
                 "write `{named} {}`",
                 if named == "model" {
@@ -185,56 +188,56 @@ fn of_property(clue: &Clue<'_>) -> Advice {
     })
 }
 
-/// In what makes servers, and in timeouts.
+/// Checks for errors in server creation and in timeouts.
 fn of_creation(clue: &Clue<'_>) -> Advice {
     Some(match (clue.before, clue.found) {
         ("new", "server") => (
-            "a server is not made with `new`".to_owned(),
+            "a server cannot be created with `new`".to_owned(),
             "write `server c` without `new`".to_owned(),
         ),
         ("server", "[") => (
-            "the number of servers stands behind the class".to_owned(),
+            "the number of servers must follow the class name".to_owned(),
             "write `server c [3]`".to_owned(),
         ),
         ("timeout", found) if found != "(" => (
-            "the seconds of a `timeout` stand in parentheses".to_owned(),
+            "the duration of a `timeout` must be in parentheses".to_owned(),
             match found {
                 "{" | ";" | "" => {
-                    "write `timeout (2)`, or as many seconds as you want to wait".to_owned()
+                    "write the number of seconds to wait, as in `timeout (2)`".to_owned()
                 }
                 _ => format!("write `timeout ({found})`"),
             },
         ),
         (")", found) if clue.says("timeout") && clue.expected.has(";") && !found.is_empty() => (
-            "what is done when the time is over is a block".to_owned(),
-            format!("write `{{` before `{found}`, and `}}` behind the statement"),
+            "the body of a `timeout` must be a block".to_owned(),
+            format!("write `{{` before `{found}` and `}}` after the statement"),
         ),
         (_, found) if WITH_VALUE.contains(&found) && clue.says("new") && !clue.says("server") => (
-            format!("`{found}` is a property of servers"),
+            format!("`{found}` is a server property and cannot be used with `new`"),
             "write `server` instead of `new`".to_owned(),
         ),
         _ => return None,
     })
 }
 
-/// In `for every`.
+/// Checks for errors in `for every` loops.
 fn of_for_every(clue: &Clue<'_>) -> Advice {
     let is_for_every = clue.place.first == "for" && clue.says("every");
     Some(match (clue.before, clue.found) {
         ("every", "(") => (
-            "what is said of a `for every` stands without parentheses".to_owned(),
+            "the header of a `for every` must not be in parentheses".to_owned(),
             FOR_EVERY.to_owned(),
         ),
         ("every", found @ ("int" | "long" | "short" | "octet")) => (
-            "the variable of a `for every` is an `int` without saying so".to_owned(),
-            format!("leave `{found}` out: {FOR_EVERY}"),
+            "the variable of a `for every` is always an `int` and takes no type".to_owned(),
+            format!("remove `{found}` and {FOR_EVERY}"),
         ),
         (_, "in" | ":" | "=") if is_for_every => (
-            "the range of a `for every` stands between commas".to_owned(),
+            "the range of a `for every` must be between commas".to_owned(),
             FOR_EVERY.to_owned(),
         ),
         (_, "{") if is_for_every => (
-            "a comma stands before the statement of a `for every`".to_owned(),
+            "missing comma before the body of a `for every`".to_owned(),
             FOR_EVERY.to_owned(),
         ),
         _ => return None,
