@@ -1,9 +1,10 @@
--- CMSL in Neovim, from 0.7 on. Copied to ~/.config/nvim/plugin, it starts `cmsl lsp` with the first CMSL file.
+-- CMSL support for Neovim 0.7 or later. Copy this file to ~/.config/nvim/plugin.
+-- It starts `cmsl lsp` when the first CMSL file is opened.
 
 local group = vim.api.nvim_create_augroup("cmsl", {})
 local server = { name = "cmsl", cmd = { "cmsl", "lsp" } }
 
--- What version 0.11 does by itself; keys that have a meaning already keep it.
+-- Sets up the defaults that Neovim 0.11 provides. Existing key mappings are left unchanged.
 local function prepare(buffer)
   vim.bo[buffer].commentstring = "// %s"
   vim.bo[buffer].omnifunc = "v:lua.vim.lsp.omnifunc"
@@ -22,7 +23,7 @@ local function start(buffer)
     vim.lsp.start(server)
     return
   end
-  -- Version 0.7 does not look by itself whether the server runs already.
+  -- Neovim 0.7 does not check whether the server is already running.
   if not (client and vim.lsp.get_client_by_id(client)) then
     client = vim.lsp.start_client(server)
   end

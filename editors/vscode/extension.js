@@ -1,4 +1,4 @@
-// Starts `cmsl lsp` for the CMSL files of a window, and ends it with the window.
+// Starts `cmsl lsp` for the CMSL files of a window, and stops it when the window closes.
 "use strict";
 
 const vscode = require("vscode");
