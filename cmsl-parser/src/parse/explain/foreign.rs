@@ -126,8 +126,8 @@ pub(super) fn word(region: &Region<'_>, place: &Place<'_>) -> Option<Diagnostic>
         && let Some(start) = region.find("~")
     {
         let span = span(region.file, start, start + 1);
-        let help = "objects are freed automatically when nothing refers to them; use `delete s;` to stop \
-             a server";
+        let help = "objects are freed automatically when nothing refers to them; use `delete s;` \
+                    to stop a server";
         return Some(Diagnostic::new(UNEXPECTED, span, "destructors are not supported").help(help));
     }
     let near = [place.first, place.before, place.found];
