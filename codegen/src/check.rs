@@ -1,10 +1,11 @@
-//! Syntax trees to a checked program: the phase between parsing and emission.
+//! Turns syntax trees into a checked program. This is the phase between parsing and code
+//! generation.
 //!
-//! The work is done in passes over the whole program: declare all names, resolve the types of all
-//! declarations, derive the class hierarchy, lower the bodies, follow effects through calls. What
-//! is wrong becomes a [`Diagnostic`] and a poisoned type, which silences what follows from it, so
-//! that one mistake gives one message and several mistakes are reported in one run. The families of
-//! rules live in the modules below, each with its codes and their explanations.
+//! It runs several passes over the whole program: declare all names, resolve the types of all
+//! declarations, build the class hierarchy, lower the bodies, and propagate effects through calls.
+//! An error yields a [`Diagnostic`] and a poison type, which suppresses follow-on errors. Each
+//! error is therefore reported once, and one run reports all independent errors. The submodules
+//! hold the families of rules, each with its diagnostic codes and their explanations.
 
 pub mod classes;
 pub mod embedding;
@@ -32,7 +33,7 @@ use crate::ir::{ClassId, Program};
 use crate::resolve::Checker;
 use form::Form;
 
-/// All rules of this crate, by family.
+/// All diagnostic codes of this crate, grouped by family.
 pub static RULES: &[&[Code]] = &[
     names::NAMES,
     types::TYPES,
@@ -43,8 +44,9 @@ pub static RULES: &[&[Code]] = &[
     stored::STORED,
 ];
 
-/// Checks a program that is made of these files, of whose form the parser says `form`. There is a
-/// program only if no diagnostic is an error.
+/// Checks the program that consists of `files`. `form` holds their syntax and import diagnostics.
+///
+/// Returns the new diagnostics, and the program if neither they nor `form` contain an error.
 #[must_use]
 pub fn check(
     sources: &Sources,
@@ -67,7 +69,7 @@ pub fn check(
     (Some(program), diagnostics)
 }
 
-/// The passes of the check.
+/// Runs all passes and returns the sorted diagnostics, without follow-on errors.
 pub(crate) fn run<'a>(checker: &mut Checker<'a>, files: &'a [ast::File]) -> Vec<Diagnostic> {
     checker.declare(files);
     checker.resolve();
@@ -75,10 +77,10 @@ pub(crate) fn run<'a>(checker: &mut Checker<'a>, files: &'a [ast::File]) -> Vec<
     if checker.program.types.has_unknown()
         && let Some(bodies) = &mut checker.bodies
     {
-        // What one body assigns to such a future decides about another.
+        // The type of an untyped future is inferred across bodies, so cached results may be stale.
         bodies.forget();
     }
-    // What a broken body assigns to such a future is not known.
+    // A body with a syntax error may be the one that determines the type of an untyped future.
     let is_unknown = checker.program.types.has_unknown() && !checker.form.is_right();
     checker.lower();
     effects::follow(checker);
@@ -104,8 +106,8 @@ pub(crate) fn run<'a>(checker: &mut Checker<'a>, files: &'a [ast::File]) -> Vec<
     diagnostics
 }
 
-/// Classes below a base that is not known may have members, and convert to classes, that are not
-/// known either.
+/// Records the classes that have an unresolved base, directly or indirectly. Their inherited
+/// members and conversions are unknown, so errors about those must be suppressed.
 fn note_baseless(checker: &mut Checker<'_>) {
     let mut baseless = Vec::new();
     for (source, id) in checker.class_sources.iter().zip((0..).map(ClassId::at)) {
@@ -134,80 +136,80 @@ fn note_baseless(checker: &mut Checker<'_>) {
     }
 }
 
-/// What to do about a rule where nothing better is known about the case.
+/// Default help texts, for diagnostics that were reported without a more specific one.
 const GENERAL_HELP: [(Code, &str); 25] = [
     (
         names::UNKNOWN_NAME,
-        "declare it, or import the file that does",
+        "declare it, or import the file that declares it",
     ),
     (
         names::UNKNOWN_MEMBER,
-        "declare it in the class, or use what is there",
+        "declare it in the class, or use an existing member",
     ),
-    (names::DUPLICATE_NAME, "give one of them another name"),
-    (
-        names::WRONG_KIND,
-        "use a name that stands for what is needed here",
-    ),
-    (types::MISMATCH, "write a value of that type"),
+    (names::DUPLICATE_NAME, "rename one of the declarations"),
+    (names::WRONG_KIND, "use a name of the expected kind"),
+    (types::MISMATCH, "use a value of the expected type"),
     (
         types::ARGUMENT_COUNT,
-        "write as many arguments as there are parameters",
+        "pass one argument for each parameter",
     ),
-    (types::NO_OVERLOAD, "write arguments that one of them takes"),
+    (
+        types::NO_OVERLOAD,
+        "pass arguments that match one of the overloads",
+    ),
     (
         types::BAD_OPERANDS,
-        "use operands that the operator works on",
+        "use operands of types that the operator supports",
     ),
     (
         types::CHAR_ARITHMETIC,
-        "a char needs a cast for arithmetic: `(int) …`",
+        "cast the char to an integer first: `(int) …`",
     ),
     (types::BAD_TEMPLATE, "write one `{}` for each argument"),
     (
         types::BAD_CAST,
-        "write a function that makes the one of the other",
+        "write a function that converts between the two types",
     ),
-    (types::OUT_OF_RANGE, "use a type that holds the value"),
+    (
+        types::OUT_OF_RANGE,
+        "use a type that can represent the value",
+    ),
     (
         types::NOT_CONSTANT,
-        "write a value of literals, constants and operators",
+        "use only literals, constants and operators",
     ),
-    (
-        types::CONSTANT_FAULT,
-        "write an expression that has a value",
-    ),
+    (types::CONSTANT_FAULT, "avoid overflow and division by zero"),
     (
         types::BAD_LENGTH,
-        "write a number of elements that is not negative, or use a `list`",
+        "use a non-negative length, or use a `list`",
     ),
     (
         types::NOT_ITERABLE,
-        "go through a list, set, bag, map, array, string or group of objects",
+        "iterate over a list, set, bag, map, array, string or group of objects",
     ),
-    (types::STRAY_JUMP, "remove it, or put it into a loop"),
+    (types::STRAY_JUMP, "remove it, or move it into a loop"),
     (types::WRONG_RETURN, "remove it"),
     (
         types::UNREACHABLE,
-        "remove it, or what keeps it from being reached",
+        "remove it, or change the code that makes it unreachable",
     ),
     (types::NO_EFFECT, "use its value, or remove it"),
     (
         classes::BAD_INVERSE,
-        "two relations are inverses if each leads to the class of the other",
+        "two relations can be inverses only if each refers to the other's class",
     ),
     (classes::BAD_MEMBER, "remove it"),
     (
         classes::NOT_DECLARED,
-        "make declaration and definition agree",
+        "make the definition match the declaration",
     ),
-    (servers::PROPERTY_TYPE, "write a value of that type"),
-    (servers::PROPERTY_RANGE, "write a possible value"),
+    (servers::PROPERTY_TYPE, "use a value of the expected type"),
+    (servers::PROPERTY_RANGE, "use a value in the allowed range"),
 ];
 
 fn general_help(code: Code) -> &'static str {
     GENERAL_HELP
         .iter()
         .find(|(known, _)| *known == code)
-        .map_or("`cmsl explain` says more about this code", |(_, help)| help)
+        .map_or("`cmsl explain` describes this code", |(_, help)| help)
 }

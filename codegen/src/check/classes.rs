@@ -1,74 +1,89 @@
-//! The rules about classes.
+//! Diagnostic codes for classes.
 
 use cmsl_parser::rules;
 
 rules! {
-    /// The rules about classes.
+    /// Diagnostic codes for classes.
     pub static CLASSES;
 
-    /// A class derives from itself, directly or through others.
+    /// A class derives from itself, either directly or through other classes. Remove one of the
+    /// bases to break the cycle.
     INHERITANCE_CYCLE = "E0401" Error "a class derives from itself";
 
-    /// A class derives from something that cannot be a base: from what is no class, from a class of
-    /// the embedding Rust code, or, being an ordinary class, from a server class.
-    BAD_BASE = "E0402" Error "the base is wrong";
+    /// The named base cannot be inherited from. A base must be a class, and must not be an `extern`
+    /// class. An ordinary class cannot derive from a server class.
+    BAD_BASE = "E0402" Error "invalid base class";
 
-    /// A method has the name and parameters of a method of a base, and so overrides it, but another
-    /// result.
-    OVERRIDE = "E0403" Error "a method does not fit the one that it overrides";
+    /// A method has the same name and parameters as a method of a base class, so it overrides that
+    /// method, but its return type differs. Use the same return type, or rename the method.
+    OVERRIDE = "E0403" Error "an override has a different return type";
 
-    /// A constructor calls its base's by the base's name, `unit () : square (1.0) { }`. Without
-    /// that the base's parameterless one runs; this base has none.
-    MISSING_BASE_CALL = "E0404" Error "the base's constructor is not called";
+    /// A constructor does not call a constructor of its base class, and the base class has no
+    /// constructor without parameters to run by default. Call one by the name of the base:
+    ///
+    /// ```text
+    /// unit () : square (1.0) { }
+    /// ```
+    MISSING_BASE_CALL = "E0404" Error "missing call to the base constructor";
 
-    /// A method that is declared `const` changes state: it assigns to an attribute, changes a
-    /// collection in one, or calls something that may do so.
+    /// A method that is declared `const` changes state: it assigns to an attribute, modifies a
+    /// collection stored in an attribute, or calls code that may do so. Remove either the `const`
+    /// or the change.
     CONST_VIOLATION = "E0405" Error "a const method changes state";
 
-    /// `inverse C::r` names a relation of the related class that relates back to this one:
+    /// `inverse C::r` must name a relation of the related class that refers back to this class:
     ///
     /// ```text
     /// class track       { relation flight_plan plan inverse flight_plan::flown; }
     /// class flight_plan { relation track flown inverse track::plan; }
     /// ```
     ///
-    /// Between two server classes no inverse is kept: each server reaches its own attributes alone.
-    BAD_INVERSE = "E0406" Error "the inverse does not fit";
+    /// Relations between two server classes cannot have inverses, because a server can access only
+    /// its own attributes.
+    BAD_INVERSE = "E0406" Error "invalid inverse relation";
 
-    /// A method or constructor is defined outside its class, but the class declares none of that
-    /// name with those parameters.
+    /// A method or constructor is defined outside its class, but the class has no declaration with
+    /// that name and those parameters. Add the declaration, or make the definition match an
+    /// existing one.
     NOT_DECLARED = "E0407" Error "the class declares no such member";
 
-    /// `this`, and with it the members of the class, exists in methods, constructors and
-    /// invariants. The initial value of an attribute uses no other one: assign in a constructor
-    /// what depends on another attribute.
-    NO_THIS = "E0408" Error "there is no `this` here";
+    /// `this` and the members of a class are available only in methods, constructors and
+    /// invariants. In particular, the initial value of an attribute cannot use another attribute.
+    /// Assign such a value in a constructor instead.
+    NO_THIS = "E0408" Error "`this` is not available here";
 
-    /// `new C [n]` and `server C [n]` make one object or more: a reference names at least one, or
-    /// is `null`. The size here is a constant below 1.
-    BAD_NEW = "E0409" Error "so many objects cannot be made";
+    /// The size in `new C [n]` or `server C [n]` is a constant less than 1. These expressions must
+    /// create at least one object, because a reference either refers to one or more objects or is
+    /// `null`.
+    BAD_NEW = "E0409" Error "invalid number of objects";
 
-    /// The attributes of a server are its state, which is stored and kept at several hosts; a
-    /// future is a ticket of the caller who holds it. Keep futures in local variables, and their
-    /// results in attributes. Objects of ordinary classes may hold futures, but cannot be sent
-    /// then.
+    /// An attribute of a server class cannot hold a future. Attributes are the server's state,
+    /// which is stored and replicated, whereas a future is valid only for the caller that holds it.
+    /// Keep futures in local variables and store their results in attributes.
+    ///
+    /// Objects of ordinary classes may hold futures, but such objects cannot be sent to or from a
+    /// server.
     FUTURE_ATTRIBUTE = "E0411" Error "an attribute of a server holds a future";
 
-    /// A class of the embedding Rust code has constructors and methods only: its state is on the
-    /// side of Rust. In other classes a method says its result, or `void`; only a constructor,
-    /// which has the name of its class, goes without.
-    BAD_MEMBER = "E0410" Error "the member is wrong here";
+    /// The member is not allowed in this class, or not in this form:
+    ///
+    /// - An `extern` class can declare only constructors and methods, because its state lives in
+    ///   Rust.
+    /// - A method must have a return type, which may be `void`. Only a constructor, which has the
+    ///   name of its class, has none.
+    /// - The name after `was` or `drop` must not be that of a current attribute of the class.
+    BAD_MEMBER = "E0410" Error "invalid class member";
 
-    /// `was` behind the name of a class or module gives the names that it had before. Stored data
-    /// finds its class by these names, so a former name cannot be the present or former name of
-    /// another class, or the name of a predefined type.
+    /// `was` after the name of a class or module lists its former names. Stored data is matched to
+    /// its class by these names, so a former name cannot be the current or former name of another
+    /// class, or the name of a predefined type.
     ///
     /// ```text
     /// class article was item { }
     /// class item { }               // wrong: stored objects of `item` are articles
     /// ```
     ///
-    /// Forward declarations and extern classes take no `was`. If several parts of a module have
-    /// one, they must list the same names.
+    /// Forward declarations and extern classes cannot have `was`. If several parts of a module have
+    /// it, they must list the same names.
     BAD_FORMER_NAME = "E0412" Error "the former name cannot be used";
 }

@@ -1,4 +1,4 @@
-//! Methods that are declared `const` change no state.
+//! Checks that `const` methods change no state.
 
 use cmsl_parser::{Diagnostic, Span};
 
@@ -7,7 +7,7 @@ use crate::ir::{CallTarget, MethodId};
 use crate::lower::Receiver;
 use crate::resolve::Checker;
 
-/// Checks all const methods, and those that override one.
+/// Checks every method that is declared `const` or overrides a `const` method.
 pub(super) fn check(checker: &mut Checker<'_>) {
     for index in 0..checker.program.methods.len() {
         let id = MethodId::at(index);
@@ -19,13 +19,13 @@ pub(super) fn check(checker: &mut Checker<'_>) {
         };
         let method = checker.program.method(id);
         let (is, help) = match method.is_const {
-            true => ("is `const`", "remove the `const`, or the change"),
+            true => ("is `const`", "remove either the `const` or the change"),
             false => (
                 "overrides a `const` method",
-                "remove the `const` of the method of the base, or the change",
+                "remove either the `const` of the base method or the change",
             ),
         };
-        let message = format!("`{}` {is} and changes state", method.name);
+        let message = format!("`{}` {is} but changes state", method.name);
         let diagnostic = Diagnostic::new(classes::CONST_VIOLATION, place, message)
             .note("state is changed here")
             .label(promise, "declared `const` here")
@@ -34,7 +34,8 @@ pub(super) fn check(checker: &mut Checker<'_>) {
     }
 }
 
-/// Where a method, or one that it overrides, is declared `const`.
+/// Returns the span of the nearest `const` declaration: the method's own, or that of a method it
+/// overrides.
 fn promised(checker: &Checker<'_>, id: MethodId) -> Option<Span> {
     std::iter::successors(Some(id), |&id| checker.program.method(id).overrides)
         .map(|id| checker.program.method(id))
@@ -42,7 +43,8 @@ fn promised(checker: &Checker<'_>, id: MethodId) -> Option<Span> {
         .map(|method| method.span)
 }
 
-/// The first place in a method that changes state.
+/// Returns the span of the method's first direct write to state or, if there is none, of its first
+/// call that changes state.
 fn culprit(checker: &Checker<'_>, id: MethodId) -> Option<Span> {
     let facts = effects::facts_of(checker, CallTarget::Method(id));
     let write = facts

@@ -1,9 +1,9 @@
-//! Calls that may come back: a server that waits for another one answers nothing, so a chain of
-//! calls that returns to it raises `reentrant_call`.
+//! Warns about call chains that may re-enter a waiting server. A server handles no calls while it
+//! waits for another server, so a chain that returns to it raises `reentrant_call`.
 //!
-//! The graph has an edge for each call, local or remote. From each call by which a server class may
-//! begin to wait, the shortest path is looked for that ends with a command to that class. A command
-//! of a method to its own server alone is an ordinary call.
+//! The graph has an edge for each call, local or remote. From each remote call that a server class
+//! may wait for, a breadth-first search finds the shortest path that ends in a remote call to that
+//! class. A method's call to its own server is an ordinary local call.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -15,24 +15,24 @@ use crate::ir::{CallTarget, ClassId, ClassKind, MethodId, Program};
 use crate::lower::Receiver;
 use crate::resolve::Checker;
 
-/// The most calls that are followed, for all classes together: many classes that all reach much
-/// code are not worth the wait for a warning.
+/// Maximum number of calls to follow, summed over all classes. It bounds the compile time spent on
+/// this warning when many classes reach a lot of code.
 const STEPS_MAX: usize = 300_000;
 
-/// How many paths through the same classes are reported.
+/// Maximum number of reported paths through the same set of classes.
 const PATHS_MAX: usize = 5;
 
-/// How many calls are shown of each end of a path.
+/// Maximum number of calls shown at each end of a path.
 const SHOWN_MAX: usize = 16;
 
-/// One call of a path.
+/// One call on a path.
 #[derive(Clone, Copy)]
 struct Step {
     from: CallTarget,
     to: CallTarget,
     span: Span,
     is_remote: bool,
-    /// The step before it.
+    /// Index of the preceding step.
     before: Option<usize>,
 }
 
@@ -54,7 +54,7 @@ pub(super) fn check(checker: &mut Checker<'_>) {
             continue;
         }
         for path in search.ways_back(class) {
-            // A circle of several classes is found from each of them.
+            // A cycle through several classes is found once from each of them. Report it only once.
             let program = &search.checker.program;
             let waits = path.iter().filter(|step| step.is_remote);
             if known.insert(waits.map(|step| (step.from, step.to)).collect()) {
@@ -77,7 +77,7 @@ pub(super) fn check(checker: &mut Checker<'_>) {
     checker.diagnostics.extend(diagnostics);
 }
 
-/// What is looked for, and how much more of it.
+/// The state of the search, with its remaining budget of steps.
 struct Search<'s, 'a> {
     checker: &'s Checker<'a>,
     overriders: &'s [Vec<MethodId>],
@@ -85,8 +85,8 @@ struct Search<'s, 'a> {
 }
 
 impl Search<'_, '_> {
-    /// The shortest way from each call by which an object of a class may begin to wait to a command
-    /// to such an object.
+    /// For each remote call that a server of `class` may wait for, returns the shortest path
+    /// through that call back to `class`, if there is one.
     fn ways_back(&mut self, class: ClassId) -> Vec<Vec<Step>> {
         let program = &self.checker.program;
         let entries = program
@@ -113,7 +113,7 @@ impl Search<'_, '_> {
                 }
             }
         }
-        // Most classes have no way back at all.
+        // Most classes have no path back, so first search from all remote calls at once.
         let ends = begun.values().filter_map(|path| path.last().copied());
         let any = ends
             .map(|step| Step {
@@ -136,7 +136,8 @@ impl Search<'_, '_> {
         found
     }
 
-    /// The shortest way on, from some of the steps, to a command to an object of the class.
+    /// Extends the steps at the indexes `starts` and returns the shortest path that ends in a
+    /// remote call to `class`.
     fn way_back(
         &mut self,
         class: ClassId,
@@ -163,7 +164,7 @@ impl Search<'_, '_> {
         None
     }
 
-    /// Counts a step; whether that was one too many.
+    /// Consumes one step of the budget. Returns true if the budget was already exhausted.
     fn is_over(&mut self) -> bool {
         let left = self.steps_left.checked_sub(1);
         self.steps_left = left.unwrap_or(0);
@@ -171,7 +172,7 @@ impl Search<'_, '_> {
     }
 }
 
-/// The calls of a body that it waits for, those of overriding methods included.
+/// Returns the calls that a body may wait for, with an extra step for each override of a callee.
 fn calls(
     checker: &Checker<'_>,
     from: CallTarget,
@@ -206,14 +207,14 @@ fn calls(
     steps
 }
 
-/// The way that leads to the last step.
+/// Returns the path that leads to the last of `steps`.
 fn path(steps: &[Step]) -> Vec<Step> {
     let before = |step: &&Step| step.before.and_then(|index| steps.get(index));
     let mut path: Vec<Step> = std::iter::successors(steps.last(), before)
         .copied()
         .collect();
     path.reverse();
-    // A method that calls itself in another server is shown once.
+    // A method that calls itself on another server is shown once.
     path.dedup_by_key(|step| (step.from, step.to, step.span));
     path
 }
@@ -226,14 +227,14 @@ pub(super) fn owner(program: &Program, target: CallTarget) -> Option<ClassId> {
     }
 }
 
-/// Whether a command to the target may reach an object of the class.
+/// Whether a remote call to `target` may reach a server of `class`.
 fn is_of(program: &Program, target: CallTarget, class: ClassId) -> bool {
     owner(program, target).is_some_and(|owner| {
         program.derives_from(owner, class) || program.derives_from(class, owner)
     })
 }
 
-/// What is said of a path, and of so many more.
+/// Builds the warning for a path. `more` is the number of similar paths that are not shown.
 fn describe(program: &Program, path: &[Step], more: usize) -> Option<Diagnostic> {
     let say = |number: usize, step: &Step| {
         let (from, to) = (program.signature(step.from), program.signature(step.to));
@@ -246,12 +247,12 @@ fn describe(program: &Program, path: &[Step], more: usize) -> Option<Diagnostic>
     };
     let (first, last) = (path.first()?, path.last()?);
     let message = format!(
-        "`{}` may come back to the server that it began in",
+        "`{}` may call back into its own server",
         program.signature(first.from)
     );
     let mut help = format!(
-        "`{}` raises `reentrant_call` if that server waits in this chain: pass what it needs as an argument, \
-         or let the first method return before the last one is called",
+        "`{}` raises `reentrant_call` if that server is waiting in this chain: pass the data it \
+         needs as an argument, or let the first method return before the last one is called",
         program.signature(last.to)
     );
     if more > 0 {
@@ -265,7 +266,7 @@ fn describe(program: &Program, path: &[Step], more: usize) -> Option<Diagnostic>
     let mut diagnostic = Diagnostic::new(servers::REENTRANT_CHAIN, begin.span, message)
         .note(say(waits + 1, begin))
         .help(help);
-    // Of a long way, how it begins and how it ends.
+    // Show only the start and the end of a long path.
     let shown = |number: usize| number <= SHOWN_MAX || number + SHOWN_MAX > path.len();
     for (number, step) in (1..).zip(path).filter(|step| shown(step.0)) {
         if number != waits + 1 {

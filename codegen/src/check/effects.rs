@@ -1,4 +1,5 @@
-//! Effects: what bodies do themselves, followed through calls to a fixed point.
+//! Effect inference: propagates the direct effects of each body through the call graph to a fixed
+//! point.
 
 use cmsl_parser::Diagnostic;
 
@@ -10,7 +11,7 @@ use crate::ir::{
 use crate::lower::{Call, Facts, Receiver, Replicated};
 use crate::resolve::Checker;
 
-/// Functions, methods and constructors in one row of numbers.
+/// Numbers the nodes of the call graph consecutively: functions, then methods, then constructors.
 pub(super) struct Nodes {
     methods: usize,
     constructors: usize,
@@ -34,10 +35,11 @@ impl Nodes {
     }
 }
 
-/// What has the effects of something else: its number, and the call, or none if it is overridden.
+/// A node that inherits the effects of another, and the call through which it does so. `None` marks
+/// a method that inherits the effects of its override.
 type Caller = (usize, Option<Call>);
 
-/// What a call does to its caller.
+/// Returns the effects that `call` has on the caller, given the effects of the callee.
 pub(super) fn through(callee: Effects, call: &Call) -> Effects {
     let own = callee.writes_this;
     let remote = call.may_be_remote && !matches!(call.receiver, Receiver::This | Receiver::Fresh);
@@ -49,7 +51,7 @@ pub(super) fn through(callee: Effects, call: &Call) -> Effects {
     }
 }
 
-/// What a body does itself.
+/// Returns the effects of a body, excluding those of its callees.
 fn direct(facts: &Facts) -> Effects {
     let mut effects = facts.effects;
     for write in &facts.writes {
@@ -62,8 +64,8 @@ fn direct(facts: &Facts) -> Effects {
     effects
 }
 
-/// Gives all functions, methods and constructors their effects, and checks what depends on those of
-/// whole classes.
+/// Computes the effects of all functions, methods and constructors, then checks the rules that
+/// depend on the effects of whole classes.
 pub(super) fn follow(checker: &mut Checker<'_>) {
     let nodes = Nodes::of(checker);
     let all: Vec<CallTarget> = targets(checker).collect();
@@ -80,12 +82,12 @@ pub(super) fn follow(checker: &mut Checker<'_>) {
             && let Some(overridden) = checker.program.method(id).overrides
             && let Some(list) = callers.get_mut(number)
         {
-            // Who calls a method may run what overrides it.
+            // A call to the base method may run this override.
             list.push((nodes.number(CallTarget::Method(overridden)), None));
         }
         set(&mut checker.program, target, direct);
     }
-    // Effects only grow, and there are few of them: each call is followed a few times.
+    // Effects only grow and there are few of them, so each edge is visited only a few times.
     let mut grown: Vec<usize> = (0..all.len()).collect();
     while let Some(number) = grown.pop() {
         let Some(&callee) = all.get(number) else {
@@ -123,7 +125,7 @@ pub(super) fn facts_of<'c>(checker: &'c Checker<'_>, target: CallTarget) -> &'c 
         CallTarget::Method(id) => checker.method_facts.get(id.index()),
         CallTarget::Constructor(id) => checker.constructor_facts.get(id.index()),
     };
-    facts.expect("each function, method and constructor has facts from its declaration on")
+    facts.expect("facts should exist for every declared function, method and constructor")
 }
 
 pub(super) fn overriders(checker: &Checker<'_>) -> Vec<Vec<MethodId>> {
@@ -155,7 +157,8 @@ fn set(program: &mut Program, target: CallTarget, effects: Effects) {
     }
 }
 
-/// Which classes call servers, and whether such a class is replicated.
+/// Marks the classes that call servers, and rejects replicated classes whose `extern` objects would
+/// have to be copied or replayed.
 fn classes(checker: &mut Checker<'_>) {
     for id in checker.base_first() {
         let base = checker.program.class(id).base;
@@ -175,7 +178,7 @@ fn classes(checker: &mut Checker<'_>) {
             let diagnostic = Diagnostic::new(servers::NOT_REPLICABLE, span, message)
                 .label(
                     field.span,
-                    "this holds what the embedding Rust code made, which cannot be copied",
+                    "this holds `extern` objects, which cannot be copied",
                 )
                 .help("create it with one replica and `tolerance (0)`");
             checker.report(diagnostic);
@@ -194,7 +197,7 @@ fn classes(checker: &mut Checker<'_>) {
         let diagnostic = Diagnostic::new(servers::NOT_REPEATABLE, span, message)
             .label(
                 place,
-                "this uses objects of the embedding Rust code, which cannot be repeated",
+                "this uses `extern` objects, whose results cannot be replayed",
             )
             .label(calls, "and this calls, creates, finds or deletes servers")
             .help("create it with one replica and `tolerance (0)`, or use the objects in another server");
@@ -202,7 +205,7 @@ fn classes(checker: &mut Checker<'_>) {
     }
 }
 
-/// The attribute of a class, or of its bases, that holds objects of the embedding Rust code.
+/// Returns the first attribute of a class or its bases that holds `extern` objects.
 pub(super) fn embedded_field(program: &Program, class: ClassId) -> Option<FieldId> {
     let holds = |&id: &FieldId| {
         let mut ty = Some(program.field(id).ty);
@@ -217,7 +220,7 @@ pub(super) fn embedded_field(program: &Program, class: ClassId) -> Option<FieldI
         .find(holds)
 }
 
-/// Whether methods or constructors of a class itself may call, create, find or delete servers.
+/// Whether the class's own methods or constructors may call, create, find or delete servers.
 fn calls_servers(program: &Program, class: ClassId) -> bool {
     let calls = |effects: Effects| effects.calls_servers || effects.manages_servers;
     let class = program.class(class);
@@ -227,7 +230,8 @@ fn calls_servers(program: &Program, class: ClassId) -> bool {
         || constructors.any(|&id| calls(program.constructor(id).effects))
 }
 
-/// The first method or constructor of a class, or of its bases, that does such a thing.
+/// Returns the span of the first method or constructor of a class or its bases whose effects
+/// satisfy `does`.
 fn first_with(
     program: &Program,
     class: ClassId,

@@ -1,7 +1,7 @@
-//! The Rust code behind `extern "rust"`, compared with its declarations before rustc sees it.
+//! Checks the Rust code that implements `extern "rust"` declarations, before rustc compiles it.
 //!
-//! Only what is certain is said here: a type that the code has under another name, or an item that
-//! a macro or another file may provide, is left to rustc.
+//! Only definite errors are reported. Type aliases, and items that a macro or another file may
+//! provide, are left to rustc.
 
 mod direct;
 mod provided;
@@ -17,58 +17,65 @@ use provided::{Function, Provided};
 use signature::Signature;
 
 rules! {
-    /// The rules about the Rust code behind `extern "rust"`.
+    /// Diagnostic codes for the Rust code that implements `extern "rust"` declarations.
     pub static EMBEDDING;
 
-    /// The Rust file behind `extern "rust"` does not provide what a declaration says: a function,
-    /// class or method is missing or not `pub`, or it takes or gives something else. The help line
-    /// shows the signature that fits; `docs/book/src/extern.md` has the types and the names.
+    /// The Rust code does not match an `extern "rust"` declaration. A function, class or method is
+    /// missing, is not `pub`, or has different parameters or a different return type. The help line
+    /// shows the expected signature. `docs/book/src/extern.md` describes how types and names map to
+    /// Rust.
+    ///
+    /// For example, this declaration:
     ///
     /// ```text
     /// extern "rust" { double great_circle (double lat1, double lon1, double lat2, double lon2); }
     /// ```
     ///
+    /// requires this Rust function:
+    ///
     /// ```text
     /// pub fn great_circle(lat1: f64, lon1: f64, lat2: f64, lon2: f64) -> f64 { … }
     /// ```
-    EMBEDDING_MISMATCH = "E0701" Error "the Rust code does not fit its declaration";
+    EMBEDDING_MISMATCH = "E0701" Error "the Rust code does not match its declaration";
 
-    /// Rust code behind `extern "rust"` asks the operating system for time, randomness, threads,
-    /// files, connections or processes, where it could ask what it is handed. It works, but
-    /// `cmsl sim` gives it none of what it simulates: the same seed does not give the same run any
-    /// more, and what it writes is really written. A constructor, method or function gets the way
-    /// to what is outside if its first parameter (after `self`) is `outside: &mut Outside`; the
-    /// declaration does not mention it. `docs/book/src/extern.md` shows what it offers.
+    /// Rust code that implements an `extern "rust"` declaration gets time, randomness, threads,
+    /// files, connections or processes directly from the operating system. This works, but `cmsl
+    /// sim` cannot simulate those calls. The same seed no longer reproduces the same run, and
+    /// writes go to real files.
     ///
     /// ```text
     /// pub fn stamp() -> i64 {
-    ///     let now = std::time::SystemTime::now();   // warned of
+    ///     let now = std::time::SystemTime::now();   // warning
     /// ```
+    ///
+    /// Use `Outside` instead. A constructor, method or function receives it if its first parameter
+    /// (after `self`) is `outside: &mut Outside`. The CMSL declaration does not mention this
+    /// parameter. `docs/book/src/extern.md` lists the methods of `Outside`.
     ///
     /// ```text
     /// pub fn stamp(outside: &mut Outside) -> i64 {
     ///     outside.now()
     /// ```
     ///
-    /// What must be so all the same stands in a function with
-    /// `#[expect(clippy::disallowed_methods, reason = "…")]`, which also clippy understands.
-    DIRECT_USE = "W0701" Warning "Rust code goes past the simulator";
+    /// If the direct call is intended, mark the function with `#[expect(clippy::disallowed_methods,
+    /// reason = "…")]`. This silences both this warning and clippy.
+    DIRECT_USE = "W0701" Warning "Rust code bypasses the simulator";
 }
 
-/// One file of the Rust code behind `extern`.
+/// A Rust source file that implements `extern` declarations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RustFile {
-    /// Where it stands among them: `externs.rs` is the root, `externs/decode.rs` its module
-    /// `decode`.
+    /// The path within the module tree: `externs.rs` is the root, and `externs/decode.rs` is its
+    /// module `decode`.
     pub inside: String,
-    /// What the user calls it.
+    /// The file name to show in diagnostics.
     pub name: String,
-    /// What it holds.
+    /// The contents of the file.
     pub text: String,
 }
 
 impl RustFile {
-    /// The way to its module from the root.
+    /// Returns the path of the file's module, relative to the root.
     fn module(&self) -> Vec<String> {
         let way = self.inside.strip_suffix(".rs").unwrap_or(&self.inside);
         let parts = way.split('/').skip(1).filter(|part| *part != "mod");
@@ -76,12 +83,11 @@ impl RustFile {
     }
 }
 
-/// Compares the files that provide the program's `extern` declarations, the root first, with these:
-/// what is certainly wrong. What wants to be handed the way to what is outside is noted in the
-/// program.
+/// Checks `files`, root first, against the program's `extern` declarations and returns the definite
+/// errors. Also records in `program` which functions take an `Outside` parameter.
 #[must_use]
 pub fn embedding(program: &mut Program, files: &[RustFile]) -> Vec<Diagnostic> {
-    // What does not parse is for rustc to say.
+    // Syntax errors are left to rustc.
     let (Some(root), Some(provided)) = (files.first(), Provided::of(files)) else {
         return Vec::new();
     };
@@ -101,8 +107,8 @@ pub fn embedding(program: &mut Program, files: &[RustFile]) -> Vec<Diagnostic> {
     found
 }
 
-/// What rustc has against the code behind a declaration, at the declaration whose Rust name occurs
-/// in a printed line.
+/// Converts a rustc error `message` into a diagnostic at the `extern` declaration whose Rust name
+/// occurs in `line` of the generated code.
 #[must_use]
 pub fn embedding_mismatch(program: &Program, line: &str, message: &str) -> Option<Diagnostic> {
     let words = |text: &str| -> Vec<String> {
@@ -115,7 +121,7 @@ pub fn embedding_mismatch(program: &Program, line: &str, message: &str) -> Optio
         .into_iter()
         .filter(|declared| occurs(&declared.signature.name))
         .collect();
-    // `RadarFeed::new` names the class beside its constructor.
+    // `RadarFeed::new` matches both the class and its constructor. Prefer the constructor.
     let declared = named
         .iter()
         .find(|declared| match (&declared.class, declared.is_class) {
@@ -126,14 +132,14 @@ pub fn embedding_mismatch(program: &Program, line: &str, message: &str) -> Optio
     Some(declared.diagnostic(format!("rustc: {message}")))
 }
 
-/// One thing that is to be provided.
+/// An `extern` function, class, constructor or method that the Rust code must provide.
 struct Declared {
     span: Span,
-    /// What calls it by the declaration; none for a class.
+    /// The declared function, method or constructor, or `None` for a class.
     target: Option<CallTarget>,
-    /// The class that it belongs to.
+    /// The Rust name of the class, for a class or one of its members.
     class: Option<String>,
-    /// It is the class itself.
+    /// Whether this is the class itself rather than a member.
     is_class: bool,
     signature: Signature,
 }
@@ -197,7 +203,7 @@ fn declarations(program: &Program) -> Vec<Declared> {
 }
 
 impl Declared {
-    /// The function that provides it.
+    /// Returns the Rust function that implements this declaration.
     fn provided<'p>(&self, provided: &'p Provided) -> Option<&'p Function> {
         match &self.class {
             Some(class) => provided.method(class, &self.signature.name),
@@ -205,7 +211,7 @@ impl Declared {
         }
     }
 
-    /// What is certainly wrong.
+    /// Returns an error message if the Rust code definitely does not match this declaration.
     fn mistake(&self, provided: &Provided, file: &str) -> Option<String> {
         let name = &self.signature.name;
         let Some(class) = &self.class else {
@@ -220,7 +226,7 @@ impl Declared {
             return is_missing.then(|| format!("`{file}` has no struct `{class}`"));
         }
         if !provided.has_class(class) {
-            // Said of the class.
+            // The missing class is reported separately.
             return None;
         }
         match self.provided(provided) {
@@ -244,6 +250,6 @@ impl Declared {
             _ => String::new(),
         };
         Diagnostic::new(EMBEDDING_MISMATCH, self.span, message)
-            .help(format!("the declaration asks for `{expected}`{place}"))
+            .help(format!("the declaration requires `{expected}`{place}"))
     }
 }

@@ -1,7 +1,6 @@
-//! Names that other languages have, and what stands for them here: somebody who knows those types
-//! them by habit.
+//! Help texts for names that programmers may type out of habit from other languages.
 
-/// What to write instead of a name.
+/// Returns the CMSL equivalent of a name from another language, as a help text.
 pub(super) fn name(path: &str) -> Option<&'static str> {
     let name = path.rsplit("::").next().unwrap_or(path);
     Some(match name {
@@ -10,14 +9,15 @@ pub(super) fn name(path: &str) -> Option<&'static str> {
         "False" | "FALSE" => "write `false`",
         "self" | "Self" => "write `this`",
         "super" => {
-            "the base's constructor stands behind the parameters, `c () : base (1) { … }`; its method is `base::method ()`"
+            "call the base constructor after the parameters, `c () : base (1) { … }`, and a base \
+             method as `base::method ()`"
         }
         "bool" => "write `boolean`",
         "String" | "str" | "wstring" | "string_view" => "write `string`",
         "string" if path != name => "write `string`",
         "auto" | "var" | "let" | "val" => "write the type of the variable",
         "fn" | "func" | "function" | "def" => {
-            "a function begins with the type of its result, `int f (int x)`"
+            "a function starts with its return type: `int f (int x)`"
         }
         "byte" | "uint8_t" | "u8" => "write `octet`",
         "int16_t" | "i16" => "write `short`",
@@ -27,28 +27,30 @@ pub(super) fn name(path: &str) -> Option<&'static str> {
         "uint64_t" | "u64" => "write `unsigned long`",
         "Double" | "f64" => "write `double`",
         "Float" | "f32" => "write `float`",
-        "Object" => "there is no class above all others: name the class that is meant",
+        "Object" => "there is no universal base class: name a specific class",
         "Exception" | "runtime_error" => "the class is called `exception`",
         "vector" | "List" | "ArrayList" | "LinkedList" | "Array" | "deque" => "write `list<T>`",
         "Map" | "HashMap" | "TreeMap" | "unordered_map" | "dict" => "write `map<K, V>`",
         "Set" | "HashSet" | "TreeSet" | "unordered_set" => "write `set<T>`",
         "map" | "set" | "list" if path != name => "write the name without `std::`",
         "unique_ptr" | "shared_ptr" | "Box" | "Rc" => {
-            "a variable of a class refers to its object by itself: write the class"
+            "a variable of class type is already a reference: write just the class name"
         }
         "printf" | "puts" | "cout" | "cerr" | "System" | "console" => {
-            "write `println (\"{}\", …)`, where each `{}` stands for an argument"
+            "write `println (\"{}\", …)`, with one `{}` for each argument"
         }
         "endl" => "`println` ends the line",
-        "cin" | "scanf" | "getline" => "arguments come to `int main (list<string> args)`",
+        "cin" | "scanf" | "getline" => {
+            "read input from the arguments of `int main (list<string> args)`"
+        }
         "sprintf" | "to_string" | "toString" | "str_format" => "write `format (\"{}\", …)`",
         "strlen" | "len" | "size" | "sizeof" => "write `length (x)`",
         "atoi" | "stoi" | "stol" | "parseInt" => "write `parse_int (s)`",
         "atof" | "stod" | "parseDouble" => "write `parse_double (s)`",
-        "Math" => "write the function alone: `sqrt (x)`",
+        "Math" => "call the function without a prefix: `sqrt (x)`",
         "goto" => "there is no `goto`: use loops, `break`, `return` and exceptions",
-        "malloc" | "calloc" | "free" => "objects are made with `new`, and go by themselves",
-        "find" => "write the class of the server, too: `find<c> (\"name\")`",
+        "malloc" | "calloc" | "free" => "objects are created with `new` and freed automatically",
+        "find" => "specify the class of the server: `find<c> (\"name\")`",
         "exit" | "abort" => "return from `main`, or `throw new exception (\"…\")`",
         "move" | "make_unique" | "make_shared" if path != name => "write `new C (…)`",
         "Thread" | "thread" | "mutex" | "async" => {
@@ -58,7 +60,8 @@ pub(super) fn name(path: &str) -> Option<&'static str> {
     })
 }
 
-/// What other languages call a member of a predefined type, and what to write here.
+/// Returns the CMSL equivalent of a member that a predefined type has in another language, as a
+/// help text.
 pub(super) fn member(owner: &str, name: &str) -> Option<&'static str> {
     let kind = owner.split('<').next().unwrap_or_default();
     Some(match (kind, name) {

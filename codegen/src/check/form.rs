@@ -1,10 +1,10 @@
-//! What can be said of the meaning of a program whose form is wrong in places.
+//! Decides which semantic diagnostics to report for a program that has syntax errors.
 //!
-//! A mistake inside of a body leaves all declarations what they are: that body is not spoken of,
-//! and everything else is. A mistake anywhere else spoils a declaration. What would be said in its
-//! text, or about a name that it may have declared, is taken for a consequence of it and kept back.
-//! Where an `import` or `using` is spoiled, or a declaration that has no name any more, any name
-//! may be missing, and nothing is said of names that are not found.
+//! A syntax error inside a body leaves all declarations intact, so only that body's diagnostics are
+//! suppressed. An error anywhere else damages a declaration. Diagnostics inside that declaration,
+//! or about a name that it may have declared, are treated as follow-on errors and suppressed. If an
+//! `import` or `using` is damaged, or a declaration has lost its name, any name may be missing, so
+//! no unresolved names are reported.
 
 mod lost;
 
@@ -18,13 +18,13 @@ use crate::check::{classes, names, types};
 use crate::resolve::PREDEFINED_TYPES;
 use lost::{Declares, Names, quoted, words};
 
-/// The most mistakes in the form of a file of which all are sure to be known.
+/// Maximum number of syntax errors for which the parser's list is known to be complete.
 const MISTAKES_MAX: usize = 100;
 
-/// How much of the text of a diagnostic is searched for names.
+/// Maximum length of the source code under a diagnostic's span that is searched for names.
 const SEARCHED_BYTES_MAX: usize = 4 << 10;
 
-/// What is said where nothing, or nothing of use, has a name; the name is what is underlined.
+/// Codes for a name that is missing or unusable. Their span covers the name.
 const NOT_FOUND: [Code; 5] = [
     names::UNKNOWN_NAME,
     names::WRONG_KIND,
@@ -33,46 +33,49 @@ const NOT_FOUND: [Code; 5] = [
     classes::NOT_DECLARED,
 ];
 
-/// What is said where none of those that have a name will do.
+/// Codes for a call that matches none of the declarations with its name.
 const NONE_FITS: [Code; 3] = [
     types::NO_OVERLOAD,
     types::ARGUMENT_COUNT,
     classes::MISSING_BASE_CALL,
 ];
 
-/// What is said where the one function that is left is taken for the one that is called.
+/// Codes that can appear when a call resolves to the wrong overload because the intended one is
+/// damaged.
 const ANOTHER_IS_CALLED: [Code; 2] = [types::MISMATCH, types::NARROWING];
 
-/// What is said where what is invoked, or which classes derive from which, may just not be known.
+/// Codes that can appear merely because an `invoke` or a part of the class hierarchy is unknown.
 const UNSURE: [Code; 2] = [types::UNKNOWN_FUTURE, types::OVERLOAD_TIE];
 
-/// Where the form of a program is wrong.
+/// The syntax errors of a program and the declarations that they damage.
 #[derive(Debug, Default)]
 pub(crate) struct Form {
-    /// The mistakes, in order.
+    /// The spans of the syntax errors, sorted.
     mistakes: Vec<Span>,
-    /// The text that they spoil outside of bodies.
+    /// The spans of the damaged declarations.
     spoiled: Vec<Span>,
-    /// The names in it.
+    /// The names that occur in the damaged declarations.
     names: Names,
-    /// Classes of which the bases are not known, by name.
+    /// The names of the classes that have an unknown base.
     baseless: BTreeSet<String>,
-    /// What stands in them.
+    /// The spans of the members of those classes.
     baseless_text: Vec<Span>,
-    /// The heads of classes whose base cannot be read.
+    /// The class headers whose base clause could not be parsed.
     heads: Vec<Span>,
-    /// What is not found may stand in a file or module that is not known, or have lost its name.
+    /// Whether any name may be missing, because an import, a module or the name of a declaration is
+    /// damaged.
     is_blind: bool,
-    /// A declaration has lost its name.
+    /// Whether a declaration has lost its name.
     is_nameless: bool,
-    /// A function without a result type stands somewhere: it may be the body of any that has none.
+    /// Whether some function lacks a return type. It may be the definition of any undefined
+    /// function.
     defines_any: bool,
-    /// There are more mistakes than are known.
+    /// Whether there are so many syntax errors that the list may be incomplete.
     is_open: bool,
 }
 
 impl Form {
-    /// What the diagnostics of the parser and of the imports say about the files of a program.
+    /// Determines the damage from the syntax and import diagnostics of a program.
     pub fn new(sources: &Sources, files: &[ast::File], diagnostics: &[Diagnostic]) -> Self {
         let errors: Vec<&Diagnostic> = diagnostics.iter().filter(|d| d.is_error()).collect();
         if errors.is_empty() {
@@ -105,7 +108,7 @@ impl Form {
         form
     }
 
-    /// Notes what a mistake outside of bodies spoils.
+    /// Records the damage done by a syntax error outside any body.
     fn spoil(&mut self, sources: &Sources, files: &[ast::File], mistake: Span) {
         if self.spoiled.iter().any(|&span| holds(span, mistake)) {
             return;
@@ -123,7 +126,7 @@ impl Form {
         }
     }
 
-    /// Reads the names in what is spoiled.
+    /// Collects the names in the damaged declarations.
     fn read_names(&mut self, sources: &Sources, files: &[ast::File]) {
         let mut types = Vec::new();
         for file in files {
@@ -139,7 +142,7 @@ impl Form {
             let around = types
                 .iter()
                 .filter(|(_, whole)| *whole != span && holds(*whole, span));
-            // Within its class the name of it begins a constructor.
+            // Inside a class, the class's own name starts a constructor and is not a type.
             let owner = around.map(|(name, _)| *name).next_back();
             let is_type = |word: &str| of_types.contains(word) && owner != Some(word);
             match self.names.read(sources.slice(span), is_type) {
@@ -151,36 +154,36 @@ impl Form {
         self.is_blind |= self.is_nameless;
     }
 
-    /// Whether nothing can be said of the meaning.
+    /// Whether there are too many syntax errors to report any semantic diagnostics.
     pub fn is_open(&self) -> bool {
         self.is_open
     }
 
-    /// Whether nothing is wrong.
+    /// Whether the program has no syntax or import errors.
     pub fn is_right(&self) -> bool {
         self.mistakes.is_empty()
     }
 
-    /// Whether the form of a body is wrong.
+    /// Whether a body contains a syntax error.
     pub fn is_broken(&self, body: Span) -> bool {
         let first = self.mistakes.partition_point(|mistake| mistake < &body);
         let mistake = self.mistakes.get(first);
         mistake.is_some_and(|mistake| mistake.file == body.file && mistake.start < body.end)
     }
 
-    /// Whether the base of a class cannot be read; the span is that of its name.
+    /// Whether the base clause of a class could not be parsed. `class` is the span of its name.
     pub fn hides_base(&self, class: Span) -> bool {
         self.heads.iter().any(|&head| holds(head, class))
     }
 
-    /// Notes a class that has a base which is not known, and where its members stand.
+    /// Records a class that has an unknown base, with the spans of its members.
     pub fn lacks_base(&mut self, class: &str, members: impl Iterator<Item = Span>) {
         self.baseless.insert(class.to_owned());
         self.baseless_text.extend(members);
     }
 
-    /// Whether what is said of the meaning may follow from what is said otherwise. Warnings can
-    /// wait.
+    /// Whether a semantic diagnostic may merely follow from a syntax error or an unknown base.
+    /// While any declaration is damaged, all warnings count as such.
     pub fn is_consequence(&self, sources: &Sources, wrong: &Diagnostic) -> bool {
         if self.is_right() && self.baseless.is_empty() {
             return false;
@@ -225,7 +228,8 @@ impl Form {
             })
     }
 
-    /// The bodies, and the text that was taken for no declaration.
+    /// Collects the spans of all bodies, and marks items and members that failed to parse as
+    /// damaged.
     fn collect(&mut self, items: &[Arc<ast::Item>], bodies: &mut Vec<Span>) {
         let body = |function: &ast::Function| function.body.as_ref().map(|body| body.span);
         for item in items {
@@ -248,8 +252,8 @@ impl Form {
     }
 }
 
-/// The names of the classes, enumerations and other types among some items, and in modules among
-/// them, with where they stand.
+/// Collects the names and spans of the classes, enumerations and typedefs in `items`, including
+/// those in nested modules and `extern` blocks.
 fn type_names<'a>(items: &'a [Arc<ast::Item>], found: &mut Vec<(&'a str, Span)>) {
     for item in items {
         let name = match &item.kind {
@@ -270,8 +274,8 @@ fn type_names<'a>(items: &'a [Arc<ast::Item>], found: &mut Vec<(&'a str, Span)>)
     }
 }
 
-/// Whether an unbalanced brace stands in a file with modules: what belongs to which of them is not
-/// sure then.
+/// Whether an unbalanced brace is in a file that has modules. It is then uncertain which items
+/// belong to which module.
 fn leaves_modules(sources: &Sources, files: &[ast::File], brace: &Diagnostic) -> bool {
     let has_modules = |file: &ast::File| {
         let mut items = file.items.iter();
@@ -281,17 +285,18 @@ fn leaves_modules(sources: &Sources, files: &[ast::File], brace: &Diagnostic) ->
     matches!(sources.slice(brace.span), "{" | "}") && files.iter().any(has_modules)
 }
 
-/// What a mistake outside of bodies spoils.
+/// The extent of the damage done by a syntax error outside any body.
 enum Spoiled {
     /// A declaration.
     Text(Span),
-    /// A class, from its beginning to the mistake.
+    /// A class, from its start to the error.
     Class(Span),
-    /// The names of a file or module.
+    /// All names that an `import` or `using` would have made visible.
     Names,
 }
 
-/// What a mistake spoils that stands in one of some items, or in one of a module among them.
+/// Returns the damage done by a syntax error, if it lies in one of `items` or in an item of a
+/// nested module.
 fn spoiled(items: &[Arc<ast::Item>], mistake: Span) -> Option<Spoiled> {
     items.iter().find_map(|item| match &item.kind {
         ast::ItemKind::Module(module) => spoiled(&module.items, mistake),
@@ -327,7 +332,7 @@ fn spoiled_in(item: &ast::Item, mistake: Span) -> Spoiled {
     }
 }
 
-/// Whether one of the spans, which are in order and apart, has another one in it.
+/// Whether one of `spans`, which must be sorted and disjoint, contains `inner`.
 fn contains(spans: &[Span], inner: Span) -> bool {
     let after = spans.partition_point(|span| (span.file, span.start) <= (inner.file, inner.start));
     let last = after.checked_sub(1).and_then(|last| spans.get(last));

@@ -1,4 +1,4 @@
-//! The rules about names.
+//! Diagnostics for name resolution.
 
 use cmsl_parser::diagnostic::nearest;
 use cmsl_parser::{Diagnostic, Span, rules};
@@ -6,68 +6,76 @@ use cmsl_parser::{Diagnostic, Span, rules};
 use super::foreign;
 
 rules! {
-    /// The rules about names.
+    /// Diagnostic codes for name resolution.
     pub static NAMES;
 
-    /// A name is used that nothing declares: no variable, parameter, attribute, constant, function,
-    /// class, enumeration or module of that name can be seen from there. The help line names the
-    /// nearest one that can.
+    /// No variable, parameter, attribute, constant, function, class, enumeration or module with
+    /// this name is in scope. If a similar name is in scope, the help line suggests it.
     ///
-    /// Items may be used before they are declared, also those of other files, if some file imports
-    /// them. A name in a module is written `airspace::track`, or `track` after `using airspace;`.
+    /// Items can be used before their declaration. Items of another file can be used if any file of
+    /// the program imports that file. To use a name from a module, write `airspace::track`, or
+    /// write `track` after `using airspace;`.
     UNKNOWN_NAME = "E0201" Error "unknown name";
 
-    /// A name is declared twice in one scope: in a module, among the members of a class, or in a
-    /// block. Functions and methods may share a name if their parameters differ in number or type;
-    /// inner blocks may hide names of outer ones.
+    /// A name is declared twice in the same module, class or block. Rename or remove one of the
+    /// declarations.
+    ///
+    /// Functions and methods may share a name if their parameters differ in number or type. A name
+    /// in an inner block may shadow a name in an outer block.
     DUPLICATE_NAME = "E0202" Error "a name is declared twice";
 
-    /// A name can mean several things: two opened modules declare it, or two enumerations have a
-    /// value of that name. Write the module or enumeration before it: `phase::climb`.
-    AMBIGUOUS_NAME = "E0203" Error "a name can mean several things";
+    /// A name matches more than one declaration: two modules opened with `using` declare it, or two
+    /// enumerations have a value with that name. Qualify it with the module or enumeration, as in
+    /// `phase::climb`.
+    AMBIGUOUS_NAME = "E0203" Error "ambiguous name";
 
-    /// A class or predefined type has no attribute, relation or method of that name, nor do its
-    /// bases.
+    /// The class or predefined type has no attribute, relation or method with this name, and does
+    /// not inherit one.
     UNKNOWN_MEMBER = "E0204" Error "unknown member";
 
-    /// A member is used outside its class and is not declared behind `public:`. Members are private
-    /// until `public:` is written; what is private may be used by the methods of the class that
-    /// declares it only.
+    /// A private member is used outside its class. Members are private unless they are declared
+    /// after `public:`, and only the methods of the declaring class can use a private member. Make
+    /// the member public, or access it through a public method.
     PRIVATE_MEMBER = "E0205" Error "a private member is used outside its class";
 
-    /// A name is known, but stands for something else than is needed there: a function where a type
-    /// is expected, say, or a class where a value is.
-    WRONG_KIND = "E0206" Error "a name stands for something else";
+    /// The name exists, but refers to the wrong kind of item: for example, to a function where a
+    /// type is expected, or to a class where a value is expected.
+    WRONG_KIND = "E0206" Error "a name refers to the wrong kind of item";
 
-    /// Files import each other in a circle. Put what both need into a third file that both import.
-    IMPORT_CYCLE = "E0207" Error "files import each other in a circle";
+    /// A file imports itself, directly or through other files. Move the declarations that the files
+    /// share into a new file, and import that file from each of them.
+    IMPORT_CYCLE = "E0207" Error "import cycle";
 
-    /// The file that is imported cannot be read. The path is relative to the folder of the file
-    /// that imports it.
+    /// The imported file does not exist or cannot be read. The path is relative to the folder of
+    /// the importing file.
     IMPORT_MISSING = "E0208" Error "an imported file cannot be read";
 
-    /// A function, method or class is declared, but nothing says what it does. A predefined
-    /// function may be declared as it is, `host my_host ();`; with another result or other
-    /// parameters it is a function of the program, and needs a body.
+    /// A function, method or class is declared but has no definition.
     ///
     /// ```text
     /// class track { public: point last (); }      // and nowhere: point track::last () { … }
     /// ```
-    UNDEFINED = "E0209" Error "declared and never defined";
+    ///
+    /// A predefined function may be redeclared with its exact signature, as in `host my_host ();`.
+    /// With a different return type or different parameters, the declaration introduces a new
+    /// function, which needs a body.
+    UNDEFINED = "E0209" Error "declared but never defined";
 
-    /// A type name is defined by itself.
-    TYPEDEF_CYCLE = "E0210" Error "a type is defined by itself";
+    /// A `typedef` refers to itself, directly or through other typedefs.
+    TYPEDEF_CYCLE = "E0210" Error "a typedef refers to itself";
 
-    /// `main` takes nothing or one `list<string>`, returns `void` or `int`, and exists once:
-    /// `void main ()`, `int main ()`, or `int main (list<string> args)`.
-    BAD_MAIN = "E0211" Error "main has a wrong form";
+    /// A program can have only one `main`. It takes either no parameters or one `list<string>`, and
+    /// returns `void` or `int`. For example: `void main ()`, `int main ()` or `int main
+    /// (list<string> args)`.
+    BAD_MAIN = "E0211" Error "invalid declaration of main";
 
-    /// A name is overloaded more than 256 times in one scope, or more than 256 modules are opened
-    /// for one place. Each use of a name looks at all that it could mean.
-    TOO_MANY = "E0212" Error "too much that a name could mean";
+    /// A name has more than 256 overloads in one scope, or more than 256 modules are opened with
+    /// `using` at once. The limit exists because the compiler examines every candidate at each use
+    /// of a name.
+    TOO_MANY = "E0212" Error "too many overloads or opened modules";
 }
 
-/// A name that nothing declares, with the nearest of those that could have been meant.
+/// Returns the error for an undeclared name, suggesting the most similar of `candidates`.
 pub(crate) fn unknown<'n>(
     what: &str,
     name: &str,
@@ -84,7 +92,7 @@ pub(crate) fn unknown<'n>(
     }
 }
 
-/// A member that a class or predefined type does not have.
+/// Returns the error for a missing member, suggesting the most similar of `candidates`.
 pub(crate) fn unknown_member<'n>(
     owner: &str,
     name: &str,
@@ -102,7 +110,7 @@ pub(crate) fn unknown_member<'n>(
     }
 }
 
-/// Two declarations of one name.
+/// Returns the error for a duplicate name. `first` is the default span if the name is predefined.
 pub(crate) fn duplicate(name: &str, span: Span, first: Span) -> Diagnostic {
     let message = format!("`{name}` is declared twice");
     let diagnostic = Diagnostic::new(DUPLICATE_NAME, span, message);
@@ -111,24 +119,23 @@ pub(crate) fn duplicate(name: &str, span: Span, first: Span) -> Diagnostic {
     }
     diagnostic
         .label(first, "first declared here")
-        .help("remove one of them, or give it another name")
+        .help("remove or rename one of the declarations")
 }
 
-/// One function more than can share a name.
 pub(crate) fn too_many_overloads(name: &str, span: Span) -> Diagnostic {
-    let message = format!("more than 256 functions `{name}`");
-    Diagnostic::new(TOO_MANY, span, message).help("give this one another name")
+    let message = format!("`{name}` has more than 256 overloads");
+    Diagnostic::new(TOO_MANY, span, message).help("rename this function")
 }
 
-/// A member that may not be used here.
+/// Returns the error for the use of a private member outside its class.
 pub(crate) fn private(owner: &str, name: &str, span: Span, declared: Span) -> Diagnostic {
     Diagnostic::new(
         PRIVATE_MEMBER,
         span,
         format!("`{name}` is private in `{owner}`"),
     )
-    .label(declared, "declared here, where no `public:` precedes it")
+    .label(declared, "declared here without a preceding `public:`")
     .help(format!(
-        "declare it behind `public:`, or use a public method of `{owner}`"
+        "declare it after `public:`, or use a public method of `{owner}`"
     ))
 }

@@ -1,15 +1,14 @@
-//! Which bodies may run again before they end: those on a cycle of calls.
+//! Finds the bodies that may be recursive, so that their generated code can check the stack depth.
 //!
-//! The emitted code of such a body looks how much of the stack is used. A call of a method may run
-//! whatever overrides it. What calls nothing that is left, and what nothing that is left calls, is
-//! taken away until nothing more can be: what remains is on a cycle, or lies between two, where
-//! looking costs little.
+//! A call to a method also counts as a call to each of its overrides. The pass repeatedly removes
+//! call graph nodes that have no callees or no callers. Each remaining node is on a cycle or on a
+//! path between two cycles. The latter get an unnecessary check, which is cheap.
 
 use super::effects::{Nodes, facts_of, overriders, targets};
 use crate::ir::CallTarget;
 use crate::resolve::Checker;
 
-/// Marks the bodies of the program that may run again before they end.
+/// Sets `recurses` on every body that may be recursive.
 pub(super) fn mark(checker: &mut Checker<'_>) {
     let nodes = Nodes::of(checker);
     let all: Vec<CallTarget> = targets(checker).collect();
@@ -36,8 +35,8 @@ pub(super) fn mark(checker: &mut Checker<'_>) {
     }
 }
 
-/// The edges of which both ends remain when nodes without an edge to another are taken away, again
-/// and again.
+/// Repeatedly removes nodes without outgoing edges, and returns the edges between the remaining
+/// nodes.
 fn with_successors(nodes: usize, edges: Vec<(usize, usize)>) -> Vec<(usize, usize)> {
     let mut successors = vec![0_usize; nodes];
     let mut predecessors: Vec<Vec<usize>> = vec![Vec::new(); nodes];
@@ -79,14 +78,14 @@ mod tests {
     }
 
     #[test]
-    fn only_what_leads_to_a_cycle_has_successors_for_ever() {
+    fn only_nodes_that_reach_a_cycle_remain() {
         assert_eq!(left(3, &[(0, 1), (1, 2)]), [] as [usize; 0]);
         assert_eq!(left(1, &[(0, 0)]), [0]);
         assert_eq!(left(4, &[(0, 1), (1, 2), (2, 1), (2, 3)]), [0, 1, 2]);
     }
 
     #[test]
-    fn a_chain_of_a_million_calls_is_followed() {
+    fn chain_of_a_million_calls_is_pruned() {
         let chain: Vec<(usize, usize)> = (0..1_000_000).map(|node| (node, node + 1)).collect();
         assert_eq!(left(1_000_001, &chain), [] as [usize; 0]);
     }

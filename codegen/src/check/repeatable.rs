@@ -1,9 +1,10 @@
-//! With `protocol logical` every replica runs every method, and all must come to the same state.
+//! Determinism checks for `protocol logical`, where every replica runs every method and all must
+//! reach the same state.
 //!
-//! Rust code cannot be made to agree and is an error. What the runtime makes agree, at a price or
-//! with a meaning that may surprise, is a warning. Each is said once for a class, with the shortest
-//! chain of calls. The same search sets `calls_rust`, by which the directory refuses such a server
-//! when a Rust service asks for it.
+//! Using Rust code is an error, because the runtime cannot make it deterministic. Operations that
+//! the runtime does make deterministic, but at a cost or with surprising semantics, get a warning.
+//! Each is reported once per class, with the shortest call chain. The same search sets
+//! `calls_rust`, which lets the directory reject such a server when a Rust service requests it.
 
 mod reach;
 
@@ -17,12 +18,13 @@ use crate::lower::{ClassPart, Varying};
 use crate::resolve::Checker;
 use reach::{Graph, Node, Reach, Step};
 
-/// How many calls are shown of each end of a chain.
+/// Maximum number of calls shown at each end of a chain.
 const SHOWN_MAX: usize = 8;
 
-/// Checks the classes that are created with `protocol logical`, and marks all that run Rust code.
+/// Checks the classes that are created with `protocol logical`, and sets `calls_rust` on every
+/// server class that may run Rust code.
 pub(super) fn check(checker: &mut Checker<'_>) {
-    // Of several creations of a class, the first counts.
+    // If a class is created several times, report the first creation.
     let created = checker.replicated.iter().rev();
     let logical: BTreeMap<ClassId, Span> = created
         .filter_map(|one| Some((one.class, one.logical?)))
@@ -60,13 +62,13 @@ pub(super) fn check(checker: &mut Checker<'_>) {
             class.calls_rust = calls_rust;
         }
     }
-    // Code that several classes share is warned of once.
+    // Warn only once about code that several classes share.
     let mut warned = BTreeSet::new();
     found.retain(|one| one.is_error() || warned.insert((one.span, one.code)));
     checker.diagnostics.extend(found);
 }
 
-/// What clients can make a server of the class run.
+/// Returns the entry points of a server class: its public methods and its constructors.
 fn entries(program: &Program, class: ClassId) -> impl Iterator<Item = CallTarget> {
     let methods = program.public_methods(class).into_iter();
     let methods = methods.map(move |id| CallTarget::Method(program.implementation(id, class)));
@@ -78,7 +80,7 @@ fn entries(program: &Program, class: ClassId) -> impl Iterator<Item = CallTarget
 struct Server<'p> {
     program: &'p Program,
     class: ClassId,
-    /// Where that is written.
+    /// The span of `protocol logical` in the source code.
     protocol: Span,
 }
 
@@ -88,12 +90,11 @@ impl Server<'_> {
             .program
             .field(effects::embedded_field(self.program, self.class)?);
         let name = &self.program.class(self.class).name;
-        let message =
-            format!("`{name}` holds objects of Rust code, so it cannot have `protocol logical`");
+        let message = format!("`{name}` holds Rust objects, so it cannot use `protocol logical`");
         let diagnostic = Diagnostic::new(servers::LOGICAL_EXTERN, field.span, message)
             .note("these objects cannot be copied")
             .label(self.protocol, "every replica has a copy of the state")
-            .help("keep the objects in a server of one replica, which this one calls");
+            .help("move the objects into a server with one replica, and call that server");
         Some(diagnostic)
     }
 
@@ -101,10 +102,10 @@ impl Server<'_> {
         let mut chain = reach.chain(rust);
         let last = chain.pop()?;
         let name = &self.program.class(self.class).name;
-        let message = format!("`{name}` calls Rust code, so it cannot have `protocol logical`");
+        let message = format!("`{name}` calls Rust code, so it cannot use `protocol logical`");
         let diagnostic = Diagnostic::new(servers::LOGICAL_EXTERN, last.span, message).help(
-            "Rust code may answer each replica differently: pass its result as an argument, \
-             call it in another server, or write `protocol executive`",
+            "Rust code may return a different result on each replica: pass its result as an \
+             argument, call it in another server, or use `protocol executive`",
         );
         let note = format!("{}, which is `extern`", self.say(&last));
         Some(self.with_chain(diagnostic, &chain, note))
@@ -112,7 +113,7 @@ impl Server<'_> {
 
     fn warnings(&self, graph: &Graph<'_, '_>) -> Vec<Diagnostic> {
         let program = self.program;
-        // A method that only reads runs at one replica.
+        // A read-only method runs on a single replica.
         let commands = entries(program, self.class).filter(
             |entry| !matches!(entry, CallTarget::Method(id) if program.method(*id).reads_only()),
         );
@@ -133,7 +134,8 @@ impl Server<'_> {
         warnings
     }
 
-    /// Shows the calls that lead to the place of a diagnostic, where `note` is the last step.
+    /// Adds a numbered label for each call that leads to the diagnostic's span. `note` describes
+    /// the last step.
     fn with_chain(&self, mut diagnostic: Diagnostic, chain: &[Step], note: String) -> Diagnostic {
         let shown = |number: usize| number <= SHOWN_MAX || number + SHOWN_MAX > chain.len();
         for (number, step) in (1..).zip(chain).filter(|step| shown(step.0)) {
@@ -171,51 +173,52 @@ impl Server<'_> {
     }
 }
 
-/// The code, the message, what the body does, and the help.
+/// Returns the code, message, description of the operation and help text of a warning.
 fn words(varying: Varying, class: &str) -> (Code, String, &'static str, &'static str) {
-    let fixed = |function| format!("one replica of `{class}` fixes `{function} ()` for all");
+    let fixed =
+        |function| format!("one replica of `{class}` chooses `{function} ()` for all replicas");
     let agree =
-        |what| format!("the replicas of `{class}` need a round of messages to agree {what}");
+        |what| format!("the replicas of `{class}` need a round of messages to agree on {what}");
     match varying {
         Varying::Now => (
             servers::LOGICAL_STAMP,
             fixed("now"),
             "reads the clock",
-            "the next call may get the clock of another host, which can be behind: \
-             pass the time as an argument if that matters",
+            "the next call may use the clock of another host, which can be behind: pass the time \
+             as an argument if that matters",
         ),
         Varying::Random => (
             servers::LOGICAL_STAMP,
             fixed("random"),
-            "draws a number",
-            "all replicas draw the same numbers, from a seed that travels with the call: \
-             pass the number as an argument to make that explicit",
+            "generates a random number",
+            "all replicas generate the same numbers from a seed that is sent with the call: pass \
+             the number as an argument to make that explicit",
         ),
         Varying::MyHost => (
             servers::LOGICAL_STAMP,
             fixed("my_host"),
             "asks for its host",
-            "it is the host that received the call, and may be another for the next call: \
-             pass the host as an argument if that matters",
+            "this is the host that received the call, which may differ for the next call: pass the \
+             host as an argument if that matters",
         ),
         Varying::ReplyOrder => (
             servers::LOGICAL_ROUND,
             agree("which reply came first"),
-            "takes replies as they come",
-            "read `->result` of the futures in a fixed order, or write `protocol executive`",
+            "accepts replies in order of arrival",
+            "read `->result` of the futures in a fixed order, or use `protocol executive`",
         ),
         Varying::Timeout => (
             servers::LOGICAL_ROUND,
-            agree("whether the time is over"),
+            agree("whether the timeout has expired"),
             "waits with a timeout",
-            "leave the timeout to the caller, or write `protocol executive`",
+            "leave the timeout to the caller, or use `protocol executive`",
         ),
         Varying::Output => (
             servers::LOGICAL_OUTPUT,
             format!("every replica of `{class}` prints this"),
             "prints",
-            "each host prints it, and again when it replays its log: \
-             return the text and let the caller print it",
+            "each host prints it, and prints it again when it replays its log: return the string \
+             and let the caller print it",
         ),
     }
 }

@@ -1,152 +1,177 @@
-//! The rules about servers and communication.
+//! Diagnostics for servers and communication.
 
 use cmsl_parser::{Diagnostic, Span, rules};
 
 rules! {
-    /// The rules about servers and communication.
+    /// Diagnostic codes for servers and communication.
     pub static SERVERS;
 
-    /// `server C`, `find<C>` and `delete` work on classes that are declared as `server class`.
+    /// `server C`, `find<C>` and `delete` require a class that is declared as `server class`.
     NOT_A_SERVER_CLASS = "E0501" Error "the class is not a server class";
 
-    /// Servers share no variables with each other or with their clients: a method of a server class
-    /// uses its own state, parameters, locals, constants and other servers. Make the variable an
-    /// attribute, pass it as an argument, or declare it `const`.
+    /// A server class uses a global variable, directly or through a function that it calls. Servers
+    /// share no variables with each other or with their clients. Their methods can use only the
+    /// server's own state, parameters, local variables, constants and other servers.
+    ///
+    /// Make the variable an attribute, pass it as an argument, or declare it `const`.
     SHARED_STATE = "E0502" Error "a server class uses a shared variable";
 
-    /// A server's attributes are reached through `this` alone, whether it was made with `server` or
-    /// `new`: the object may be on another host. Declare a method that returns the attribute.
+    /// The attributes of a server class can be accessed only through `this`, because another object
+    /// of the class may be on a different host. This applies whether the object was created with
+    /// `server` or with `new`. Add a method that returns the attribute.
     REMOTE_ATTRIBUTE = "E0503" Error "an attribute of a server is used from outside";
 
-    /// `invoke` sends a command to a server: the object before `->` has a server class.
-    INVOKE_NOT_SERVER = "E0504" Error "invoke on an object that is no server";
+    /// `invoke` sends a call to a server, so the object before `->` must be of a server class. To
+    /// call a method of an ordinary object, omit `invoke`.
+    INVOKE_NOT_SERVER = "E0504" Error "invoke on an object that is not a server";
 
-    /// `accept (futures, n)` takes a future or an array or list of futures.
-    ACCEPT_NOT_FUTURE = "E0505" Error "accept on what is no future";
+    /// The first argument of `accept (futures, n)` must be a future, or an array or list of
+    /// futures.
+    ACCEPT_NOT_FUTURE = "E0505" Error "accept on a value that is not a future";
 
-    /// A property of a `server` expression has a value of the wrong type: `replicas`, `tolerance`
-    /// and `priority` take integers, `hosts` takes hosts, `name` a string, `durable` a boolean.
+    /// A property of a `server` expression has a value of the wrong type. `replicas`, `tolerance`
+    /// and `priority` take integers, `hosts` takes hosts, `name` takes a string, and `durable`
+    /// takes a boolean.
     PROPERTY_TYPE = "E0506" Error "a property has the wrong type";
 
-    /// Each property of a `server` expression is given once; `tolerance` and `tolerate` are the
-    /// same one.
+    /// A `server` expression can specify each property only once. `tolerance` and `tolerate` are
+    /// two spellings of the same property.
     DUPLICATE_PROPERTY = "E0507" Error "a property is given twice";
 
-    /// A host is named twice in `hosts`, by one name or by two: directly, or through variables that
-    /// hold the same host. No two replicas of a server run on one host.
+    /// The same host appears twice in `hosts`, either directly or through variables that hold the
+    /// same host. Each replica of a server must run on a different host.
     DUPLICATE_HOST = "E0508" Error "a host is named twice";
 
-    /// A constant property has an impossible value: fewer than one replica, or a negative
-    /// tolerance.
-    PROPERTY_RANGE = "E0509" Error "a property has an impossible value";
+    /// A property has a constant value outside its range, such as fewer than one replica or a
+    /// negative tolerance.
+    PROPERTY_RANGE = "E0509" Error "a property is out of range";
 
-    /// Arguments and replies of servers are sent as copies. Futures, and objects of the embedding
-    /// Rust code, cannot be copied.
+    /// Arguments and results of server calls are sent as copies. Futures and objects of `extern`
+    /// classes cannot be copied, so they cannot be passed to or returned from a server.
     NOT_SENDABLE = "E0510" Error "the value cannot be sent";
 
-    /// The replicas of a server form one group, which holds at most 63 of them. A tolerance of t
-    /// needs 2t + 1 replicas (3t + 1 with `model byzantine`), so that the greatest tolerance is 31
-    /// (20). With `protocol logical` it needs t + 1 replicas.
+    /// A server can have at most 63 replicas. A tolerance of t needs 2t + 1 replicas, so the
+    /// maximum tolerance is 31. With `model byzantine` it needs 3t + 1 replicas, and the maximum
+    /// is 20. With `protocol logical` it needs t + 1 replicas.
     TOO_MANY_REPLICAS = "E0512" Error "too many replicas";
 
-    /// The protocol that is named does not survive the failures that the model allows: `executive`
-    /// and `logical` mask replicas that stop, not replicas that do anything. Leave `protocol` out,
-    /// or choose `model crash`.
-    PROTOCOL_MODEL = "E0513" Error "the protocol does not serve the model";
+    /// The chosen protocol does not tolerate the failures that the model allows. `executive` and
+    /// `logical` tolerate replicas that crash, but not replicas that behave arbitrarily. Omit
+    /// `protocol`, or use `model crash`.
+    PROTOCOL_MODEL = "E0513" Error "the protocol does not support the failure model";
 
-    /// A replica is a copy of the server's state, and objects of the embedding Rust code cannot be
-    /// copied: a class whose attributes hold some runs with one replica only. Put them into a
-    /// server of their own, which the replicated one calls.
+    /// Each replica holds a copy of the server's state, but objects of `extern` classes cannot be
+    /// copied. A class whose attributes hold such objects can therefore have only one replica. Move
+    /// the objects into a separate server with one replica, and call it from the replicated server.
     NOT_REPLICABLE = "E0514" Error "a class that cannot be copied is replicated";
 
-    /// When the host of a method ends while the method waits for another server, the method is
-    /// executed again elsewhere: it draws the same times, random numbers and answers, and so
-    /// repeats the same calls. What objects of the embedding Rust code say cannot be repeated,
-    /// because the objects stay in their process. Use them in a server of one replica, which the
-    /// replicated one calls; functions of the embedding Rust code may be used.
-    NOT_REPEATABLE = "E0516" Error "a method that may be repeated uses what cannot be repeated";
-
-    /// `name` registers one server, which `find` returns. An array of servers has as many names as
-    /// servers: create them one by one.
-    SHARED_NAME = "E0515" Error "several servers have one name";
-
-    /// With `protocol logical` every replica runs every method, and runs it again when it replays
-    /// its log. All must come to the same state, and nothing makes the embedding Rust code answer
-    /// the same each time. So such a server calls no `extern` function or method and holds no
-    /// `extern` object, even if it has one replica. Use `protocol executive`, pass the result as an
-    /// argument, or move the Rust code into another server, which this one calls.
+    /// A replicated class both calls other servers and uses objects of `extern` classes.
     ///
-    /// The message shows the calls that lead to the Rust code. A call to another server class
-    /// counts only if the program also makes local objects of that class with `new`.
-    LOGICAL_EXTERN = "E0517" Error "every replica would run the embedding Rust code";
+    /// If a host fails while a method is waiting for another server, another replica executes the
+    /// method again. That replica replays the recorded times, random numbers and replies, so that
+    /// it makes the same calls. The results of `extern` objects cannot be replayed, because the
+    /// objects exist only in the process that created them.
+    ///
+    /// Use the objects in a separate server with one replica, and call it from the replicated
+    /// server. `extern` functions are not affected by this rule.
+    NOT_REPEATABLE = "E0516" Error "a method that may be replayed uses extern objects";
 
-    /// The result of `invoke` is a future, the only way to learn whether the command was done.
-    /// Assign it and `accept` it, or call the method without `invoke` to wait for it.
+    /// `name` registers a single server for `find` to return, so it cannot be used for an array of
+    /// servers. Create the servers one at a time, each with its own name.
+    SHARED_NAME = "E0515" Error "several servers have the same name";
+
+    /// With `protocol logical`, every replica runs every method, and runs it again when it replays
+    /// its log. All replicas must reach the same state, but Rust code is not guaranteed to return
+    /// the same result each time. Such a server therefore cannot call `extern` functions or methods
+    /// or hold `extern` objects, even if it has only one replica.
+    ///
+    /// Use `protocol executive`, pass the result of the Rust code as an argument, or move the Rust
+    /// code into another server and call that server.
+    ///
+    /// The message shows the chain of calls that leads to the Rust code. A call to another server
+    /// class counts only if the program also creates local objects of that class with `new`.
+    LOGICAL_EXTERN = "E0517" Error "a server with protocol logical uses Rust code";
+
+    /// `invoke` returns a future, which is the only way to find out whether the call succeeded.
+    /// Assign the future and pass it to `accept`, or omit `invoke` to wait for the call.
     UNUSED_INVOKE = "W0501" Warning "the future of an invoke is not used";
 
-    /// The tolerance asked for needs more replicas than the constant given; the number is raised.
-    /// With `model crash`, 2t + 1 replicas survive t failures; with `protocol logical`, t + 1 do.
+    /// The requested tolerance needs more replicas than specified, so the number of replicas is
+    /// increased. Tolerating t failures takes 2t + 1 replicas with `model crash`, or t + 1 with
+    /// `protocol logical`.
     REPLICAS_RAISED = "W0502" Warning "the number of replicas is raised";
 
-    /// `hosts` names fewer hosts than the server has replicas. Each replica runs on a host of its
-    /// own, so that the others are placed where there is room. Name as many hosts as there are
-    /// replicas, or leave `hosts` out.
+    /// `hosts` lists fewer hosts than the server has replicas. Each replica runs on a different
+    /// host, so the remaining replicas are placed automatically. List one host for each replica, or
+    /// omit `hosts`.
     FEW_HOSTS = "W0503" Warning "fewer hosts are named than there are replicas";
 
-    /// `disjoint` keeps the servers of an array on different hosts. One server has nothing to be
-    /// kept apart from; its own replicas never share a host.
+    /// `disjoint` places the servers of an array on different hosts, so it has no effect on a
+    /// single server. The replicas of one server always run on different hosts.
     DISJOINT_ALONE = "W0504" Warning "disjoint has no effect";
 
-    /// `tolerance` says how many replicas may fail, and `model correct`, which holds where no model
-    /// is written, says that none does: the state is then kept in memory alone. Write `model crash`
-    /// for a server that must survive hosts which stop.
-    TOLERANCE_OF_CORRECT = "W0506" Warning "a tolerance for failures that the model excludes";
+    /// `tolerance` is the number of replicas that may fail, but `model correct`, which is the
+    /// default, assumes that none fails and keeps the state only in memory. Write `model crash` if
+    /// the server must survive host crashes.
+    TOLERANCE_OF_CORRECT = "W0506" Warning "a tolerance is given, but the model assumes no \
+                                            failures";
 
-    /// `model byzantine` says that a failed replica may do anything, and no protocol that is there
-    /// yet survives that: where this expression is executed, it raises `resource_exhausted`. Write
-    /// `model crash`, which survives replicas that stop.
+    /// `model byzantine` allows a failed replica to behave arbitrarily, and none of the implemented
+    /// protocols tolerates that. This expression raises `resource_exhausted` at run time. Use
+    /// `model crash`, which tolerates replicas that stop.
     ///
     /// ```text
     /// ledger l = server ledger tolerance (1) model crash;
     /// ```
-    NO_BYZANTINE = "W0507" Warning "no protocol serves the model yet";
+    NO_BYZANTINE = "W0507" Warning "no protocol supports the failure model yet";
 
-    /// A server runs one method at a time, and answers nothing while that method waits for another
-    /// server. A chain of calls that comes back to a server that waits in it raises
-    /// `reentrant_call`. The message shows the chain, a number a call. It is about classes: if the
-    /// objects of the program never form that circle, nothing is raised. Of many chains through the
-    /// same classes the first five are shown.
+    /// A server runs one method at a time, and handles no other call while that method waits for
+    /// another server. If a chain of calls returns to a server that is already waiting in the same
+    /// chain, the last call raises `reentrant_call` instead of deadlocking.
     ///
     /// ```text
     /// server class front { public: int ask () { return behind->get (); } … };
     /// server class store { public: int get () { return owner->ask (); } … };
     /// ```
-    REENTRANT_CHAIN = "W0505" Warning "a chain of calls may come back";
-
-    /// With `protocol logical` every replica runs every method, and all must compute the same. The
-    /// replica that receives a call stamps it with its time, its host and a seed; `now ()`,
-    /// `my_host ()` and `random ()` give these at all replicas. The next call may be stamped by
-    /// another replica: `my_host ()` then changes, and `now ()` can go back as far as the clocks
-    /// differ. In a class that calls servers time passes within a method, and the replicas agree
-    /// on each `now ()` in a round of messages. Pass the value as an argument where that matters.
     ///
-    /// Each function is reported once for a class. Methods that only read run at one replica and
-    /// are not reported.
-    LOGICAL_STAMP = "W0508" Warning "one replica fixes the value for all";
+    /// Pass the data that the last method needs as an argument, or let the first method return
+    /// before the last one is called.
+    ///
+    /// The message numbers the calls of the chain. The check considers classes, not individual
+    /// servers: if the servers never form such a cycle at run time, nothing is raised. At most five
+    /// chains through the same classes are shown.
+    REENTRANT_CHAIN = "W0505" Warning "a chain of calls may re-enter a waiting server";
 
-    /// With `protocol logical` every replica runs every method. Replies of other servers reach the
-    /// replicas in different orders and at different times, so they agree on the outcome of each
-    /// `accept` before they go on. That is correct, and costs a round of messages each time.
+    /// With `protocol logical`, every replica runs every method, and all must compute the same
+    /// result. The replica that receives a call therefore stamps it with its time, its host and a
+    /// random seed. On all replicas, `now ()`, `my_host ()` and `random ()` use this stamp.
+    ///
+    /// A different replica may stamp the next call. `my_host ()` then changes, and `now ()` can
+    /// move backwards by the difference between the two clocks. If that matters, pass the value as
+    /// an argument. In a class that calls servers, time also advances within a method, and the
+    /// replicas need a round of messages to agree on each `now ()`.
+    ///
+    /// Each function is reported once per class. Read-only methods run on a single replica and are
+    /// not reported.
+    LOGICAL_STAMP = "W0508" Warning "one replica chooses the value for all replicas";
+
+    /// With `protocol logical`, every replica runs every method. Replies from other servers reach
+    /// the replicas in different orders and at different times, so the replicas must agree on the
+    /// outcome of each `accept` before they continue. The result is correct, but each `accept`
+    /// costs a round of messages.
+    ///
     /// Read `->result` of the futures in a fixed order, or use `protocol executive`.
     LOGICAL_ROUND = "W0509" Warning "the replicas must agree on the outcome of an accept";
 
-    /// With `protocol logical` every replica runs every method, so each of their hosts prints the
-    /// text. A host prints it again when it replays its log after a restart. Return the text and
-    /// let the caller print it. This is reported once for a class.
+    /// With `protocol logical`, every replica runs every method, so the output appears on each
+    /// replica's host. A host prints it again when it replays its log after a restart. Return the
+    /// string and let the caller print it.
+    ///
+    /// This warning is reported once per class.
     LOGICAL_OUTPUT = "W0510" Warning "every replica prints";
 }
 
-/// Reports a host that two expressions of one `hosts` stand for.
+/// Returns the error for two expressions in one `hosts` list that refer to the same host.
 pub(crate) fn duplicate_host(
     span: Span,
     written: &str,
@@ -156,9 +181,9 @@ pub(crate) fn duplicate_host(
     let message = if written == first_written {
         format!("`{written}` is named twice")
     } else {
-        format!("`{written}` and `{first_written}` are one host")
+        format!("`{written}` and `{first_written}` are the same host")
     };
     Diagnostic::new(DUPLICATE_HOST, span, message)
         .label(first, "first named here")
-        .help("name another one: no two replicas of a server run on one host")
+        .help("each replica of a server must run on a different host")
 }

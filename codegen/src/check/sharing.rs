@@ -1,5 +1,4 @@
-//! Servers share no variables: what a server class reaches, itself or through functions that it
-//! calls, is its own.
+//! Checks that server classes use no mutable global variables, directly or through calls.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,9 +22,9 @@ pub(super) fn check(checker: &mut Checker<'_>) {
     }
 }
 
-/// What touches variables, itself or through what it calls in its own server. A program whose
-/// servers share nothing has few of these that a server reaches: only they are followed for each
-/// class.
+/// Returns the bodies that use a global variable, directly or through calls that stay within one
+/// server. The search for each class visits only these bodies, and in a valid program it reaches
+/// few of them.
 fn touching(checker: &Checker<'_>) -> BTreeSet<CallTarget> {
     let mut callers: BTreeMap<CallTarget, Vec<CallTarget>> = BTreeMap::new();
     let mut found: Vec<CallTarget> = Vec::new();
@@ -75,7 +74,7 @@ fn check_class(checker: &mut Checker<'_>, class: ClassId, touching: &BTreeSet<Ca
             found.entry(global).or_insert((span, from));
         }
         for call in facts.calls.iter().rev() {
-            // What other server classes touch is reported for them.
+            // Uses in other server classes are reported for those classes.
             if !is_of_server(checker, call.target) {
                 stack.push((call.target, Some(from.unwrap_or(call.span))));
             }

@@ -1,19 +1,18 @@
-//! The rules about data that an earlier text of the program has stored, and about programs that
-//! still call it.
+//! Diagnostic codes for compatibility with an earlier version of a program: with the data that it
+//! stored, and with clients that were built from it.
 //!
-//! What a text means for such data is the runtime's to say; the command `cmsl` asks it, and
-//! reports.
+//! The runtime's `schema` module compares the two versions, and the `cmsl` command reports the
+//! differences with these codes.
 
 use cmsl_parser::rules;
 
 rules! {
-    /// The rules about stored data.
+    /// Diagnostic codes for compatibility with stored data and existing clients.
     pub static STORED;
 
-    /// Objects were stored with an attribute that the class has no more, and the class does not say
-    /// what became of it. Hosts with this program would not start with the data. If the attribute
-    /// has another name now, say what it `was` called. If its values are not needed any more, say
-    /// `drop`:
+    /// Stored objects have an attribute that the class no longer declares. Hosts running this
+    /// program would refuse to start with that data. If the attribute was renamed, give its former
+    /// name with `was`. If its values are no longer needed, discard them with `drop`:
     ///
     /// ```text
     /// server class wallet {
@@ -24,42 +23,43 @@ rules! {
     /// ```
     ///
     /// `cmsl check --against schema.json` compares a program with the schema that `cmsl build`
-    /// wrote beside the one that stored the data. `docs/book/src/changing.md` says which changes
-    /// stored data allows.
-    ATTRIBUTE_GONE = "E0801" Error "a stored attribute is gone";
+    /// wrote next to the executable that stored the data. `docs/book/src/changing.md` lists the
+    /// changes that are compatible with stored data.
+    ATTRIBUTE_GONE = "E0801" Error "a stored attribute was removed";
 
-    /// Objects were stored with an attribute of another type, and not all of its values fit into
-    /// the present one. Hosts with this program would not start with the data. Numbers may become
-    /// wider, as from `int` to `long`, and arrays longer. For any other type declare a new
-    /// attribute beside the old one, and write a method that converts the value; once it has run,
-    /// `drop` the old one.
+    /// The type of a stored attribute has changed, and the new type cannot represent all values of
+    /// the old one. Hosts running this program would refuse to start with that data.
+    ///
+    /// A numeric type may be widened, for example from `int` to `long`, and an array may be
+    /// lengthened. For any other change, keep the old attribute, add a new one, and write a method
+    /// that converts the value. After that method has run, `drop` the old attribute.
     ///
     /// ```text
     /// attribute string limit;         // as it was
     /// attribute long limit_in_cents;  // new
     /// ```
-    ATTRIBUTE_CHANGED = "E0802" Error "a stored attribute has another type";
+    ATTRIBUTE_CHANGED = "E0802" Error "a stored attribute has an incompatible type";
 
-    /// Servers could store objects of a class that the program has no more, or has under another
-    /// name. Hosts with this program would not start with data that has such objects. If the
-    /// class or its module was renamed, say what it `was` called:
+    /// Servers may have stored objects of a class that has since been removed or renamed. Hosts
+    /// running this program would refuse to start with data that contains such objects. If the
+    /// class or its module was renamed, give the former name with `was`:
     ///
     /// ```text
     /// class article was item { }
     /// module shop was store { }
     /// ```
     ///
-    /// Otherwise keep the class, also when no attribute leads to it any more: older entries of a
-    /// log may have its objects.
-    CLASS_GONE = "E0803" Error "a stored class is gone";
+    /// Otherwise keep the class, even if no attribute refers to it any more, because older log
+    /// entries may still contain its objects.
+    CLASS_GONE = "E0803" Error "a stored class was removed";
 
-    /// An attribute that was stored is of an enumeration that has lost a value, or has it under
-    /// another name. Hosts with this program would not start with data that has this value. New
-    /// values may be added, and the order may change.
-    VALUE_GONE = "E0804" Error "a stored value of an enumeration is gone";
+    /// A value has been removed or renamed in an enumeration that a stored attribute uses. Hosts
+    /// running this program would refuse to start with data that contains this value. Restore the
+    /// value. Adding and reordering values is safe.
+    VALUE_GONE = "E0804" Error "a stored enumeration value was removed";
 
     /// A stored attribute refers to objects of a base class, and a class that derived from this
-    /// base no longer does. Hosts with this program refuse data in which the attribute holds an
+    /// base no longer does. Hosts running this program reject data in which the attribute holds an
     /// object of that class.
     ///
     /// ```text
@@ -79,27 +79,27 @@ rules! {
     /// data in spite of this error.
     INVERSE_NEW = "E0806" Error "a stored relation has a new inverse";
 
-    /// A `server class` has become an ordinary class. Hosts with this program cannot run the
-    /// servers of that class that exist. Write `server class` again; such a class can also have
-    /// ordinary objects, made with `new`.
+    /// A `server class` has become an ordinary class, so hosts running this program cannot run the
+    /// existing servers of that class. Declare it as `server class` again. A server class can also
+    /// have ordinary objects, created with `new`.
     SERVER_GONE = "E0807" Error "a server class has become an ordinary class";
 
-    /// A server class had a public method or a constructor that is gone now, or has other parameter
-    /// types or another result. Stored data does not mind. But programs
-    /// that were built with the former text, and still run, find the method no more. Keep it beside
-    /// the new one as long as there are such programs.
+    /// A public method or constructor of a server class has been removed, or its parameter types or
+    /// return type have changed. Stored data is not affected, but clients built from the previous
+    /// version can no longer call it. Keep the old method alongside the new one for as long as such
+    /// clients are running.
     METHOD_CHANGED = "W0801" Warning "programs may still call a method that has changed";
 
     /// A parameter of a public method or a constructor has moved to another position, and the list
     /// of types is unchanged. Programs that were built before the change would pass their arguments
-    /// in the old order, so servers refuse their calls with `server_failed`.
+    /// in the old order, so servers reject their calls with `server_failed`.
     ///
     /// ```text
     /// void transfer (string to, string from)    // was: (string from, string to)
     /// ```
     ///
-    /// Keep the order as long as such programs run, or add a method with another name. A parameter
-    /// may get any name that no other parameter of the method had.
+    /// Keep the order as long as such programs run, or add a method with another name. Renaming a
+    /// parameter is safe unless the new name belonged to another parameter of the method.
     PARAMETERS_MOVED = "W0802" Warning "parameters have changed places";
 
     /// A class has a new attribute with an initial value. Initial values apply only to objects that
@@ -114,22 +114,23 @@ rules! {
     /// as "not set".
     INITIAL_VALUE_UNUSED = "W0803" Warning "existing objects do not get the initial value";
 
-    /// A class has an invariant that is new, or whose condition or a function or constant in it has
-    /// changed. Existing objects were never checked against it, and new attributes are 0, empty or
-    /// `null` in them. If an object violates it, each public method that changes the object and
-    /// leaves it so raises `invariant_failed`.
+    /// A class has a new invariant, or the condition of an invariant has changed, or a function or
+    /// constant that the condition uses has changed. Existing objects were never checked against
+    /// it, and new attributes are 0, empty or `null` in them. If an object violates the invariant,
+    /// every public method that changes the object without repairing it raises `invariant_failed`.
     ///
     /// Make sure that the stored objects satisfy the condition, or provide a method that repairs
     /// them.
     INVARIANT_NEW = "W0804" Warning "existing objects may violate an invariant";
 
     /// A class or enumeration whose values are passed to or from servers has changed in a way that
-    /// programs built before the change do not follow. Their calls fail, or an attribute arrives as
-    /// 0, empty or `null`; the message says which. Stored data is not affected.
+    /// is incompatible with programs built before the change. Either their calls fail, or an
+    /// attribute arrives as 0, empty or `null`; the message states which. Stored data is not
+    /// affected.
     ///
-    /// Keep the old declaration as long as such programs run, or replace them together with the
+    /// Keep the old declaration as long as such programs run, or upgrade them together with the
     /// hosts.
-    MESSAGE_CHANGED = "W0805" Warning "running programs exchange values that have changed";
+    MESSAGE_CHANGED = "W0805" Warning "a type used in calls has changed";
 
     /// The schema was written by release 0.2.0, which recorded attributes and the types of methods,
     /// but not base classes, inverses, invariants, constructors, parameter names or the values of
@@ -137,5 +138,5 @@ rules! {
     /// cannot be detected; everything else is compared as usual.
     ///
     /// To get a complete schema, run `cmsl build` of this release on the deployed source.
-    SCHEMA_INCOMPLETE = "W0806" Warning "the schema lacks facts that the check needs";
+    SCHEMA_INCOMPLETE = "W0806" Warning "the schema is incomplete";
 }

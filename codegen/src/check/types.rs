@@ -1,131 +1,141 @@
-//! The rules about types of values.
+//! Diagnostics for type checking.
 
 use cmsl_parser::{Diagnostic, Span, rules};
 
 rules! {
-    /// The rules about types of values.
+    /// Diagnostic codes for type checking.
     pub static TYPES;
 
-    /// A value of one type stands where another is needed. Numbers widen by themselves to a type
-    /// that holds all their values; a reference converts to a base class; nothing else converts by
-    /// itself. Text is made of values with `format ("{}", x)`.
-    MISMATCH = "E0301" Error "a value has the wrong type";
+    /// A value has a different type than expected. There are only two implicit conversions: a
+    /// number widens to a type that can represent all values of its own type, and a reference
+    /// converts to a base class. To convert a value to a string, use `format ("{}", x)`.
+    MISMATCH = "E0301" Error "mismatched types";
 
-    /// A number is used where a type is needed that may not hold it: `long` to `int`, `double` to
-    /// `float`, `long` to `double`. Write the cast, `(int) x`: a value that does not fit raises
-    /// `arithmetic_error` when the program runs.
-    NARROWING = "E0302" Error "a number may lose value";
+    /// A number is converted to a type that cannot represent all values of its own type, such as
+    /// `long` to `int`, `double` to `float`, or `long` to `double`. Such a conversion needs an
+    /// explicit cast, as in `(int) x`. If the value does not fit, the cast raises
+    /// `arithmetic_error` at run time.
+    NARROWING = "E0302" Error "a narrowing conversion needs a cast";
 
-    /// Conditions, and the operands of `!`, `&&` and `||`, are `boolean`. Numbers and references
-    /// are no conditions: write `n != 0` or `t != null`.
+    /// Conditions and the operands of `!`, `&&` and `||` must be `boolean`. Numbers and references
+    /// do not convert to `boolean`, so compare them explicitly: `n != 0` or `t != null`.
     NOT_BOOLEAN = "E0303" Error "a condition is not boolean";
 
-    /// An operator is applied to values that it does not work on.
-    BAD_OPERANDS = "E0304" Error "an operator does not fit its operands";
+    /// The operator is not defined for the types of its operands.
+    BAD_OPERANDS = "E0304" Error "invalid operand types";
 
-    /// A `char` compares, and needs a cast for arithmetic: `(char) ((int) c + 1)`.
+    /// Values of type `char` can be compared, but arithmetic on them needs a cast: `(char) ((int)
+    /// c + 1)`.
     CHAR_ARITHMETIC = "E0305" Error "arithmetic with a char";
 
-    /// Two numbers meet in an operator, and no type holds all values of both: `long` and
-    /// `unsigned long`, or `long` and `double`. Cast one of them.
-    NO_COMMON_TYPE = "E0306" Error "no type holds both numbers";
+    /// An operator combines two numbers, but no type can represent all values of both operand
+    /// types. Examples are `long` with `unsigned long`, and `long` with `double`. Cast one of the
+    /// operands.
+    NO_COMMON_TYPE = "E0306" Error "the operands have no common type";
 
-    /// A call has more or fewer arguments than the function has parameters.
+    /// A call passes more or fewer arguments than the function has parameters.
     ARGUMENT_COUNT = "E0307" Error "wrong number of arguments";
 
-    /// Several functions have the name, and none takes arguments of these types.
-    NO_OVERLOAD = "E0308" Error "no function of the name takes these arguments";
+    /// The function is overloaded, but none of the overloads accepts arguments of these types.
+    NO_OVERLOAD = "E0308" Error "no matching overload";
 
-    /// Several functions of the name take the arguments, and none of them fits better than the
-    /// others in each argument. Cast an argument to say which one is meant.
-    OVERLOAD_TIE = "E0309" Error "a call fits several functions";
+    /// Several overloads accept the arguments, and none of them is the best match for every
+    /// argument. Cast an argument to select one overload.
+    OVERLOAD_TIE = "E0309" Error "ambiguous call";
 
-    /// Members of objects are reached with `->`, those of values (collections, strings, `error`,
-    /// dates and times) with `.`.
+    /// Use `->` to access a member of an object. Use `.` to access a member of a value: a
+    /// collection, string, `error`, date or time.
     WRONG_ACCESS = "E0310" Error "`->` and `.` are mixed up";
 
-    /// `x[i]` takes an element of a list or array variable, a char of a string, the value of a
-    /// map's key, or one object of a reference to several.
-    NOT_INDEXABLE = "E0311" Error "the value has no elements";
+    /// The value cannot be indexed. `x[i]` selects an element of a list or array variable, a char
+    /// of a string, the value for a key of a map, or one object from a reference to several
+    /// objects.
+    NOT_INDEXABLE = "E0311" Error "the value cannot be indexed";
 
-    /// Elements of sets and keys of maps have an order or an identity that never changes: they are
-    /// integers, chars, booleans, strings, enums, dates and times, hosts, or references. Floating
-    /// point numbers, collections, futures and `error` are not; a `bag` or a `list` holds them.
-    BAD_KEY = "E0312" Error "the type cannot be an element of a set or a key";
+    /// Set elements and map keys need an order or identity that never changes. The allowed types
+    /// are integers, chars, booleans, strings, enums, dates and times, hosts and references.
+    /// Floating-point numbers, collections, futures and `error` are not allowed; store them in a
+    /// `bag` or a `list` instead.
+    BAD_KEY = "E0312" Error "invalid type for a set element or map key";
 
-    /// A call without a result is used as a value, or `void` stands where a type of values is
-    /// needed.
-    VOID_VALUE = "E0313" Error "there is no value";
+    /// The result of a `void` function is used as a value, or `void` is used where the type of a
+    /// value is required.
+    VOID_VALUE = "E0313" Error "void is used as a value";
 
-    /// The end of a function with a result can be reached without `return`.
+    /// A function with a return type other than `void` can reach the end of its body without
+    /// `return`. Make every path return a value or throw an exception.
     MISSING_RETURN = "E0314" Error "a return is missing";
 
-    /// `return` has a value in a function without a result, or none in one with a result.
-    WRONG_RETURN = "E0315" Error "the return does not fit the function";
+    /// `return` has a value in a `void` function, or has no value in a function that must return
+    /// one.
+    WRONG_RETURN = "E0315" Error "the return statement does not match the function";
 
-    /// What stands left of an assignment, `++` or `--`, or before a method that changes a
-    /// collection, is no variable: it is a constant, a copy, or the outcome of a computation.
+    /// The target of an assignment, of `++` or `--`, or of a method that modifies a collection must
+    /// be a variable. Here it is a constant, a copy, or the result of a computation.
     NOT_ASSIGNABLE = "E0316" Error "the target cannot be changed";
 
-    /// The value must be known when the program is compiled: it may be made of literals, constants
-    /// and operators.
+    /// The value must be known at compile time, so it can consist only of literals, constants and
+    /// operators.
     NOT_CONSTANT = "E0317" Error "the value is not constant";
 
-    /// `print`, `println` and `format` take a literal whose `{}` stand for the arguments in turn;
-    /// `{{` and `}}` stand for braces.
-    BAD_TEMPLATE = "E0318" Error "the template does not fit";
+    /// The first argument of `print`, `println` and `format` must be a string literal with one `{}`
+    /// for each remaining argument. Write `{{` and `}}` for literal braces.
+    BAD_TEMPLATE = "E0318" Error "invalid format string";
 
-    /// Casts convert between numbers, between `char` or enums and integers, and between a class and
-    /// those derived from it.
-    BAD_CAST = "E0319" Error "no such cast";
+    /// There is no cast between these types. Casts convert between numeric types, between integers
+    /// and `char` or enums, and between a class and its derived classes.
+    BAD_CAST = "E0319" Error "invalid cast";
 
-    /// A constant number does not fit the type that it is used as.
+    /// A numeric constant is outside the range of the type that it is converted to.
     OUT_OF_RANGE = "E0320" Error "a constant is out of range";
 
-    /// `for (T x : c)` goes through lists, sets, bags, maps (by key), array variables, strings and
-    /// references to several objects.
-    NOT_ITERABLE = "E0321" Error "the value cannot be gone through";
+    /// `for (T x : c)` can iterate only over a list, a set, a bag, the keys of a map, an array
+    /// variable, a string, or a reference to several objects.
+    NOT_ITERABLE = "E0321" Error "the value is not iterable";
 
-    /// `switch` looks at integers, chars, enums and strings; each `case` is a constant of that type
-    /// and occurs once.
-    BAD_SWITCH = "E0322" Error "the switch is wrong";
+    /// The value of a `switch` must be an integer, char, enum or string. Each `case` must be a
+    /// constant of that type, and no two cases can have the same value.
+    BAD_SWITCH = "E0322" Error "invalid switch";
 
-    /// The result type of a plain `future` is that of the first `invoke` assigned to it. Here the
-    /// result is used, and no `invoke` is assigned: in a function to a variable of its own none
-    /// before this place, to others none anywhere. Write the type: `future<vector> f;`.
+    /// A `future` declared without a type argument takes its result type from the first `invoke`
+    /// assigned to it. Here the result is used, but the type cannot be inferred. For a local
+    /// variable, the assignment must come before this use. For any other variable, it can be
+    /// anywhere in the program.
+    ///
+    /// Specify the type explicitly: `future<vector> f;`.
     UNKNOWN_FUTURE = "E0323" Error "the result type of a future is not known";
 
-    /// The number of elements of an array is an integer that is not negative; that of an attribute
-    /// or of a variable outside functions is constant.
-    BAD_LENGTH = "E0324" Error "the length of an array is wrong";
+    /// The length of an array must be a non-negative integer. For an attribute or a global
+    /// variable, it must also be a constant.
+    BAD_LENGTH = "E0324" Error "invalid array length";
 
-    /// What is thrown and caught is an object of `exception` or a class that derives from it.
-    NOT_AN_EXCEPTION = "E0325" Error "no exception";
+    /// Only objects of `exception` and of classes derived from it can be thrown and caught.
+    NOT_AN_EXCEPTION = "E0325" Error "the type is not an exception";
 
-    /// `break` stands in a loop or `switch`, `continue` in a loop, and `throw;` in a `catch`.
-    STRAY_JUMP = "E0326" Error "nothing to leave or throw on";
+    /// `break` is allowed only in a loop or `switch`, `continue` only in a loop, and `throw;` only
+    /// in a `catch` block.
+    STRAY_JUMP = "E0326" Error "misplaced break, continue or throw";
 
-    /// The value of a constant expression does not exist: it overflows or divides by zero.
-    CONSTANT_FAULT = "E0327" Error "a constant has no value";
+    /// A constant expression cannot be evaluated, because it overflows or divides by zero.
+    CONSTANT_FAULT = "E0327" Error "a constant cannot be evaluated";
 
-    /// Collections, references to objects and futures have no text of their own: print what they
-    /// are made of.
-    NOT_PRINTABLE = "E0328" Error "the value has no text";
+    /// Collections, references to objects and futures cannot be printed or formatted. Print their
+    /// elements, attributes or results instead.
+    NOT_PRINTABLE = "E0328" Error "the value cannot be printed";
 
-    /// The objects that `new C [n]` or `server C [n]` made stay together: a reference to them names
-    /// all of them, and none can be replaced by another. Declare an array variable, `C x[n];`, or a
-    /// `list<C>`, whose elements can be assigned to.
+    /// The objects created by `new C [n]` or `server C [n]` form a fixed group. One reference
+    /// refers to all of them, and none of them can be replaced. To assign individual elements,
+    /// declare an array variable, `C x[n];`, or a `list<C>`.
     GROUP_ELEMENT = "E0329" Error "one object of a group is replaced";
 
-    /// A statement cannot be reached: what stands before it always returns, throws, breaks or
-    /// loops.
+    /// The statement can never run, because the code before it always returns, throws, breaks or
+    /// loops forever.
     UNREACHABLE = "W0301" Warning "unreachable code";
 
-    /// A statement computes a value that nobody uses, and has no other effect.
+    /// The statement computes a value that is never used, and has no side effects.
     NO_EFFECT = "W0302" Warning "a statement without effect";
 }
 
-/// A value of the wrong type.
 pub(crate) fn mismatch(span: Span, expected: &str, found: &str, note: &str) -> Diagnostic {
     Diagnostic::new(
         MISMATCH,
@@ -135,18 +145,16 @@ pub(crate) fn mismatch(span: Span, expected: &str, found: &str, note: &str) -> D
     .note(note)
 }
 
-/// A number that may lose value.
 pub(crate) fn narrowing(span: Span, expected: &str, found: &str, note: &str) -> Diagnostic {
     Diagnostic::new(
         NARROWING,
         span,
-        format!("`{found}` may lose value as `{expected}`"),
+        format!("converting `{found}` to `{expected}` may lose information"),
     )
     .note(note)
-    .help(format!("write the cast: `({expected}) …`"))
+    .help(format!("add a cast: `({expected}) …`"))
 }
 
-/// A call with a wrong number of arguments.
 pub(crate) fn argument_count(
     span: Span,
     callee: &str,

@@ -1,12 +1,12 @@
-//! What the language has and this compiler refuses by name.
+//! Diagnostic codes for language features that the compiler recognises but does not implement.
 
 use cmsl_parser::rules;
 
 rules! {
-    /// What the language has and this compiler does not handle yet.
+    /// Diagnostic codes for language features that are not implemented yet.
     pub static UNSUPPORTED;
 
-    /// The protocol is not there yet. Leave `protocol` out, or write `protocol executive` or
-    /// `protocol logical`: both serve `model correct` and `model crash`.
+    /// This protocol is not implemented yet. Omit `protocol`, or use `protocol executive` or
+    /// `protocol logical`. Both support `model correct` and `model crash`.
     PROTOCOL = "E0601" Error "the protocol is not supported yet";
 }

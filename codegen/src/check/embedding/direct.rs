@@ -1,8 +1,7 @@
-//! Rust code that goes to the operating system itself, past the way that it is handed: found by the
-//! paths in its text.
+//! Finds Rust code that calls the operating system directly instead of through `Outside`.
 //!
-//! The same table becomes the `clippy.toml` of the generated crate, whose judgement is exact where
-//! clippy is run.
+//! The search matches paths syntactically, so it is approximate. The same table of paths becomes
+//! the `clippy.toml` of the generated crate, where clippy can check it exactly.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -14,32 +13,31 @@ use syn::{Attribute, ImplItem, Item, UseTree};
 
 use super::{DIRECT_USE, RustFile};
 
-/// What a path names.
+/// The kind of item that a disallowed path refers to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// A function.
     Function,
-    /// A type, each function of which goes there.
+    /// A type whose associated functions are all disallowed.
     Type,
-    /// A crate or module that is not in every program: clippy would not know it.
+    /// A path that not every program can resolve, and that is therefore left out of `clippy.toml`.
     Foreign,
 }
 
 use Kind::{Foreign, Function, Type};
 
-const FILES: &str = "`outside.open`, `create`, `append`, `read`, `write`, `rename` and the like";
+const FILES: &str = "`outside.open`, `create`, `append`, `read`, `write`, `rename` or similar";
 const CONNECT: &str = "`outside.connect`";
 const THREAD: &str = "`outside.spawn`";
-const CHANNEL: &str = "`outside.channel`: who waits for another one stops a simulation";
-const TIME: &str = "`outside.now`, or `outside.monotonic` for measuring";
+const CHANNEL: &str = "`outside.channel`, because blocking on other primitives stalls a simulation";
+const TIME: &str = "`outside.now`, or `outside.monotonic` to measure durations";
 const RANDOM: &str = "`outside.random`";
 const VARIABLE: &str = "`outside.variable`";
-const ARGUMENTS: &str = "what main is given, as an argument";
-const NOTHING: &str = "nothing: a simulation has no processes beside its own";
-const INPUT: &str = "nothing: a simulation has no input; read a file";
-const TOKIO: &str = "`outside` and its threads: another runtime knows only real time";
+const ARGUMENTS: &str = "the arguments of `main`, passed in as a parameter";
+const NOTHING: &str = "code in this process, because a simulation cannot run other processes";
+const INPUT: &str = "a file, because a simulation has no standard input";
+const TOKIO: &str = "`outside` and its threads, because other runtimes ignore simulated time";
 
-/// What there is of the operating system, and what to use instead.
+/// The disallowed paths, each with its recommended replacement.
 const WALL: [(&str, Kind, &str); 59] = [
     ("std::time::Instant::now", Function, "`outside.monotonic`"),
     ("std::time::SystemTime::now", Function, TIME),
@@ -110,11 +108,12 @@ const WALL: [(&str, Kind, &str); 59] = [
     ("tokio", Foreign, TOKIO),
 ];
 
-/// The `clippy.toml` of a crate with Rust code behind `extern`.
+/// Returns the `clippy.toml` for a crate that has `extern` Rust code.
 #[must_use]
 pub fn lint_settings() -> String {
     let mut text = String::from(
-        "# Rust code behind `extern` takes what is outside from `cmsl_runtime::Outside`, so that a simulation can give it.\n",
+        "# `extern` code must use `cmsl_runtime::Outside` for these operations, so that they can \
+         be simulated.\n",
     );
     for (key, kind) in [("disallowed-methods", Function), ("disallowed-types", Type)] {
         let _ = writeln!(text, "{key} = [");
@@ -127,13 +126,14 @@ pub fn lint_settings() -> String {
     text
 }
 
-/// Where Rust code goes past the way that it is handed, with the files that the places are in.
+/// Returns a warning for each direct use of the operating system, with the sources that the spans
+/// refer to.
 #[must_use]
 pub fn direct_uses(files: &[RustFile]) -> (Sources, Vec<Diagnostic>) {
     let mut sources = Sources::new();
     let mut diagnostics = Vec::new();
     for file in files {
-        // What the parser leaves out would move all places.
+        // syn skips a byte order mark, which would shift all offsets.
         let text = file.text.strip_prefix('\u{feff}').unwrap_or(&file.text);
         let id = sources.add(file.name.clone(), text);
         if let Ok(parsed) = syn::parse_file(text)
@@ -150,7 +150,7 @@ pub fn direct_uses(files: &[RustFile]) -> (Sources, Vec<Diagnostic>) {
     (sources, diagnostics)
 }
 
-/// Whether the author knows it, or it is a test.
+/// Whether the attributes suppress the clippy lint or mark test code.
 fn is_excused(attributes: &[Attribute]) -> bool {
     attributes.iter().any(|attribute| {
         let text = attribute.to_token_stream().to_string();
@@ -160,11 +160,11 @@ fn is_excused(attributes: &[Attribute]) -> bool {
     })
 }
 
-/// The look through one module.
+/// The state of the search in one module.
 struct Search<'f> {
     file: FileId,
     found: &'f mut Vec<Diagnostic>,
-    /// What stands for which path.
+    /// Imports, as a map from the local name to the full path.
     names: BTreeMap<String, String>,
 }
 
@@ -225,12 +225,12 @@ impl Search<'_> {
                     self.take_use(tree, way);
                 }
             }
-            // What a glob brings is for clippy.
+            // Glob imports are left to clippy.
             UseTree::Glob(_) => {}
         }
     }
 
-    /// Looks at each path in what is written, macros included.
+    /// Checks every path in a token stream, including those in macro arguments.
     fn tokens(&mut self, tokens: TokenStream) {
         let mut tokens = tokens.into_iter().peekable();
         let mut follows_dot = false;
@@ -274,7 +274,7 @@ impl Search<'_> {
         for part in rest {
             let _ = write!(whole, "::{part}");
         }
-        // A type alone goes nowhere.
+        // Merely naming a type does not call the operating system.
         let is_function = parts
             .last()
             .is_some_and(|last| last.starts_with(char::is_lowercase));
@@ -295,16 +295,17 @@ impl Search<'_> {
             Diagnostic::new(
                 DIRECT_USE,
                 span,
-                format!("`{shown}` goes past the simulator"),
+                format!("`{shown}` bypasses the simulator"),
             )
             .help(format!(
-                "use {instead}; a declared function gets it as its first parameter (after `self`), `outside: &mut Outside`"
+                "use {instead}; an `extern` function can take `outside: &mut Outside` as its first \
+                 parameter (after `self`)"
             )),
         );
     }
 }
 
-/// Whether `::` follows; then it is taken.
+/// Consumes `::` if it comes next, and returns whether it did.
 fn is_colons(tokens: &mut std::iter::Peekable<proc_macro2::token_stream::IntoIter>) -> bool {
     let is_colon =
         |token: &TokenTree| matches!(token, TokenTree::Punct(point) if point.as_char() == ':');

@@ -1,46 +1,46 @@
-//! What Rust files provide, as far as their text tells.
+//! Collects the items that Rust files define, from their syntax alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use syn::{ImplItem, Item, UseTree, Visibility};
 
 use super::RustFile;
 
-/// How far a name is followed from one `pub use` to another.
+/// Maximum length of a chain of re-exports to follow.
 const USES_MAX: u32 = 16;
 
-/// A function as it is declared.
+/// The signature and visibility of a Rust function.
 pub(super) struct Function {
     pub signature: syn::Signature,
     pub is_public: bool,
 }
 
-/// The way to a module, from the root of the files.
+/// The path of a module, relative to the root file.
 type ModulePath = Vec<String>;
 
-/// What stands in one module.
+/// The items of one module.
 #[derive(Default)]
 struct Module {
     functions: BTreeMap<String, Function>,
     classes: BTreeSet<String>,
-    /// Inherent functions, and those of traits, by class and name.
+    /// Functions of inherent and trait impls, keyed by type name and function name.
     methods: BTreeMap<(String, String), Function>,
-    /// What it makes known of other modules: the name here, and the way there.
+    /// Imports, as a map from the local name to the imported path.
     uses: BTreeMap<String, Vec<String>>,
-    /// Modules of which it makes known everything.
+    /// The paths of glob imports.
     globs: Vec<Vec<String>>,
 }
 
-/// The items of files that `extern` declarations may mean.
+/// The Rust items that `extern` declarations can refer to.
 pub(super) struct Provided {
     modules: BTreeMap<ModulePath, Module>,
-    /// Nothing comes from macros or by `pub use`.
+    /// Whether all items are known, because none can come from a macro, type alias or `pub use`.
     pub is_whole: bool,
-    /// There are modules in files of their own, which may add to its classes.
+    /// Whether the root declares modules in separate files, which may contain more impls.
     pub has_other_files: bool,
 }
 
 impl Provided {
-    /// Reads files, the first of which is the root; nothing if that is no Rust.
+    /// Parses `files`, root first. Returns `None` if the root has a syntax error.
     pub(super) fn of(files: &[RustFile]) -> Option<Provided> {
         let mut provided = Provided {
             modules: BTreeMap::new(),
@@ -51,25 +51,25 @@ impl Provided {
             match syn::parse_file(&file.text) {
                 Ok(parsed) => provided.take_all(parsed.items, &file.module()),
                 Err(_) if number == 0 => return None,
-                // rustc says it.
+                // rustc will report the syntax error.
                 Err(_) => {}
             }
         }
         Some(provided)
     }
 
-    /// The function that the root has under this name.
+    /// Looks up a function in the root module.
     pub(super) fn function(&self, name: &str) -> Option<&Function> {
         let (module, name) = self.resolve(&[], name, 0)?;
         self.modules.get(&module)?.functions.get(&name)
     }
 
-    /// Whether the root has a class of this name.
+    /// Whether the root module defines or imports a type with this name.
     pub(super) fn has_class(&self, name: &str) -> bool {
         self.class(name).is_some()
     }
 
-    /// A function of a class that the root has.
+    /// Looks up an associated function of a type in the root module.
     pub(super) fn method(&self, class: &str, name: &str) -> Option<&Function> {
         let (module, class) = self.class(class)?;
         let key = (class, name.to_owned());
@@ -83,7 +83,8 @@ impl Provided {
         is_class.then_some((module, name))
     }
 
-    /// Where what a module has under a name is declared, and under which name.
+    /// Resolves `name` in the module `here` to its defining module and original name. `uses` counts
+    /// the imports followed so far.
     fn resolve(&self, here: &[String], name: &str, uses: u32) -> Option<(ModulePath, String)> {
         if uses > USES_MAX {
             return None;
@@ -125,7 +126,7 @@ impl Provided {
             Item::Enum(item) => module.take_class(&item.ident),
             Item::Union(item) => module.take_class(&item.ident),
             Item::Type(item) => {
-                // The functions are those of another type.
+                // The methods of an alias are defined on the aliased type.
                 self.is_whole &= !is_root;
                 module.take_class(&item.ident);
             }
@@ -179,7 +180,7 @@ impl Module {
         self.uses.insert(here.to_string(), path);
     }
 
-    /// Whether all of it is there to be read.
+    /// Records the functions of an `impl` block. Returns false if a macro may add more.
     fn take_implementation(&mut self, item: syn::ItemImpl) -> bool {
         let syn::Type::Path(path) = &*item.self_ty else {
             return true;
@@ -211,7 +212,7 @@ impl Module {
     }
 }
 
-/// A way from the root, for one from a module.
+/// Converts a path relative to the module `here` into one relative to the root.
 fn absolute(here: &[String], way: &[String]) -> ModulePath {
     let mut path = here.to_vec();
     let mut parts = way.iter().map(String::as_str).peekable();

@@ -1,4 +1,5 @@
-//! The Rust signature that a declaration asks for, as text and compared with one that is there.
+//! Derives the Rust signature that an `extern` declaration requires, prints it, and compares it
+//! with the actual one.
 
 use proc_macro2::TokenStream;
 use quote::{ToTokens as _, format_ident, quote};
@@ -8,12 +9,12 @@ use super::provided::Function;
 use crate::emit::external_names;
 use crate::ir::{Body, ClassKind, Program, Type};
 
-/// What a declaration asks for.
+/// The Rust signature that a declaration requires.
 pub(super) struct Signature {
     /// The name in Rust, with `r#` if it is a keyword.
     pub name: String,
     is_of_object: bool,
-    /// The way to what is outside is shown, before the parameters.
+    /// Whether the printed signature has `outside: &mut Outside` before the declared parameters.
     pub names_outside: bool,
     parameters: Vec<(String, TokenStream)>,
     result: TokenStream,
@@ -35,7 +36,7 @@ impl Signature {
         }
     }
 
-    /// The same as a method.
+    /// Turns this into the signature of a method, which takes `self`.
     pub(super) fn of_object(self) -> Signature {
         Signature {
             is_of_object: true,
@@ -43,7 +44,7 @@ impl Signature {
         }
     }
 
-    /// As one writes it.
+    /// Formats the signature as Rust source code.
     pub(super) fn text(&self) -> String {
         let name = ident(&self.name);
         let this = self.is_of_object.then(|| quote!(&mut self,));
@@ -59,21 +60,23 @@ impl Signature {
         text(&quote!(pub fn #name(#this #outside #(#parameters),*) #result))
     }
 
-    /// What certainly does not fit in a function.
+    /// Returns an error message if `found` definitely does not match this signature.
     pub(super) fn mistake(&self, found: &Function) -> Option<String> {
         let (name, signature) = (&self.name, &found.signature);
         if !found.is_public {
             return Some(format!("`{name}` is not `pub`"));
         }
         if signature.asyncness.is_some() {
-            return Some(format!("`{name}` is `async`: nobody would wait for it"));
+            return Some(format!(
+                "`{name}` is `async`, but its future would never be awaited"
+            ));
         }
         let receiver = signature.receiver();
         match (self.is_of_object, receiver) {
             (true, None) => return Some(format!("`{name}` does not take `&mut self` or `&self`")),
             (true, Some(receiver)) if matches!(receiver.kind, syn::ReceiverKind::Value) => {
                 return Some(format!(
-                    "`{name}` takes `self` by value: it would use the object up"
+                    "`{name}` takes `self` by value, which would consume the object"
                 ));
             }
             (false, Some(_)) => return Some(format!("`{name}` takes `self`")),
@@ -90,7 +93,7 @@ impl Signature {
                 "the first parameter"
             };
             return Some(format!(
-                "`{name}` can have `outside: &mut Outside` as {first}, and nowhere else"
+                "`{name}` can take `outside: &mut Outside` only as {first}"
             ));
         }
         let (wanted, there) = (self.parameters.len(), takes.len());
@@ -118,7 +121,7 @@ impl Signature {
             self.result.clone()
         };
         let (wanted, there) = differ(&wanted, gives)?;
-        Some(format!("`{name}` gives `{there}`, not `{wanted}`"))
+        Some(format!("`{name}` returns `{there}`, not `{wanted}`"))
     }
 }
 
@@ -129,18 +132,18 @@ fn typed(signature: &syn::Signature) -> impl Iterator<Item = &syn::Type> {
     })
 }
 
-/// Whether a function wants to be handed the way to what is outside.
+/// Whether the first parameter after `self` is a reference to `Outside`.
 pub(super) fn takes_outside(function: &Function) -> bool {
     let first = typed(&function.signature).next();
     first.is_some_and(|ty| matches!(ty, syn::Type::Reference(_)) && is_outside(ty))
 }
 
-/// Whether it stands anywhere among the parameters.
+/// Whether `Outside` appears in any parameter position.
 pub(super) fn names_outside(function: &Function) -> bool {
     typed(&function.signature).any(is_outside)
 }
 
-/// `Outside`, by whatever way and reference.
+/// Whether the type is `Outside`, under any path and behind any references.
 fn is_outside(ty: &syn::Type) -> bool {
     match ty {
         syn::Type::Reference(reference) => is_outside(&reference.elem),
@@ -152,20 +155,21 @@ fn is_outside(ty: &syn::Type) -> bool {
     }
 }
 
-/// Both types, if they are certainly different ones.
+/// Returns both types as strings if they are definitely different.
 fn differ(wanted: &TokenStream, there: &syn::Type) -> Option<(String, String)> {
     let (wanted_ty, shown) = (syn::parse2(wanted.clone()).ok()?, text(wanted));
     let (wanted, known) = (known(&wanted_ty)?, known(there)?);
     (wanted != known).then(|| (shown, text(&there.to_token_stream())))
 }
 
-/// A type of the standard library, or of `crate::data`, in one writing; nothing if it may be any.
+/// Returns the canonical spelling of a standard library or `crate::data` type, or `None` if the
+/// type could be an alias.
 fn known(ty: &syn::Type) -> Option<String> {
     match ty {
         syn::Type::Tuple(tuple) if tuple.elems.is_empty() => Some("()".to_owned()),
         syn::Type::Slice(slice) => Some(format!("[{}]", known(&slice.elem)?)),
         syn::Type::Reference(reference) => {
-            // A reference to the whole is as good as one to its contents.
+            // `&String` is equivalent to `&str`, and `&Vec<T>` to `&[T]`.
             let inner = match known(&reference.elem)?.as_str() {
                 "String" => "str".to_owned(),
                 inner => match inner.strip_prefix("Vec<") {
@@ -199,7 +203,7 @@ fn known(ty: &syn::Type) -> Option<String> {
     }
 }
 
-/// What a `Result<T, E>` or `Option<T>` holds.
+/// Strips the wrapper types in `holders`, such as `Result<T, E>` and `Option<T>`, and returns `T`.
 fn inside<'a>(ty: &'a syn::Type, holders: &[&str]) -> &'a syn::Type {
     if let syn::Type::Path(path) = ty
         && let Some(last) = path.path.segments.last()
@@ -221,7 +225,7 @@ fn argument(segment: &syn::PathSegment) -> Option<&syn::Type> {
     }
 }
 
-/// The type of a parameter.
+/// Returns the Rust type of a parameter.
 fn parameter(program: &Program, ty: Type) -> TokenStream {
     match ty {
         Type::String => quote!(&str),
@@ -237,7 +241,7 @@ fn parameter(program: &Program, ty: Type) -> TokenStream {
     }
 }
 
-/// The type of a result, and of what stands in a list.
+/// Returns the Rust type of a result or list element.
 fn value(program: &Program, ty: Type) -> TokenStream {
     match ty {
         Type::Void => quote!(),
@@ -265,7 +269,7 @@ fn value(program: &Program, ty: Type) -> TokenStream {
                 quote!(crate::data::#name)
             }
         }
-        // An enumeration is its number.
+        // An enumeration is passed as its numeric value.
         _ => quote!(i32),
     }
 }
@@ -277,7 +281,7 @@ fn ident(name: &str) -> proc_macro2::Ident {
     }
 }
 
-/// Tokens of a signature as rustfmt writes them on one line.
+/// Formats the tokens of a signature on one line, as rustfmt would.
 pub(super) fn text(tokens: &TokenStream) -> String {
     const TOGETHER: &[(&str, &str)] = &[
         (" (", "("),

@@ -1,28 +1,27 @@
-//! The names that a declaration which cannot be read may have declared.
+//! Guesses the names that a declaration with a syntax error was meant to declare.
 //!
-//! Where a declaration is broken, it is not known what it says. It is guessed from the words: a
-//! name behind a type or behind `class` is likely declared there, and whatever is found elsewhere
-//! under that name may not be what is meant. Any other word of the text may be declared there, too,
-//! if it is nowhere else.
+//! The guess is based on tokens. A name that follows a type or `class` is probably declared here,
+//! so another declaration with that name may not be the one that a use refers to. Any other name in
+//! the declaration may also be declared here, if it is not declared anywhere else.
 
 use cmsl_parser::words;
 use std::collections::BTreeSet;
 
-/// A broken declaration that is longer is not read: it may declare anything.
+/// Maximum length of a damaged declaration to scan. A longer one is assumed to declare any name.
 const READ_BYTES_MAX: usize = 256 << 10;
 
-/// What a broken declaration declares.
+/// The names that a damaged declaration may declare.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Declares {
-    /// The names that were found in it.
+    /// Only the names that were found in it.
     These,
-    /// One that was lost.
+    /// A name that is missing from the source code.
     Another,
-    /// What a file or module declares.
+    /// All names of some file or module.
     Imports,
 }
 
-/// The names of broken declarations.
+/// The names found in damaged declarations.
 #[derive(Debug, Default)]
 pub(super) struct Names {
     declared: BTreeSet<String>,
@@ -30,7 +29,7 @@ pub(super) struct Names {
 }
 
 impl Names {
-    /// Adds those of a text, given what are types there.
+    /// Adds the names in a damaged declaration. `is_type` identifies the type names in its scope.
     pub fn read(&mut self, text: &str, is_type: impl Fn(&str) -> bool) -> Declares {
         if text.len() > READ_BYTES_MAX {
             return Declares::Another;
@@ -49,22 +48,22 @@ impl Names {
                 if declares {
                     self.declared.insert(token.to_owned());
                 }
-                // What stands in parentheses are parameters, or declared elsewhere.
+                // Names in parentheses are parameters, or are declared elsewhere.
                 if declares || (reader.parentheses == 0 && is_name(token)) {
                     self.mentioned.insert(token.to_owned());
                 }
-                // A type behind which no name follows has lost it.
+                // A type followed directly by `(` is a function that has lost its name.
                 let is_nameless = next == "(" && reader.begins() && is_type(token);
                 is_known |= declares && reader.braces == 0 && !is_nameless;
                 is_whole &= !(is_nameless && reader.braces == 0);
             }
-            // A literal without an end: words may be text, and text words. A size may have become
-            // part of a name.
+            // After an unterminated literal, code and string contents may be swapped. An unmatched
+            // `]` suggests that an array length has merged into a name.
             is_whole &= !reader.lacks_name(token) && !matches!(token, "\"" | "'");
             is_whole &= token != "]" || reader.brackets > 0;
             reader.step(token);
         }
-        // Parameters alone belonged to something, and a text alone may have been imported.
+        // A lone parameter list has lost its function, and a lone string may be an import path.
         if is_whole && (is_known || (is_empty && !text.contains(['"', '(']))) {
             Declares::These
         } else if is_empty && text.contains('"') {
@@ -74,18 +73,18 @@ impl Names {
         }
     }
 
-    /// Whether a name is likely declared.
+    /// Whether `name` is probably declared by a damaged declaration.
     pub fn declares(&self, name: &str) -> bool {
         self.declared.contains(name)
     }
 
-    /// Whether a name occurs.
+    /// Whether `name` occurs in a damaged declaration where it could be declared.
     pub fn mentions(&self, name: &str) -> bool {
         self.mentioned.contains(name)
     }
 }
 
-/// Reads the tokens of a text one after another.
+/// The syntactic context, updated token by token.
 #[derive(Default)]
 struct Reader<'t> {
     before: &'t str,
@@ -93,16 +92,16 @@ struct Reader<'t> {
     parentheses: u32,
     angles: u32,
     brackets: u32,
-    /// Between `attribute`, `relation` or `typedef` and its end.
+    /// Whether the position is in an `attribute`, `relation` or `typedef` declaration.
     is_field: bool,
-    /// In the braces of an enumeration.
+    /// Whether the position is in an enumeration.
     is_enum: bool,
-    /// The last `:` stood behind parameters: a base call follows.
+    /// Whether the last `:` followed a parameter list, and so starts a base constructor call.
     is_base_call: bool,
 }
 
 impl<'t> Reader<'t> {
-    /// Whether the next word is likely declared.
+    /// Whether `word`, which is followed by the token `next`, is probably being declared.
     fn declares(&self, word: &str, next: &str) -> bool {
         if matches!(self.before, "class" | "enum" | "module") {
             return true;
@@ -113,7 +112,7 @@ impl<'t> Reader<'t> {
         let is_typed = self.before == ">" || is_type(self.before);
         let begins = self.begins();
         match (self.before, next) {
-            // The class before the name of what is defined outside of it.
+            // The class qualifier of a member that is defined outside its class.
             (_, ":") => false,
             (_, "(") => is_typed || (begins && self.braces == 0),
             (before, _) => {
@@ -128,7 +127,7 @@ impl<'t> Reader<'t> {
         matches!(self.before, "" | ";" | "{" | "}") || (self.before == ":" && !self.is_base_call)
     }
 
-    /// Whether a value of an enumeration has no name.
+    /// Whether `token` appears where the name of an enumeration value is expected.
     fn lacks_name(&self, token: &str) -> bool {
         let is_value = self.is_enum && matches!(self.before, "{" | ",");
         is_value && !is_word(token) && token != "}"
@@ -157,7 +156,7 @@ impl<'t> Reader<'t> {
             self.is_field = false;
             self.is_enum &= token != "}";
         }
-        // The `>` of an arrow is no end of a type.
+        // The `>` of `->` does not close a type argument list.
         self.before = if (self.before, token) == ("-", ">") {
             "->"
         } else {
@@ -183,18 +182,19 @@ fn is_no_name(word: &str) -> bool {
     words::is_no_type(word) || matches!(word, "inverse" | "post" | "pre" | "was")
 }
 
-/// The words of a text.
+/// Returns the identifiers and keywords in source code.
 pub(super) fn words(text: &[u8]) -> impl Iterator<Item = &str> {
     tokens(text).filter(|token| is_word(token))
 }
 
-/// The words that stand in backquotes.
+/// Returns the words that a message encloses in backticks.
 pub(super) fn quoted(message: &str) -> impl Iterator<Item = &str> {
     let quoted = message.split('`').skip(1).step_by(2);
     quoted.flat_map(|text| words(text.as_bytes()))
 }
 
-/// Words and single other characters, without comments and literals that have an end.
+/// Splits source code into words and single punctuation characters, skipping terminated comments
+/// and literals.
 fn tokens(text: &[u8]) -> impl Iterator<Item = &str> {
     let mut rest = text;
     std::iter::from_fn(move || {
@@ -227,13 +227,14 @@ fn tokens(text: &[u8]) -> impl Iterator<Item = &str> {
     })
 }
 
-/// How long the line is.
+/// Returns the length of the first line, in bytes.
 fn line(text: &[u8]) -> usize {
     let end = text.iter().position(|&byte| byte == b'\n');
     end.unwrap_or(text.len())
 }
 
-/// How far it is to the end of a literal behind its quote; nothing if it does not end on its line.
+/// Returns the length of a literal after its opening quote, including the closing quote, or 0 if it
+/// is not closed on the same line.
 fn literal(quote: u8, body: &[u8]) -> usize {
     let mut escaped = false;
     for (at, &byte) in body.iter().enumerate() {
@@ -259,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn names_behind_types_are_declared() {
+    fn names_after_types_are_declared() {
         assert_eq!(
             declared("int f (int a, track b { int c = d; return e (c); }"),
             ["f"]
@@ -275,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_without_its_name_may_have_declared_any() {
+    fn nameless_declaration_may_declare_any_name() {
         let read = |text| Names::default().read(text, |word| word == "track");
         let is_known = |text| read(text) == Declares::These;
         assert!(is_known("int f (int x {") && is_known(". ;"));
@@ -289,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_in_literals_and_comments_is_no_name() {
+    fn words_in_literals_and_comments_are_ignored() {
         let mut names = Names::default();
         let text = "a \"b\" // c\n /* d */ 'e' \"f\ng /* h";
         assert_eq!(names.read(text, |_| false), Declares::Another);

@@ -1,8 +1,9 @@
-//! The code that may run within one server, and the shortest chain of calls to each piece of it.
+//! Finds the code that may run inside one server, and the shortest call chain to each part of it.
 //!
-//! Effects follow calls into other servers too; this search does not. A call surely leaves the
-//! server if it is that of a `server` expression, or if it goes to a server class of which the
-//! program makes no local object anywhere: a local object may come as an argument.
+//! Unlike effect inference, this search does not follow calls into other servers. A call certainly
+//! leaves the server if it is the constructor call of a `server` expression, or if it targets a
+//! server class that the program never instantiates with `new`. A `new` anywhere counts, because a
+//! local object may be passed as an argument.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -15,10 +16,10 @@ use crate::ir::{CallTarget, ClassId, ClassKind, ExprKind, MethodId, Program};
 use crate::lower::{Call, ClassPart, Facts, Receiver};
 use crate::resolve::Checker;
 
-/// A piece of code.
+/// A node of the call graph: a body, or the initial values or invariants of a class.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Node {
-    /// With its pre- and postconditions.
+    /// A body, including its preconditions and postconditions.
     Body(CallTarget),
     Part(ClassId, ClassPart),
 }
@@ -34,31 +35,32 @@ impl Node {
     }
 }
 
-/// One piece of code runs another.
+/// An edge of the call graph: `from` runs `to`.
 #[derive(Clone, Copy)]
 pub(super) struct Step {
     pub from: Node,
     pub to: Node,
     pub span: Span,
-    /// The `new` without which this would surely be a call to another server.
+    /// The `new` expression that makes a local callee possible. Without it, the call would
+    /// certainly go to another server.
     pub local_by: Option<Span>,
 }
 
-/// What a server may run.
+/// The nodes that are reachable inside one server.
 #[derive(Default)]
 pub(super) struct Reach {
     nodes: Vec<Node>,
-    /// The step that came to each first; none for an entry.
+    /// The step that first reached each node, or `None` for an entry point.
     steps: BTreeMap<Node, Option<Step>>,
 }
 
 impl Reach {
-    /// Those with the shortest chains first.
+    /// Returns the nodes in order of increasing chain length.
     pub(super) fn nodes(&self) -> impl Iterator<Item = Node> {
         self.nodes.iter().copied()
     }
 
-    /// The steps from an entry to a node.
+    /// Returns the steps from an entry point to `node`.
     pub(super) fn chain(&self, node: Node) -> Vec<Step> {
         let step_to = |node: Node| self.steps.get(&node).copied().flatten();
         let steps = std::iter::successors(step_to(node), |step| step_to(step.from));
@@ -75,11 +77,11 @@ impl Reach {
     }
 }
 
-/// The calls of a program.
+/// The call graph of a program.
 pub(super) struct Graph<'c, 'a> {
     checker: &'c Checker<'a>,
     overriders: Vec<Vec<MethodId>>,
-    /// A `new` of each class that has one, or of a class derived from it.
+    /// For each class that has local objects, one `new` expression of it or of a derived class.
     made: BTreeMap<ClassId, Span>,
 }
 
@@ -126,7 +128,7 @@ impl<'c, 'a> Graph<'c, 'a> {
         }
     }
 
-    /// What may run within a server of a class when these are called.
+    /// Returns the code that may run inside a server of class `server` when `entries` are called.
     pub(super) fn reach(
         &self,
         server: ClassId,
@@ -146,7 +148,7 @@ impl<'c, 'a> Graph<'c, 'a> {
         reach
     }
 
-    /// The bodies that a call may run within the server.
+    /// Returns a step to each body that `call` may run inside the server.
     fn callees(&self, server: ClassId, from: Node, call: &Call) -> Vec<Step> {
         if matches!(call.target, CallTarget::Constructor(_)) && call.may_be_remote {
             return Vec::new();
@@ -171,7 +173,7 @@ impl<'c, 'a> Graph<'c, 'a> {
         steps
     }
 
-    /// The initial values and invariants that run with a body.
+    /// Returns a step to each set of initial values or invariants that is evaluated with a body.
     fn parts(&self, server: ClassId, from: Node) -> Vec<Step> {
         let program = &self.checker.program;
         let step = |class, part, span| Step {
@@ -181,7 +183,7 @@ impl<'c, 'a> Graph<'c, 'a> {
             local_by: None,
         };
         match from {
-            // Those of the bases come with their constructors.
+            // The parts of a base class are reached through the base's constructor.
             Node::Body(CallTarget::Constructor(id)) => {
                 let constructor = program.constructor(id);
                 let parts = [ClassPart::InitialValues, ClassPart::Invariants];
@@ -207,12 +209,12 @@ impl<'c, 'a> Graph<'c, 'a> {
         }
     }
 
-    /// Whether an object of the class may be within the server.
+    /// Whether an object of `class` may exist inside the server.
     fn may_be_local(&self, server: ClassId, class: ClassId) -> bool {
         !self.is_other(server, class) || self.made.contains_key(&class)
     }
 
-    /// Whether it is a server class, and neither that of the server nor a base of it.
+    /// Whether `class` is a server class other than `server` and its bases.
     fn is_other(&self, server: ClassId, class: ClassId) -> bool {
         let program = &self.checker.program;
         program.class(class).kind == ClassKind::Server && !program.derives_from(server, class)
