@@ -1,9 +1,9 @@
-//! What an editor wants to know of a program, right or wrong, and again after each change.
+//! Analysis for editors: tolerates errors, and is updated incrementally after each edit.
 //!
-//! [`Incremental`] keeps what is known of a program. After a change the pieces of its files that
-//! changed are parsed again; the declarations of all files are resolved again, which is quick; and
-//! of the bodies those are checked again that changed, or all of them if a declaration did. What
-//! comes out is what [`analyse`] finds.
+//! [`Incremental`] caches results between versions of a program. After an edit it parses only the
+//! changed pieces of each file, resolves all declarations again (which is cheap), and checks only
+//! the changed bodies. If a declaration changed, it checks all bodies. The index and the
+//! diagnostics are the same as those of [`analyse`].
 
 mod bodies;
 
@@ -22,21 +22,21 @@ use crate::ir::{Program, Types};
 use crate::load::load_with;
 use crate::resolve::Checker;
 
-/// What is known of a program, be it right or wrong.
+/// The result of analysing a program that may contain errors.
 #[derive(Debug)]
 pub struct Analysis {
-    /// The program; where the text is wrong parts are missing or of the type
-    /// [`Type::Poison`](crate::ir::Type::Poison), and of bodies that did not change the code is
-    /// missing, so that nothing can be emitted of it.
+    /// The program, which must not be used to generate code. Parts with errors are missing or have
+    /// the type [`Type::Poison`](crate::ir::Type::Poison), and bodies restored from the cache have
+    /// no statements.
     pub program: Program,
-    /// Who names what.
+    /// The index of names and their declarations.
     pub index: Index,
-    /// What is wrong.
+    /// Semantic errors and warnings.
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// Checks a program as [`check`](crate::check()) does, for an editor: with an index, and with what
-/// is known in spite of errors.
+/// Checks a program like [`check`](crate::check()), but also builds an index and returns partial
+/// results if there are errors.
 #[must_use]
 pub fn analyse(sources: &Sources, files: &[ast::File], form: &[Diagnostic]) -> Analysis {
     let mut checker = Checker::new(sources);
@@ -60,53 +60,53 @@ fn analyse_with<'a>(mut checker: Checker<'a>, files: &'a [ast::File]) -> (Analys
     (analysis, bodies)
 }
 
-/// A program that is analysed again and again.
+/// An analyser that reuses results between successive versions of a program.
 #[derive(Debug, Default)]
 pub struct Incremental {
     sources: Sources,
     documents: BTreeMap<PathBuf, Document>,
-    /// The hash of all declarations, and what was found out about bodies where these hold.
+    /// Hash of all declarations. The cached `bodies` and `types` are valid while it is unchanged.
     declarations: u64,
     bodies: Bodies,
     types: Types,
 }
 
-/// What was found out about one version of a program.
+/// The analysis of one version of a program.
 #[derive(Debug)]
 pub struct Version {
-    /// What is known. Its spans are places for [`Version::files`] to translate.
+    /// The results. Their spans must be translated with the maps in [`Version::files`].
     pub analysis: Analysis,
-    /// What the parser, and the imports, have against the files.
+    /// Syntax and import diagnostics.
     pub form: Vec<Diagnostic>,
-    /// The files: what is imported stands before what imports it.
+    /// The root file and all files that it imports, directly or indirectly.
     pub files: Vec<VersionFile>,
-    /// How much was done anew.
+    /// The work that the cache could not save.
     pub work: Work,
 }
 
-/// A file of a version.
+/// A file in one version of a program.
 #[derive(Debug)]
 pub struct VersionFile {
-    /// Its path.
+    /// The path of the file.
     pub path: PathBuf,
-    /// How spans name it.
+    /// The id by which spans refer to the file.
     pub id: FileId,
-    /// Where spans are in its text, a byte order mark left out.
+    /// Maps spans to offsets in the file's current contents, not counting a byte order mark.
     pub map: Map,
 }
 
-/// How much of an analysis was done anew.
+/// Counts of the work that one incremental analysis performed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Work {
-    /// Pieces of files that were parsed.
+    /// Number of file pieces that were parsed.
     pub parsed: usize,
-    /// Bodies that were checked.
+    /// Number of bodies that were checked.
     pub checked: usize,
 }
 
 impl Incremental {
-    /// Analyses the program whose root, with these bytes, is the file at a path, and whose other
-    /// files `read` gives.
+    /// Analyses the program whose root file has the path `root` and the contents `bytes`. Imported
+    /// files are read through `read`.
     pub fn analyse(
         &mut self,
         root: &Path,
@@ -164,7 +164,7 @@ impl Incremental {
     }
 }
 
-/// The places of the present versions.
+/// The spans that still exist in the current versions of the files.
 struct Lives<'m> {
     maps: BTreeMap<FileId, &'m Map>,
 }

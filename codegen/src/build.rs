@@ -1,28 +1,30 @@
-//! For the `build.rs` of a Rust project: a CMSL program becomes a module of it.
+//! Compiles a CMSL program into a Rust module from a project's `build.rs`.
+//!
+//! Call [`compile`] in the build script:
 //!
 //! ```no_run
-//! // in `main` of build.rs
+//! in `main` of build.rs
 //! cmsl_codegen::build::compile("src/store.cmsl");
 //! ```
 //!
-//! and, at the root of the crate (paths within the module begin there),
+//! Then include the result at the crate root, because paths in the generated code start there:
 //!
 //! ```text
 //! cmsl_runtime::include!("store");
 //! ```
 //!
-//! give a module `store` with its host, a client for each server class, and a struct for each class
-//! that clients pass. What the program declares as `extern "rust"` the package provides in a module
-//! `externs` at its root. Functions that take `outside: &mut Outside` stand in the file
-//! `src/externs.rs` itself.
+//! This defines a module `store` with a host type, a client for each server class, and a struct for
+//! each class that clients pass to servers. The package implements the program's `extern "rust"`
+//! declarations in a module `externs` at its root. Functions that take `outside: &mut Outside` must
+//! be defined in the file `src/externs.rs` itself.
 //!
-//! `include!(concat!(env!("OUT_DIR"), "/store.rs"))` gives the module of release 0.1.0 instead,
-//! with `store::client` and `store::data`.
+//! `include!(concat!(env!("OUT_DIR"), "/store.rs"))` includes the module with the API of release
+//! 0.1.0 instead, which has `store::client` and `store::data`.
 //!
-//! This is the one place of the crate where files and the environment come in.
+//! This is the only module of the crate that accesses files or environment variables.
 #![expect(
     clippy::disallowed_methods,
-    reason = "a build script is a process of its own, with files and an environment"
+    reason = "build scripts need the real file system and environment"
 )]
 
 use std::path::{Path, PathBuf};
@@ -34,17 +36,18 @@ use crate::emit::Derives;
 use crate::ir::Program;
 use crate::{RustFile, emit};
 
-/// Compiles the program at a path, relative to the package, to a module for `include!`, and tells
-/// cargo which files it was made of. If the program has errors, they are printed and the build
-/// script ends there with status 1.
+/// Compiles the program at `path`, relative to the package root, into a module for `include!`.
+/// Cargo reruns the build script when any of the program's files changes.
+///
+/// If the program has errors, prints them and exits the build script with status 1.
 ///
 /// # Panics
-/// If this does not run in a build script, or the module cannot be written.
+/// Panics if it is called outside a build script, or if the module cannot be written.
 pub fn compile(path: impl AsRef<Path>) {
     Options::new().compile(path);
 }
 
-/// How a program is compiled.
+/// Options for compiling a program.
 ///
 /// ```no_run
 /// cmsl_codegen::build::Options::new().serde().compile("src/store.cmsl");
@@ -56,27 +59,27 @@ pub struct Options {
 }
 
 impl Options {
-    /// Those of [`compile`].
+    /// Returns the default options, which [`compile`] uses.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Structs and enums derive `Serialize` and `Deserialize`. The package needs `serde` with the
-    /// feature `derive`.
+    /// Derives `Serialize` and `Deserialize` for the generated structs and enums. The package must
+    /// depend on `serde` with the `derive` feature.
     pub fn serde(mut self) -> Self {
         self.derives = Derives::Serde;
         self
     }
 
-    /// [`compile`] with these options.
+    /// Like [`compile`], but with these options.
     pub fn compile(self, path: impl AsRef<Path>) {
         write_modules(path.as_ref(), self);
     }
 
-    /// The text that `cmsl_runtime::include!` includes; otherwise as [`module`].
+    /// Like [`module`], but returns the code that `cmsl_runtime::include!` includes.
     ///
     /// # Errors
-    /// What is wrong, as a person reads it.
+    /// Returns a printable error report in the same cases as [`module`].
     pub fn module(
         self,
         root: &Path,
@@ -90,7 +93,10 @@ impl Options {
 }
 
 fn write_modules(path: &Path, options: Options) {
-    let folder = PathBuf::from(std::env::var_os("OUT_DIR").expect("a build script has OUT_DIR"));
+    let folder = PathBuf::from(std::env::var_os("OUT_DIR").expect(
+        "OUT_DIR should be set in a \
+                                              build script",
+    ));
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
     let mut read = |path: &Path| {
         println!("cargo::rerun-if-changed={}", path.display());
@@ -117,19 +123,21 @@ fn write_modules(path: &Path, options: Options) {
     }
 }
 
-/// A program as a module.
+/// A program compiled to a Rust module.
 #[derive(Debug)]
 pub struct Module {
-    /// The Rust text.
+    /// The generated Rust source code.
     pub text: String,
-    /// What the compiler warns of, a line each.
+    /// The compiler's warnings, each formatted as a single line.
     pub warnings: Vec<String>,
 }
 
-/// The module of release 0.1.0 for a program; its files come through a function.
+/// Compiles the program at `root` into a module with the API of release 0.1.0. All files are read
+/// through `read`.
 ///
 /// # Errors
-/// What is wrong, as a person reads it.
+/// Returns a printable error report if `name` is not a valid module name, a file cannot be read, or
+/// the program has errors.
 pub fn module(
     root: &Path,
     name: &str,
@@ -140,7 +148,7 @@ pub fn module(
     Ok(Module { text, warnings })
 }
 
-/// A program without errors, with its sources and its warnings.
+/// Loads and checks a program. Returns it with its sources and warnings, or the rendered errors.
 fn checked(
     root: &Path,
     name: &str,
@@ -148,7 +156,7 @@ fn checked(
 ) -> Result<(Program, Sources, Vec<String>), String> {
     if !is_identifier(name) {
         return Err(format!(
-            "`{}` becomes a module, and `{name}` is no name for one: rename the file\n",
+            "cannot compile `{}`: `{name}` is not a valid module name; rename the file\n",
             root.display()
         ));
     }
@@ -175,8 +183,7 @@ fn checked(
     Ok((program, loaded.sources, warnings))
 }
 
-/// The module `externs` of the package, if it is a file: what its functions take and give is seen
-/// there only.
+/// Reads the package's `src/externs.rs`, if it exists. Only signatures in that file are inspected.
 fn rust_code(read: &mut dyn FnMut(&Path) -> std::io::Result<Vec<u8>>) -> Vec<RustFile> {
     let name = "src/externs.rs";
     let text = read(Path::new(name)).ok();
@@ -189,7 +196,7 @@ fn rust_code(read: &mut dyn FnMut(&Path) -> std::io::Result<Vec<u8>>) -> Vec<Rus
     file.into_iter().collect()
 }
 
-/// Whether Rust takes a name for a module as it is.
+/// Whether `name` is an ASCII identifier that starts with a letter.
 fn is_identifier(name: &str) -> bool {
     name.starts_with(|first: char| first.is_ascii_alphabetic())
         && name
@@ -197,7 +204,7 @@ fn is_identifier(name: &str) -> bool {
             .all(|char| char == '_' || char.is_ascii_alphanumeric())
 }
 
-/// A diagnostic on one line, which is what cargo shows of a warning.
+/// Formats a diagnostic as one line, because cargo shows only one line per warning.
 fn line(diagnostic: &Diagnostic, sources: &Sources) -> String {
     let source = sources.source(diagnostic.span.file);
     let position = source.position(diagnostic.span.start);
@@ -213,7 +220,7 @@ fn line(diagnostic: &Diagnostic, sources: &Sources) -> String {
 mod tests {
     use super::*;
 
-    /// The module, or what is wrong, of files the first of which is the root.
+    /// Compiles in-memory files, the first of which is the root.
     fn made(files: &[(&str, &str)]) -> Result<Module, String> {
         let mut read = |path: &Path| {
             let found = files.iter().find(|(name, _)| Path::new(name) == path);
@@ -225,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn rust_code_is_handed_what_is_outside_and_compared_with_its_declarations() {
+    fn extern_code_receives_outside_and_is_checked_against_declarations() {
         let program = "extern \"rust\" { long stamp (); }\nlong f () { return stamp (); }";
         let with = |code: &str| made(&[("a.cmsl", program), ("src/externs.rs", code)]);
         let taken = with("pub fn stamp(_: &mut Outside) -> i64 { 1 }").unwrap();
@@ -238,12 +245,12 @@ mod tests {
         assert!(!plain.text.contains("Outside::here"), "{}", plain.text);
         let wrong = with("pub fn stamp(late: i32) -> i64 { 1 }").unwrap_err();
         assert!(wrong.contains("E0701"), "{wrong}");
-        // A module without a file of its own is rustc's to judge.
+        // Without `src/externs.rs`, checking the externs is left to rustc.
         assert!(made(&[("a.cmsl", program)]).is_ok());
     }
 
     #[test]
-    fn errors_are_shown_as_the_command_shows_them() {
+    fn errors_are_rendered_with_code_and_location() {
         let why = made(&[("a.cmsl", "void f () { int x = true; }")]).unwrap_err();
         assert!(
             why.contains("error[E0") && why.contains("a.cmsl:1:"),
@@ -266,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_whose_name_is_no_module_is_refused() {
+    fn invalid_module_name_is_rejected() {
         let mut read = |_: &Path| Ok(Vec::new());
         let why = module(Path::new("my-store.cmsl"), "my-store", &mut read).unwrap_err();
         assert!(why.contains("rename the file"), "{why}");

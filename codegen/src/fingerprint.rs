@@ -1,4 +1,4 @@
-//! Fingerprints of source code: hashes of the tokens of a declaration and of all that it uses.
+//! Source code fingerprints: hashes of the tokens of a declaration and of everything that it uses.
 //!
 //! Hosts store these values and compare them after an upgrade, so they are part of the data format:
 //! a program must have the same fingerprints in every release. They are therefore computed from the

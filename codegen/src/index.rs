@@ -1,9 +1,9 @@
-//! Who names what: the index that an editor asks.
+//! The symbol index for editors, which maps each name in the source code to its declaration.
 //!
-//! While a program is resolved and lowered, each name that was found is noted with what it stands
-//! for; what is declared, and where code stands, is added from the tables afterwards. A program
-//! with errors has an index, too: of what is right in it. [`crate::check()`] notes names only
-//! for the fingerprints of server classes.
+//! Resolution and lowering record every name that they resolve. Declarations and the spans of
+//! bodies, classes and modules are added afterwards from the program's tables. For a program with
+//! errors, the index covers the valid parts. [`crate::check()`] records names only to compute the
+//! fingerprints of server classes.
 
 mod describe;
 mod gather;
@@ -17,16 +17,16 @@ use crate::ir::{
 
 pub use describe::{Description, describe, effects_in_words, module_of};
 
-/// What a name can stand for.
+/// An item that a name can refer to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Entity {
     /// A module.
     Module(ModuleId),
-    /// A class; its constructors go by the same name.
+    /// A class. The names of its constructors also refer to it.
     Class(ClassId),
     /// An enumeration.
     Enum(EnumId),
-    /// A value of an enumeration, by its place.
+    /// A value of an enumeration, identified by its index.
     Variant(EnumId, u32),
     /// A type name: an index into `Program::typedefs`.
     Typedef(usize),
@@ -38,112 +38,111 @@ pub enum Entity {
     Field(FieldId),
     /// A method.
     Method(MethodId),
-    /// A variable or parameter of a body, by where it is declared.
+    /// A local variable or parameter, identified by the span of its declaration.
     Local(Span),
-    /// A predefined function, or method of a predefined type.
+    /// A predefined function, or a method of a predefined type.
     Predefined(usize),
 }
 
-/// A name in the text.
+/// An occurrence of a name in the source code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Use {
-    /// The name.
+    /// The span of the name.
     pub span: Span,
-    /// What it stands for.
+    /// The item that the name refers to.
     pub entity: Entity,
 }
 
-/// A variable or parameter of a body.
+/// A local variable or parameter.
 #[derive(Clone, Debug)]
 pub struct Variable {
-    /// Where its name is declared.
+    /// The span of the name in the declaration.
     pub span: Span,
     /// The name.
     pub name: String,
-    /// Its type.
+    /// The declared type.
     pub ty: Type,
 }
 
-/// Where something stands that has names of its own.
+/// A region of source code and the construct that occupies it.
 #[derive(Clone, Copy, Debug)]
 pub struct Area<T> {
-    /// All of it.
+    /// The span of the whole construct.
     pub span: Span,
-    /// What it is.
+    /// The construct.
     pub of: T,
 }
 
 /// The body of a function, method or constructor.
 #[derive(Clone, Copy, Debug)]
 pub struct Code {
-    /// The name before it.
+    /// The span of the name in the function's header.
     pub name: Span,
-    /// The class that it belongs to.
+    /// The enclosing class, or `None` for a function.
     pub class: Option<ClassId>,
 }
 
-/// The index of a program.
+/// The symbol index of a program.
 #[derive(Clone, Debug, Default)]
 pub struct Index {
     uses: Vec<Use>,
     variables: Vec<Variable>,
-    /// Bodies, with their heads.
+    /// Bodies, including their headers.
     pub bodies: Vec<Area<Code>>,
-    /// Modules, from the word to the closing brace.
+    /// Modules, from the keyword to the closing brace.
     pub modules: Vec<Area<ModuleId>>,
-    /// Classes, from the word to the closing brace.
+    /// Classes, from the keyword to the closing brace.
     pub classes: Vec<Area<ClassId>>,
-    /// `new` expressions that make objects of the program's own classes.
+    /// `new` expressions that create objects of user-defined classes.
     pub creations: Vec<Area<ClassId>>,
-    /// Modules that `using` opens: in which module, of which file, which one.
+    /// `using` declarations, as (enclosing module, file, opened module).
     pub opened: Vec<(ModuleId, FileId, ModuleId)>,
 }
 
 impl Index {
-    /// Notes a name; of several notes on one name the last holds.
+    /// Records a name. If the same span is recorded several times, the last record wins.
     pub(crate) fn note(&mut self, span: Span, entity: Entity) {
         self.uses.push(Use { span, entity });
     }
 
-    /// How many names and creations are noted.
+    /// Returns the numbers of recorded names and creations.
     pub(crate) fn len(&self) -> (usize, usize) {
         (self.uses.len(), self.creations.len())
     }
 
-    /// The names and creations that were noted since there were so many.
+    /// Returns the names and creations recorded since `len` returned these counts.
     pub(crate) fn since(&self, uses: usize, creations: usize) -> (Vec<Use>, Vec<Area<ClassId>>) {
         let uses = self.uses.get(uses..).unwrap_or_default();
         let creations = self.creations.get(creations..).unwrap_or_default();
         (uses.to_vec(), creations.to_vec())
     }
 
-    /// Forgets what was noted since there were so many.
+    /// Discards the names and creations recorded since `len` returned these counts.
     pub(crate) fn truncate(&mut self, uses: usize, creations: usize) {
         self.uses.truncate(uses);
         self.creations.truncate(creations);
     }
 
-    /// Notes names and creations again.
+    /// Restores cached names and creations.
     pub(crate) fn recall(&mut self, uses: &[Use], creations: &[Area<ClassId>]) {
         self.uses.extend_from_slice(uses);
         self.creations.extend_from_slice(creations);
     }
 
-    /// What the name at an offset stands for; an offset just behind a name is at it.
+    /// Returns the name at `offset`. The offset directly after a name also matches it.
     #[must_use]
     pub fn at(&self, file: FileId, offset: u32) -> Option<Use> {
         let end = self
             .uses
             .partition_point(|known| (known.span.file, known.span.start) <= (file, offset));
         let before = self.uses.get(..end).unwrap_or_default();
-        // Names do not overlap, so that only the last one that begins before the offset can reach
-        // it.
+        // Names do not overlap, so only the last one that starts at or before the offset can match.
         let last = before.last().copied();
         last.filter(|known| known.span.file == file && known.span.end >= offset)
     }
 
-    /// All names that stand for something, its declarations included, in the order of the text. A
-    /// method is one with those that it overrides and that override it.
+    /// Returns all occurrences of an entity, including its declarations, in source order. A method
+    /// and its overrides count as one entity.
     #[must_use]
     pub fn uses_of(&self, program: &Program, entity: Entity) -> Vec<Span> {
         let wanted = first_declared(program, entity);
@@ -154,13 +153,13 @@ impl Index {
             .collect()
     }
 
-    /// The variables of bodies, in the order of the text.
+    /// Returns all local variables and parameters, in source order.
     #[must_use]
     pub fn variables(&self) -> &[Variable] {
         &self.variables
     }
 
-    /// The variable that is declared at a span.
+    /// Returns the variable declared at `span`.
     #[must_use]
     pub fn variable(&self, span: Span) -> Option<&Variable> {
         let place = self
@@ -169,7 +168,8 @@ impl Index {
         self.variables.get(place.ok()?)
     }
 
-    /// The names that a definition outside its class, or after its declaration, has for something.
+    /// Returns the span of the name in an entity's definition, if the definition is separate from
+    /// the declaration at `declared`.
     #[must_use]
     pub fn body_of(&self, entity: Entity, declared: Span) -> Option<Span> {
         let is_other = |code: &&Area<Code>| code.of.name != declared;
@@ -183,7 +183,7 @@ impl Index {
     }
 }
 
-/// The method that a method overrides in the end; anything else is itself.
+/// Maps an override to the base method that first declared it. Returns other entities unchanged.
 fn first_declared(program: &Program, entity: Entity) -> Entity {
     let Entity::Method(id) = entity else {
         return entity;
@@ -192,7 +192,7 @@ fn first_declared(program: &Program, entity: Entity) -> Entity {
     Entity::Method(chain.last().unwrap_or(id))
 }
 
-/// Where the name of something is declared; nothing for what is predefined.
+/// Returns the span of the name in an entity's declaration, or `None` if it is predefined.
 #[must_use]
 pub fn declared(program: &Program, entity: Entity) -> Option<Span> {
     let span = match entity {
@@ -215,18 +215,18 @@ pub fn declared(program: &Program, entity: Entity) -> Option<Span> {
     span.filter(|&span| span != Span::default())
 }
 
-/// The methods of a predefined type, by their names.
+/// Returns the names of the methods of a predefined type.
 #[must_use]
 pub fn method_names(ty: Type) -> Vec<&'static str> {
     crate::lower::method_names(ty)
 }
 
-/// The predefined functions, by their names.
+/// Returns the names of the predefined functions.
 pub fn function_names() -> impl Iterator<Item = &'static str> {
     crate::lower::function_names().chain(["print", "println", "format"])
 }
 
-/// The predefined types that are no keywords, by their names.
+/// Returns the predefined types whose names are not keywords.
 pub fn type_names() -> impl Iterator<Item = (&'static str, Type)> {
     crate::resolve::PREDEFINED_TYPES.into_iter()
 }

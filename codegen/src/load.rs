@@ -1,8 +1,7 @@
-//! The files of a program: the root source and what it imports, each parsed once.
+//! Loads a program: the root file and everything it imports, each parsed once.
 //!
-//! Files come through a function, so that this is as pure as the rest of the compiler. An import is
-//! relative to the file that it stands in; a circle of imports is an error, and so is a file that
-//! cannot be read.
+//! Files are read through a callback, so this module does no I/O of its own. An import path is
+//! relative to the importing file. Import cycles and unreadable files are errors.
 
 use cmsl_parser::ast::{self, ItemKind};
 use cmsl_parser::{Diagnostic, Sources};
@@ -11,21 +10,22 @@ use std::path::{Component, Path, PathBuf};
 
 use crate::check::names::{IMPORT_CYCLE, IMPORT_MISSING};
 
-/// How deep imports may lie in each other.
+/// Maximum nesting depth of imports.
 const DEPTH_MAX: usize = 256;
 
-/// The files of a program.
+/// The parsed files of a program.
 #[derive(Debug, Default)]
 pub struct Loaded {
-    /// Their texts.
+    /// The source code of the files.
     pub sources: Sources,
-    /// Their trees: what is imported stands before what imports it.
+    /// The syntax trees. Each file comes after the files that it imports.
     pub files: Vec<ast::File>,
-    /// What the parser, and the imports, have against them.
+    /// Syntax and import diagnostics.
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// Loads the file at `root`, whose bytes are known, and with `read` what it imports.
+/// Loads the program whose root file has the path `root` and the contents `bytes`. Imported files
+/// are read through `read`.
 pub fn load(
     root: &Path,
     bytes: Vec<u8>,
@@ -44,10 +44,10 @@ pub fn load(
     }
 }
 
-/// What becomes of the bytes of a file.
+/// A callback that parses the contents of a file.
 pub(crate) type Parse<'p> = dyn FnMut(&Path, Vec<u8>) -> (ast::File, Vec<Diagnostic>) + 'p;
 
-/// The same where somebody else parses.
+/// Like [`load`], but parses each file with `parse`.
 pub(crate) fn load_with(
     root: &Path,
     bytes: Vec<u8>,
@@ -69,9 +69,9 @@ pub(crate) fn load_with(
 struct Loader<'r, 'p> {
     files: Vec<ast::File>,
     diagnostics: Vec<Diagnostic>,
-    /// The files that are loaded or being loaded.
+    /// Files that have been loaded or are being loaded.
     known: BTreeSet<PathBuf>,
-    /// The files on the way from the root to the present one.
+    /// The chain of imports from the root to the current file.
     open: Vec<PathBuf>,
     read: &'r mut dyn FnMut(&Path) -> std::io::Result<Vec<u8>>,
     parse: &'r mut Parse<'p>,
@@ -103,9 +103,9 @@ impl Loader<'_, '_> {
                 .chain([&path])
                 .map(|path| path.display().to_string())
                 .collect();
-            let message = format!("imports run in a circle: {}", circle.join(" → "));
+            let message = format!("import cycle: {}", circle.join(" → "));
             let diagnostic = Diagnostic::new(IMPORT_CYCLE, import.path_span, message)
-                .help("move what both files need into a third one");
+                .help("move the declarations that both files need into a third file");
             self.diagnostics.push(diagnostic);
             return;
         }
@@ -116,7 +116,7 @@ impl Loader<'_, '_> {
             (self.read)(&path).map_err(|why| why.to_string())
         } else {
             Err(format!(
-                "imports lie more than {DEPTH_MAX} deep in each other"
+                "imports are nested more than {DEPTH_MAX} levels deep"
             ))
         };
         match outcome {
@@ -124,14 +124,14 @@ impl Loader<'_, '_> {
             Err(why) => {
                 let message = format!("cannot read `{}`: {why}", path.display());
                 let diagnostic = Diagnostic::new(IMPORT_MISSING, import.path_span, message)
-                    .help("the path is relative to the file that the import stands in");
+                    .help("the path is relative to the importing file");
                 self.diagnostics.push(diagnostic);
             }
         }
     }
 }
 
-/// The path without `.` and, where a name stands before it, `..`: two ways to one file are one.
+/// Removes `.` and `name/..` from a path, so that different spellings of it compare equal.
 fn normal(path: &Path) -> PathBuf {
     let mut normal = PathBuf::new();
     for component in path.components() {
@@ -152,7 +152,7 @@ fn normal(path: &Path) -> PathBuf {
 mod tests {
     use super::*;
 
-    /// The names of the loaded files, and the messages.
+    /// Returns the names of the loaded files and the diagnostic messages.
     fn names(files: &[(&str, &str)]) -> (Vec<String>, Vec<String>) {
         let (root, text) = files[0];
         let mut read = |path: &Path| {
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn imports_are_relative_to_their_file_and_come_before_it() {
+    fn imports_are_relative_to_the_importer_and_precede_it() {
         let (files, messages) = names(&[
             (
                 "src/main.cmsl",
@@ -185,18 +185,18 @@ mod tests {
     }
 
     #[test]
-    fn a_circle_of_imports_is_named() {
+    fn import_cycle_is_reported() {
         let (_, messages) = names(&[
             ("a.cmsl", "import \"b.cmsl\";"),
             ("b.cmsl", "import \"c.cmsl\";"),
             ("c.cmsl", "import \"b.cmsl\";"),
         ]);
-        let expected = "error[E0207]: imports run in a circle: b.cmsl → c.cmsl → b.cmsl";
+        let expected = "error[E0207]: import cycle: b.cmsl → c.cmsl → b.cmsl";
         assert_eq!(messages, [expected]);
     }
 
     #[test]
-    fn a_missing_import_is_an_error_where_it_stands() {
+    fn missing_import_is_reported() {
         let (files, messages) = names(&[("a.cmsl", "import \"gone.cmsl\";")]);
         assert_eq!(files, ["a.cmsl"]);
         assert!(

@@ -1,8 +1,8 @@
-//! From objects to servers: `new C` becomes `server C …` in the source, which keeps its layout and
-//! comments.
+//! The source rewrite behind `cmsl replicate`: replaces `new C` with `server C …`, preserving
+//! layout and comments.
 //!
-//! Works on a program that is known to be right; whether it still is one afterwards is for the next
-//! check to say.
+//! The input program must be free of errors. The result may not be, so the caller has to check it
+//! again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,45 +12,46 @@ use cmsl_parser::{FileId, Span};
 use crate::ir::{Block, CallTarget, ClassId, ClassKind, Expr, ExprKind, Program};
 use crate::load::Loaded;
 
-/// What is to become of which objects.
+/// A request to turn objects of a class into servers.
 #[derive(Clone, Debug)]
 pub struct Replication {
-    /// The class, with its modules if other modules have one of that name too.
+    /// The class name, qualified with its modules if it would otherwise be ambiguous.
     pub class: String,
-    /// The properties as they are written behind the class.
+    /// The server properties, as source code to append to each creation.
     pub properties: String,
-    /// Only creations on this line of the root file; all if there is none.
+    /// Restricts the rewrite to this line of the root file. `None` rewrites all creations.
     pub line: Option<u32>,
 }
 
-/// Why nothing is changed.
+/// The reason why a request changed nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// No class has the name; perhaps this one was meant.
+    /// No class has the name. Holds the most similar name, if any.
     UnknownClass(Option<String>),
     /// Several classes have the name.
     Ambiguous(Vec<String>),
-    /// The class cannot be one of servers.
+    /// The class is predefined or `extern`, so it cannot become a server class.
     NoServer,
-    /// No `new` makes an object of the class there.
+    /// No `new` expression creates the class, or none does on the requested line.
     NoCreation,
 }
 
-/// A file after the change.
+/// A rewritten file.
 #[derive(Clone, Debug)]
 pub struct Edited {
-    /// Which one.
+    /// The id of the file.
     pub file: FileId,
-    /// Its text.
+    /// The new source code.
     pub text: String,
-    /// The creations in it, as they were.
+    /// The spans of the rewritten `new` expressions in the original source code.
     pub creations: Vec<Span>,
 }
 
-/// The texts of the files that change.
+/// Applies a request and returns the files that change.
 ///
 /// # Errors
-/// [`Refusal`] if there is nothing to change.
+/// Returns a [`Refusal`] if the class is unknown, ambiguous or unsuitable, or if no creation
+/// matches.
 pub fn replicate(
     loaded: &Loaded,
     program: &Program,
@@ -74,7 +75,8 @@ pub fn replicate(
     if creations.is_empty() {
         return Err(Refusal::NoCreation);
     }
-    // Insertions and removals by file and offset, later ones first.
+    // Edits of each file as (start, end, replacement). They are applied back to front, so that the
+    // offsets stay valid.
     let mut edits: BTreeMap<FileId, Vec<(usize, usize, String)>> = BTreeMap::new();
     for span in &creations {
         let of_file = edits.entry(span.file).or_default();
@@ -141,7 +143,7 @@ fn class_named(program: &Program, name: &str) -> Result<ClassId, Refusal> {
     }
 }
 
-/// Where `new` makes objects of the class.
+/// Returns the spans of the `new` expressions that create objects of `class`.
 fn creations(program: &Program, class: ClassId) -> Vec<Span> {
     let mut found = Vec::new();
     let mut note = |expr: &Expr| {
@@ -176,7 +178,8 @@ fn in_block(block: &Block, note: &mut dyn FnMut(&Expr)) {
     block.each_stmt(&mut |stmt| stmt.expressions(&mut |expr| expr.each(note)));
 }
 
-/// The class's declaration, and those that only announce it in the same scope.
+/// Collects the spans of the class's definition and of its forward declarations in the same scope.
+/// `name` is the span of the name in the definition.
 fn declarations(items: &[std::sync::Arc<Item>], name: Span, found: &mut Vec<Span>) {
     let is_defined_here = items
         .iter()

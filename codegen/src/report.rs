@@ -1,7 +1,7 @@
-//! What the compiler knows about a program and says when it is asked: `cmsl check --effects` and
-//! its like.
+//! Reports about a checked program, such as the output of `cmsl check --effects`.
 //!
-//! Text in, text out, like every pass; nothing here decides about meaning.
+//! These functions only present the results of earlier passes. They do no I/O and do not affect
+//! compilation.
 
 mod creations;
 mod effects;

@@ -1,7 +1,7 @@
-//! What was found out about bodies, kept from one version of a program to the next.
+//! Caches the results of checking bodies from one version of a program to the next.
 //!
-//! It holds for as long as the declarations of the program are the same, so that each id means what
-//! it meant, and the text of the body stands where it stood.
+//! An entry is valid as long as the program's declarations are unchanged, so that every id keeps
+//! its meaning, and the body has the same span.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,8 @@ use crate::ir::{Block, Body, CallTarget, ClassId};
 use crate::lower::{Facts, Replicated};
 use crate::resolve::{Checker, Source};
 
-/// The bodies of a program, by whose they are.
+/// Cached results, keyed by function, method or constructor. `known` holds those of the previous
+/// version, and `next` collects those of the current one.
 #[derive(Debug, Default)]
 pub(crate) struct Bodies {
     known: BTreeMap<CallTarget, Known>,
@@ -23,21 +24,21 @@ pub(crate) struct Bodies {
 #[derive(Debug)]
 struct Known {
     places: Places,
-    /// The variables; the code is not kept.
+    /// The body's local variables, without its statements.
     body: Body,
     facts: Facts,
     diagnostics: Vec<Diagnostic>,
     uses: Vec<Use>,
     creations: Vec<Area<ClassId>>,
     replicated: Vec<Replicated>,
-    /// What all this says about places elsewhere.
+    /// Spans outside the body that this entry refers to. The entry is dropped if one disappears.
     elsewhere: Vec<Span>,
 }
 
-/// Where a declaration and a definition stand.
+/// The spans of a function's declaration and of its definition.
 type Places = [Option<Span>; 2];
 
-/// How much of everything there was before a body was checked.
+/// The lengths of the checker's result lists before a body was checked.
 pub(crate) struct Mark {
     diagnostics: usize,
     uses: usize,
@@ -46,7 +47,8 @@ pub(crate) struct Mark {
 }
 
 impl Bodies {
-    /// Those of the next version, of which some places are gone.
+    /// Returns the cache for the next version, without the entries that refer to a span for which
+    /// `lives` returns false.
     pub fn kept(self, lives: impl Fn(Span) -> bool) -> Self {
         let mut known = self.next;
         known.retain(|_, body| body.elsewhere.iter().all(|&span| lives(span)));
@@ -56,12 +58,12 @@ impl Bodies {
         }
     }
 
-    /// Forgets what is known.
+    /// Discards the results of the previous version.
     pub fn forget(&mut self) {
         self.known.clear();
     }
 
-    /// How many were checked for this version.
+    /// Returns the number of bodies that were checked, not restored, for this version.
     pub fn checked(&self) -> usize {
         self.checked
     }
@@ -77,7 +79,8 @@ fn places(source: &Source<'_>) -> Places {
 }
 
 impl Checker<'_> {
-    /// Takes what is known of a body; or says what to compare with when it has been checked.
+    /// Restores the cached results for a body and returns `None`. On a cache miss, returns the mark
+    /// to pass to `remember` after the body has been checked.
     pub fn recall(&mut self, target: CallTarget, source: &Source<'_>) -> Option<Mark> {
         let mark = self.mark();
         let Some(bodies) = &mut self.bodies else {
@@ -104,8 +107,8 @@ impl Checker<'_> {
         None
     }
 
-    /// Forgets what was found out about a body since a mark, but for whom its names stand for: its
-    /// text is wrong, and so this may be, too.
+    /// Discards the diagnostics and facts recorded for a body since `mark`, but keeps its resolved
+    /// names. Used when the body has a syntax error, which makes those results unreliable.
     pub fn disown(&mut self, target: CallTarget, mark: &Mark) {
         self.diagnostics.truncate(mark.diagnostics);
         self.replicated.truncate(mark.replicated);
@@ -114,7 +117,7 @@ impl Checker<'_> {
         }
     }
 
-    /// Takes all back that was found out about a body since a mark; facts are again what they were.
+    /// Rolls back everything recorded for a body since `mark`, and restores its facts to `facts`.
     pub fn retract(&mut self, target: CallTarget, mark: &Mark, facts: Facts) {
         self.disown(target, mark);
         if let Some(slot) = self.facts_mut(target) {
@@ -128,7 +131,7 @@ impl Checker<'_> {
         }
     }
 
-    /// Keeps what was found out about a body since a mark.
+    /// Caches the results recorded for a body since `mark`.
     pub fn remember(&mut self, target: CallTarget, source: &Source<'_>, mark: &Mark) {
         if self.bodies.is_none() {
             return;

@@ -1,7 +1,8 @@
-//! The fingerprint of a class's code: its declaration and all declarations that it can reach.
+//! The fingerprint of a class's code, which covers its declaration and all declarations that it can
+//! reach.
 //!
-//! A class has two nodes in the graph. One stands for the class itself with its bases. The other,
-//! its *family*, adds all derived classes, since a reference may name an object of any of them.
+//! A class has two nodes in the graph. One represents the class itself with its bases. The other,
+//! its *family*, adds all derived classes, since a reference may point to an object of any of them.
 
 use cmsl_parser::{Span, ast};
 
@@ -12,7 +13,7 @@ use crate::index::Entity;
 use crate::ir::{ClassId, ClassKind, ModuleId, Program};
 use crate::resolve::{Checker, Source};
 
-/// The fingerprints of all classes, in the order of their ids.
+/// Returns the fingerprints of all classes, in the order of their ids.
 pub(super) fn of_classes(checker: &Checker<'_>, text: &Text<'_>) -> Vec<u64> {
     let program = &checker.program;
     let graph = Graph::new(checker, text);
@@ -46,7 +47,8 @@ pub(super) fn of_classes(checker: &Checker<'_>, text: &Text<'_>) -> Vec<u64> {
     hashes
 }
 
-/// The builder of the nodes. Classes come first; each field is the first index of another kind.
+/// Builds the nodes. Classes come first; each `usize` field is the index of the first node of that
+/// kind.
 struct Graph<'a> {
     checker: &'a Checker<'a>,
     program: &'a Program,
@@ -124,7 +126,7 @@ impl<'a> Graph<'a> {
         node
     }
 
-    /// The syntax of the methods and constructors of a class.
+    /// Returns the syntax of the methods and constructors of a class.
     fn sources_of(&self, id: ClassId) -> impl Iterator<Item = Source<'a>> {
         let (class, checker) = (self.program.class(id), self.checker);
         let methods = class.methods.iter();
@@ -166,8 +168,8 @@ impl<'a> Graph<'a> {
         }
     }
 
-    /// The node of a declaration, with its name and module. Members have no nodes: code reaches
-    /// them through a value whose class it has named somewhere.
+    /// Returns the node, name and module of a declaration. Members have no nodes, because code can
+    /// reach them only through a value whose class is named somewhere.
     fn target(&self, entity: Entity) -> Option<(usize, &'a str, ModuleId)> {
         let program = self.program;
         Some(match entity {

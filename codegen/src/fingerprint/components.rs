@@ -1,23 +1,23 @@
-//! Groups of nodes that lead to each other (Tarjan's algorithm, without recursion).
+//! Strongly connected components, computed with an iterative version of Tarjan's algorithm.
 
-/// What is known of a node that was met.
+/// The state of a visited node.
 #[derive(Clone, Copy)]
 struct Met {
-    /// The lowest number that it leads to.
+    /// The lowest visit number reachable from this node (Tarjan's lowlink).
     low: usize,
-    /// It is in no group yet.
+    /// Whether the node is still on the stack, not yet assigned to a component.
     is_open: bool,
 }
 
-/// The groups of a graph, given by what each node leads to; a group comes behind those that it
-/// leads to.
+/// Returns the strongly connected components of a graph given as adjacency lists. Each component
+/// comes after all components that it can reach.
 pub(super) fn components(edges: &[Vec<usize>]) -> Vec<Vec<usize>> {
     let mut numbers: Vec<usize> = vec![usize::MAX; edges.len()];
     let mut met: Vec<Met> = Vec::new();
     let mut open: Vec<usize> = Vec::new();
     let mut groups = Vec::new();
     for root in 0..edges.len() {
-        // A node, and how many of its edges were followed.
+        // Each entry is a node and the number of its edges followed so far.
         let mut path: Vec<(usize, usize)> = vec![(root, 0)];
         while let Some((node, followed)) = path.pop() {
             let Some(number) = numbers.get_mut(node) else {
@@ -40,7 +40,7 @@ pub(super) fn components(edges: &[Vec<usize>]) -> Vec<Vec<usize>> {
                 met.is_open.then_some(met.low)
             };
             let next = edges.get(node).and_then(|edges| edges.get(followed));
-            // The edge before led to a node that is known now.
+            // The target of the previous edge has now been visited, so take over its lowlink.
             let before = followed.checked_sub(1);
             let before = before.and_then(|before| edges.get(node)?.get(before).copied());
             let low = before.and_then(low_of).unwrap_or(number);
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn what_leads_to_each_other_is_a_group_behind_those_that_it_leads_to() {
+    fn components_are_in_reverse_topological_order() {
         assert_eq!(sorted(&[&[1], &[2], &[]]), [[2], [1], [0]]);
         assert_eq!(sorted(&[&[1], &[0, 2], &[2]]), [vec![2], vec![0, 1]]);
         assert_eq!(
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_of_a_million_is_followed() {
+    fn cycle_of_a_million_nodes_is_one_component() {
         let chain = (1..=1_000_000).map(|next| vec![next % 1_000_000]);
         assert_eq!(components(&chain.collect::<Vec<_>>()).len(), 1);
     }

@@ -1,4 +1,4 @@
-//! Hashes over a graph of declarations that may use each other, in time linear in its size.
+//! Computes transitive hashes over a graph of declarations, which may have cycles, in linear time.
 
 use super::Hash;
 use super::components::components;
@@ -6,14 +6,14 @@ use super::components::components;
 /// A declaration.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Node {
-    /// The hash of its own text.
+    /// The hash of the declaration's own tokens.
     pub hash: Hash,
     /// The indexes of the nodes that it uses.
     pub uses: Vec<usize>,
 }
 
-/// For each node, a hash of it and of all nodes that it reaches. The numbering of the nodes does
-/// not affect the hashes.
+/// Returns, for each node, a hash of that node and of all nodes that it reaches. The numbering of
+/// the nodes does not affect the hashes.
 pub(super) fn transitive_hashes(nodes: Vec<Node>) -> Vec<u64> {
     let parts = |node: Node| (node.hash.finish(), node.uses);
     let (own, edges): (Vec<u64>, Vec<Vec<usize>>) = nodes.into_iter().map(parts).unzip();

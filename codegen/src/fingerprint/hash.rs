@@ -11,7 +11,7 @@ impl Default for Hash {
 }
 
 impl Hash {
-    /// Adds a text and a terminator, so that `ab`, `c` differs from `a`, `bc`.
+    /// Adds a string and a terminator, so that `ab`, `c` differs from `a`, `bc`.
     pub fn text(&mut self, text: &str) {
         self.bytes(text.as_bytes());
         self.bytes(&[0]);

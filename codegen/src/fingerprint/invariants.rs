@@ -1,8 +1,9 @@
-//! The fingerprints of invariants, by which an edited program recognises those that are new.
+//! Fingerprints of invariants, used to detect the invariants that an edit has added or changed.
 //!
-//! The fingerprint covers the condition and the functions, methods and constants that it uses.
-//! A method brings in its overrides, since a call may run any of them.
-//! Attributes and classes count under their oldest names, so that a rename with `was` is no change.
+//! A fingerprint covers the condition and the functions, methods and constants that it uses. A
+//! method includes its overrides, since a call may run any of them. Attributes and classes are
+//! hashed under their oldest names, so that renaming them with `was` does not change the
+//! fingerprint.
 
 use cmsl_parser::{Span, ast};
 
@@ -13,7 +14,7 @@ use crate::index::Entity;
 use crate::ir::{ClassId, MethodId, Program};
 use crate::resolve::Checker;
 
-/// For each class, the fingerprints of [`Program::invariants`] in order.
+/// Returns, for each class, the fingerprints of [`Program::invariants`] in order.
 pub(super) fn of_classes(checker: &Checker<'_>, text: &Text<'_>) -> Vec<Vec<u64>> {
     let program = &checker.program;
     let graph = Graph { program, text };
@@ -53,7 +54,7 @@ pub(super) fn of_classes(checker: &Checker<'_>, text: &Text<'_>) -> Vec<Vec<u64>
     classes.map(of_class).collect()
 }
 
-/// The builder of the nodes, which are numbered in the order methods, functions, constants.
+/// Builds the nodes, which are numbered in the order methods, functions, constants.
 struct Graph<'a> {
     program: &'a Program,
     text: &'a Text<'a>,
@@ -83,7 +84,7 @@ impl Graph<'_> {
         Node { hash, uses }
     }
 
-    /// The node that runs in place of this one for objects of a class.
+    /// Returns the node that runs in place of `node` for objects of `class`.
     fn overridden(&self, node: usize, class: ClassId) -> usize {
         if node >= self.program.methods.len() {
             return node;

@@ -1,18 +1,18 @@
 //! The tokens of a declaration, with the items that its names refer to.
 //!
-//! This tokenizer is separate from the parser's on purpose: it knows no keywords and almost no
-//! operators, so additions to the language do not change how an existing program is split.
+//! This tokenizer is deliberately separate from the parser's. It recognises no keywords and almost
+//! no operators, so additions to the language do not change how an existing program is split.
 
 use cmsl_parser::{Sources, Span, ast};
 
 use crate::index::{Entity, Use};
 use crate::resolve::Source;
 
-/// A word, a literal or a sign.
+/// A word, a literal or a punctuation mark.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Token<'a> {
     pub text: &'a str,
-    /// The item that it names, if any.
+    /// The item that the token refers to, if any.
     pub entity: Option<Entity>,
 }
 
@@ -28,7 +28,7 @@ impl<'a> Text<'a> {
         Self { sources, uses }
     }
 
-    /// The tokens within a span, without comments and white space.
+    /// Returns the tokens within a span, without comments and white space.
     pub fn tokens(&self, span: Span) -> Vec<Token<'a>> {
         let position = |name: &Use| (name.span.file, name.span.start as usize);
         let start = span.start as usize;
@@ -45,19 +45,19 @@ impl<'a> Text<'a> {
     }
 }
 
-/// The span of a function from its result type to the end of its body.
+/// Returns the span of a function from its return type to the end of its body.
 pub(super) fn span_of(function: &ast::Function) -> Span {
     let body = function.body.as_ref();
     body.map_or(function.head, |body| function.head.to(body.span))
 }
 
-/// The spans of a function's declaration and of its separate definition.
+/// Returns the spans of a function's declaration and of its separate definition.
 pub(super) fn spans_of(source: &Source<'_>) -> impl Iterator<Item = Span> {
     let parts = source.declaration.into_iter().chain(source.definition);
     parts.map(span_of)
 }
 
-/// The tokens of a text, with their offsets.
+/// Splits source code into tokens, with their offsets.
 fn split(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let mut rest = text;
     std::iter::from_fn(move || {
@@ -81,8 +81,8 @@ fn skip_blanks(mut text: &str) -> &str {
     }
 }
 
-/// The length of the first token, in bytes. Only `++` and `--` are longer than one sign, because
-/// white space alone distinguishes `a++ + b` from `a + ++b`.
+/// Returns the length of the first token, in bytes. `++` and `--` are the only operators longer
+/// than one character, because white space alone distinguishes `a++ + b` from `a + ++b`.
 fn token_length(text: &str) -> Option<usize> {
     let is_word = |character: char| character.is_ascii_alphanumeric() || character == '_';
     let first = text.chars().next()?;

@@ -1,20 +1,20 @@
-//! What there is to say about something that has a name: what a reader would look up.
+//! Describes named items for an editor's hover text.
 
 use super::{Entity, Index, predefined};
 use crate::ir::{Body, CallTarget, Class, ClassKind, Effects, ModuleId, Program, Type};
 
-/// What there is to say.
+/// The description of a named item.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Description {
-    /// How it is declared.
+    /// The declaration, in CMSL syntax.
     pub declaration: String,
-    /// The lines of its doc comment.
+    /// The lines of the doc comment.
     pub documentation: Vec<String>,
-    /// What running it may do, of what runs.
+    /// A summary of the effects, for a function or method.
     pub effects: Option<String>,
 }
 
-/// Describes what a name stands for.
+/// Returns the description of an entity.
 #[must_use]
 pub fn describe(program: &Program, index: &Index, entity: Entity) -> Description {
     match entity {
@@ -79,7 +79,7 @@ pub fn describe(program: &Program, index: &Index, entity: Entity) -> Description
     }
 }
 
-/// A description of what does not run.
+/// Returns a description without effects.
 fn plain(declaration: String, documentation: &[String]) -> Description {
     Description {
         declaration,
@@ -88,7 +88,7 @@ fn plain(declaration: String, documentation: &[String]) -> Description {
     }
 }
 
-/// `server class c : public b`
+/// Formats a class header, such as `server class c : public b`.
 fn head_of_class(program: &Program, class: &Class) -> String {
     let word = match class.kind {
         ClassKind::Server => "server class",
@@ -102,7 +102,7 @@ fn head_of_class(program: &Program, class: &Class) -> String {
     }
 }
 
-/// `int n`, `track tracks[]`
+/// Formats a variable declaration, such as `int n` or `track tracks[]`.
 fn variable(program: &Program, ty: Type, name: &str) -> String {
     match ty {
         Type::Array(id) => format!("{} {name}[]", program.show(program.types.at(id))),
@@ -158,7 +158,7 @@ fn parameters(program: &Program, body: &Body) -> String {
     shown.join(", ")
 }
 
-/// Effects as a line that a person reads.
+/// Formats effects as one human-readable line.
 #[must_use]
 pub fn effects_in_words(effects: Effects) -> String {
     let words = [
@@ -167,13 +167,13 @@ pub fn effects_in_words(effects: Effects) -> String {
             "reads state",
         ),
         (effects.writes_this, "changes its state"),
-        (effects.writes_others, "changes the state of others"),
+        (effects.writes_others, "changes other objects or globals"),
         (effects.calls_servers, "calls servers"),
         (effects.waits, "waits for replies"),
         (effects.manages_servers, "creates, finds or deletes servers"),
-        (effects.time, "uses the time"),
+        (effects.time, "uses the clock"),
         (effects.randomness, "uses random numbers"),
-        (effects.surroundings, "asks where it runs"),
+        (effects.surroundings, "queries its environment"),
         (effects.embedded, "runs Rust code"),
         (effects.reply_order, "depends on the order of replies"),
         (effects.output, "prints"),
@@ -189,7 +189,8 @@ pub fn effects_in_words(effects: Effects) -> String {
     said.join(", ")
 }
 
-/// The names of modules around something, for those who complete a path.
+/// Returns the module that directly contains an entity, or `None` for members, local variables,
+/// predefined items and the root module.
 #[must_use]
 pub fn module_of(program: &Program, entity: Entity) -> Option<ModuleId> {
     Some(match entity {

@@ -1,4 +1,4 @@
-//! The declarations of an index, from the tables of a program that was checked.
+//! Adds the declarations to an index, from the tables of a checked program.
 
 use cmsl_parser::{Span, ast};
 
@@ -9,7 +9,7 @@ use crate::ir::{
 use crate::resolve::{Checker, Source};
 
 impl Index {
-    /// Completes what was noted on the way.
+    /// Completes the index with declarations, variables and regions, and sorts it.
     pub(crate) fn gather(mut self, checker: &Checker<'_>, files: &[ast::File]) -> Self {
         self.opened = checker
             .opened
@@ -28,13 +28,13 @@ impl Index {
         self
     }
 
-    /// The names that were noted, sorted by position; declarations are not added.
+    /// Returns the recorded names, sorted by position, without adding declarations.
     pub(crate) fn into_uses(mut self) -> Vec<Use> {
         self.settle();
         self.uses
     }
 
-    /// Sorts; of several notes on one name the last one stays.
+    /// Sorts the names and keeps only the last record for each span.
     fn settle(&mut self) {
         self.uses.retain(|known| known.span != Span::default());
         self.uses.reverse();
@@ -105,7 +105,7 @@ impl Index {
         class: Option<ClassId>,
     ) {
         for local in &body.locals {
-            // Parameters without a name have a made-up one.
+            // Skip unnamed parameters, whose names are generated.
             if local.span == Span::default() || checker.sources.slice(local.span) != local.name {
                 continue;
             }
@@ -132,7 +132,8 @@ impl Index {
         }
     }
 
-    /// The parameters of a declaration are those of its definition, where they have the same names.
+    /// Links each parameter of a declaration to the corresponding parameter of its definition, if
+    /// their names match.
     fn parameters(&mut self, declaration: &ast::Function, definition: &ast::Function) {
         for (declared, defined) in declaration.parameters.iter().zip(&definition.parameters) {
             if let (Some(one), Some(two)) = (&declared.name, &defined.name)

@@ -1,11 +1,11 @@
-//! What is predefined: how each function and each method of values would be declared, and what it
-//! is for.
+//! Signatures and hover documentation for the predefined functions and the methods of predefined
+//! types.
 
 use crate::ir::Type;
 
-/// One that is predefined.
+/// A predefined function or method.
 struct Predefined {
-    /// The type whose method it is; empty for a function.
+    /// The type that has this method, or the empty string for a function.
     of: &'static str,
     name: &'static str,
     declaration: &'static str,
@@ -25,28 +25,28 @@ macro_rules! predefined {
 
 const ALL: &[Predefined] = predefined! {
     "" {
-        print "void print (string template, …)" "Prints the template, whose `{}` stand for the other arguments.";
-        println "void println (string template, …)" "Prints the template, whose `{}` stand for the other arguments, and ends the line.";
-        format "string format (string template, …)" "The template, whose `{}` stand for the other arguments.";
-        to_string "string to_string (T x)" "A number, text, boolean, enum, date or time as `print` writes it.";
-        parse_int "long parse_int (string s)" "The whole number that a text is; `arithmetic_error` if it is none.";
-        parse_double "double parse_double (string s)" "The number that a text is; `arithmetic_error` if it is none.";
-        length "int length (T x)" "Chars of a string, elements of a collection or array, objects of a reference.";
-        now "timestamp now ()" "The time, in UTC.";
-        sleep "void sleep (double seconds)" "Waits.";
+        print "void print (string template, …)" "Prints the template, replacing each `{}` with the next argument.";
+        println "void println (string template, …)" "Prints the template and a newline, replacing each `{}` with the next argument.";
+        format "string format (string template, …)" "Returns the template with each `{}` replaced by the next argument.";
+        to_string "string to_string (T x)" "Formats a number, string, boolean, enum, date or time as `print` does.";
+        parse_int "long parse_int (string s)" "Parses an integer. Raises `arithmetic_error` if `s` is not a valid integer.";
+        parse_double "double parse_double (string s)" "Parses a floating-point number. Raises `arithmetic_error` if `s` is not a valid number.";
+        length "int length (T x)" "The number of chars in a string, elements in a collection or array, or objects in a reference.";
+        now "timestamp now ()" "The current time, in UTC.";
+        sleep "void sleep (double seconds)" "Waits for the given number of seconds.";
         random "double random ()" "A random number in [0, 1).";
-        args "list<string> args ()" "What stands behind `--` on the command line.";
-        hosts "list<host> hosts ()" "The hosts of the cluster, by name.";
-        my_host "host my_host ()" "The host on which this runs.";
-        host "host host (string name)" "The host with this name or address; `no_such_element` if there is none.";
-        error "error error (int code, string message)" "An error; code 0 is success.";
-        date "date date (int year, int month, int day)" "A day.";
+        args "list<string> args ()" "The command-line arguments after `--`.";
+        hosts "list<host> hosts ()" "The hosts of the cluster, sorted by name.";
+        my_host "host my_host ()" "The host on which this code is running.";
+        host "host host (string name)" "The host with this name or address. Raises `no_such_element` if there is none.";
+        error "error error (int code, string message)" "Creates an error value. Code 0 means success.";
+        date "date date (int year, int month, int day)" "A calendar date.";
         time "time time (int hour, int minute, double second)" "A time of day.";
         timestamp "timestamp timestamp (date day, time at)" "A point in time, in UTC.";
-        interval "interval interval (double seconds)" "A length of time.";
-        abs "T abs (T x)" "The number without its sign; `arithmetic_error` if its type does not hold that.";
-        min "T min (T a, T b)" "The smaller one.";
-        max "T max (T a, T b)" "The greater one.";
+        interval "interval interval (double seconds)" "A duration.";
+        abs "T abs (T x)" "The absolute value. Raises `arithmetic_error` if it does not fit the type.";
+        min "T min (T a, T b)" "The smaller of `a` and `b`.";
+        max "T max (T a, T b)" "The greater of `a` and `b`.";
         sqrt "double sqrt (double x)" "The square root.";
         cbrt "double cbrt (double x)" "The cube root.";
         sin "double sin (double x)" "The sine of an angle in radians.";
@@ -61,55 +61,55 @@ const ALL: &[Predefined] = predefined! {
         tanh "double tanh (double x)" "The hyperbolic tangent.";
         exp "double exp (double x)" "e to the power of x.";
         log "double log (double x)" "The natural logarithm.";
-        log2 "double log2 (double x)" "The logarithm to the base 2.";
-        log10 "double log10 (double x)" "The logarithm to the base 10.";
+        log2 "double log2 (double x)" "The base-2 logarithm.";
+        log10 "double log10 (double x)" "The base-10 logarithm.";
         pow "double pow (double x, double y)" "x to the power of y.";
         hypot "double hypot (double x, double y)" "The length of the vector (x, y).";
-        fmod "double fmod (double x, double y)" "What remains of x divided by y, with the sign of x.";
-        floor "double floor (double x)" "The greatest whole number that is not above x.";
-        ceil "double ceil (double x)" "The smallest whole number that is not below x.";
-        round "double round (double x)" "The nearest whole number, halves away from zero.";
-        trunc "double trunc (double x)" "The number without what stands behind its point.";
-        is_nan "boolean is_nan (double x)" "Whether x is no number.";
+        fmod "double fmod (double x, double y)" "The remainder of x divided by y, with the sign of x.";
+        floor "double floor (double x)" "The greatest integer less than or equal to x.";
+        ceil "double ceil (double x)" "The smallest integer greater than or equal to x.";
+        round "double round (double x)" "The nearest integer. Halves are rounded away from zero.";
+        trunc "double trunc (double x)" "The integer part of x.";
+        is_nan "boolean is_nan (double x)" "Whether x is NaN (not a number).";
     }
     "string" {
-        contains "boolean string::contains (string s) const" "Whether `s` occurs in it.";
-        starts_with "boolean string::starts_with (string s) const" "Whether it begins with `s`.";
-        ends_with "boolean string::ends_with (string s) const" "Whether it ends with `s`.";
-        find "int string::find (string s) const" "The index of the first char of `s`, or -1.";
-        substring "string string::substring (long from, long count) const" "`count` chars from index `from` on; `index_out_of_range` if there are not so many.";
+        contains "boolean string::contains (string s) const" "Whether the string contains `s`.";
+        starts_with "boolean string::starts_with (string s) const" "Whether the string starts with `s`.";
+        ends_with "boolean string::ends_with (string s) const" "Whether the string ends with `s`.";
+        find "int string::find (string s) const" "The index of the first occurrence of `s`, or -1 if there is none.";
+        substring "string string::substring (long from, long count) const" "The `count` chars starting at index `from`. Raises `index_out_of_range` if the string is too short.";
         split "list<string> string::split (string separator) const" "The parts between the separators.";
-        trim "string string::trim () const" "Without the white space at both ends.";
-        upper "string string::upper () const" "In upper case.";
-        lower "string string::lower () const" "In lower case.";
+        trim "string string::trim () const" "The string without leading and trailing white space.";
+        upper "string string::upper () const" "The string in upper case.";
+        lower "string string::lower () const" "The string in lower case.";
     }
     "list" {
         append "void list<T>::append (T x)" "Adds an element at the end.";
-        insert "void list<T>::insert (long i, T x)" "Adds an element before the one at index `i`; `index_out_of_range` if there is no such place.";
-        remove "void list<T>::remove (long i)" "Removes the element at index `i`; `index_out_of_range` if there is none.";
+        insert "void list<T>::insert (long i, T x)" "Inserts an element at index `i`. Raises `index_out_of_range` if the index is invalid.";
+        remove "void list<T>::remove (long i)" "Removes the element at index `i`. Raises `index_out_of_range` if the index is invalid.";
         clear "void list<T>::clear ()" "Removes all elements.";
-        first "T list<T>::first () const" "The first element; `no_such_element` if there is none.";
-        last "T list<T>::last () const" "The last element; `no_such_element` if there is none.";
+        first "T list<T>::first () const" "The first element. Raises `no_such_element` if the list is empty.";
+        last "T list<T>::last () const" "The last element. Raises `no_such_element` if the list is empty.";
         contains "boolean list<T>::contains (T x) const" "Whether an element equals `x`.";
     }
     "set" {
-        insert "void set<T>::insert (T x)" "Adds an element, unless it is there.";
-        remove "void set<T>::remove (T x)" "Removes an element, if it is there.";
+        insert "void set<T>::insert (T x)" "Adds `x` unless it is already present.";
+        remove "void set<T>::remove (T x)" "Removes `x` if it is present.";
         clear "void set<T>::clear ()" "Removes all elements.";
-        contains "boolean set<T>::contains (T x) const" "Whether the element is there.";
+        contains "boolean set<T>::contains (T x) const" "Whether the set contains `x`.";
     }
     "bag" {
-        insert "void bag<T>::insert (T x)" "Adds an element, also if it is there already.";
-        remove "void bag<T>::remove (T x)" "Removes one such element, if there is any.";
+        insert "void bag<T>::insert (T x)" "Adds `x`, even if it is already present.";
+        remove "void bag<T>::remove (T x)" "Removes one occurrence of `x`, if there is any.";
         clear "void bag<T>::clear ()" "Removes all elements.";
-        contains "boolean bag<T>::contains (T x) const" "Whether such an element is there.";
+        contains "boolean bag<T>::contains (T x) const" "Whether the bag contains `x`.";
     }
     "map" {
-        set "void map<K, V>::set (K k, V v)" "Gives a key its value.";
-        get "V map<K, V>::get (K k) const" "The value of a key; `no_such_element` if it is absent.";
-        remove "void map<K, V>::remove (K k)" "Removes a key, if it is there.";
+        set "void map<K, V>::set (K k, V v)" "Sets the value for a key.";
+        get "V map<K, V>::get (K k) const" "The value for a key. Raises `no_such_element` if the key is absent.";
+        remove "void map<K, V>::remove (K k)" "Removes a key if it is present.";
         clear "void map<K, V>::clear ()" "Removes all keys.";
-        contains "boolean map<K, V>::contains (K k) const" "Whether the key is there.";
+        contains "boolean map<K, V>::contains (K k) const" "Whether the map contains the key.";
         keys "list<K> map<K, V>::keys () const" "The keys in order.";
         values "list<V> map<K, V>::values () const" "The values in the order of the keys.";
     }
@@ -133,16 +133,16 @@ const ALL: &[Predefined] = predefined! {
         nanoseconds "long interval::nanoseconds () const" "The length in nanoseconds.";
     }
     "host" {
-        name "string host::name () const" "Its name.";
+        name "string host::name () const" "The name of the host.";
     }
 };
 
-/// A predefined function, by its place among all that is predefined.
+/// Returns the index of a predefined function in `ALL`.
 pub(crate) fn function(name: &str) -> Option<usize> {
     place("", name)
 }
 
-/// A method of a predefined type.
+/// Returns the index of a method of a predefined type in `ALL`.
 pub(crate) fn method(ty: Type, name: &str) -> Option<usize> {
     let of = match ty {
         Type::String => "string",
@@ -164,7 +164,7 @@ fn place(of: &str, name: &str) -> Option<usize> {
     ALL.iter().position(|one| one.of == of && one.name == name)
 }
 
-/// How it would be declared, and what it is for.
+/// Returns the declaration and documentation at an index of `ALL`.
 pub(crate) fn described(place: usize) -> Option<(&'static str, &'static str)> {
     let one = ALL.get(place)?;
     Some((one.declaration, one.documentation))
@@ -177,7 +177,7 @@ mod tests {
     use crate::ir::TypeId;
 
     #[test]
-    fn everything_predefined_is_described_and_nothing_else() {
+    fn table_lists_exactly_the_predefined_items() {
         let id = TypeId::at(0);
         let types = [
             Type::String,
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn each_declaration_names_what_it_declares() {
+    fn each_declaration_contains_its_name_and_type() {
         for one in ALL {
             let named = format!("{} (", one.name);
             assert!(one.declaration.contains(&named), "{}", one.declaration);

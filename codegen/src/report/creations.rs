@@ -1,5 +1,5 @@
-//! The servers that a program creates, and what is known of their number of replicas before it
-//! runs.
+//! Lists the servers that a program creates, with their replica counts where these are known at
+//! compile time.
 
 use cmsl_parser::Span;
 
@@ -8,19 +8,20 @@ use crate::ir::{Block, Expr, ExprKind, Program, Stmt, StmtKind};
 /// A `server` expression.
 #[derive(Clone, Debug)]
 pub struct Creation {
-    /// The class.
+    /// The name of the server class.
     pub class: String,
-    /// Where it stands.
+    /// The span of the expression.
     pub span: Span,
-    /// How many replicas each server will have, if that is known.
+    /// The number of replicas of each server, if known at compile time.
     pub replicas: Option<u32>,
-    /// How many hosts the cluster must have, if that is known.
+    /// The number of hosts that the cluster needs, if known at compile time.
     pub hosts: Option<u32>,
-    /// Each run of the program comes to it, unless an exception ends the run before.
+    /// Whether every run of the program evaluates the expression, unless an exception ends the run
+    /// first.
     pub is_certain: bool,
 }
 
-/// All `server` expressions of a program; those in functions before those in classes.
+/// Returns all `server` expressions of a program. Those in functions come before those in classes.
 #[must_use]
 pub fn creations(program: &Program) -> Vec<Creation> {
     let mut found = Vec::new();
@@ -44,7 +45,7 @@ pub fn creations(program: &Program) -> Vec<Creation> {
     found
 }
 
-/// Whether a program looks for servers that others have created.
+/// Whether the program looks up existing servers with `find`.
 #[must_use]
 pub fn finds_servers(program: &Program) -> bool {
     let mut found = false;
@@ -78,8 +79,8 @@ fn each_expr(program: &Program, each: &mut dyn FnMut(&Expr)) {
     }
 }
 
-/// Calls `each` for the expressions that each run of a block evaluates: those that stand in no
-/// branch, and behind nothing that might leave the block.
+/// Calls `each` for the expressions that every run of a block evaluates: those outside any branch
+/// and before any statement that might leave the block.
 fn each_certain(block: &Block, each: &mut dyn FnMut(&Expr)) {
     for stmt in &block.statements {
         if matches!(
@@ -102,7 +103,7 @@ fn always(expr: &Expr, each: &mut dyn FnMut(&Expr)) {
     }
 }
 
-/// Whether a statement may end the function.
+/// Whether a statement may return or throw.
 fn leaves(stmt: &Stmt) -> bool {
     let ends = |stmt: &Stmt| {
         matches!(

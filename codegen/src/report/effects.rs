@@ -1,22 +1,23 @@
-//! The table of effects: for each function, method and constructor what running it may do.
+//! The table that `cmsl check --effects` prints, with a row for each function, method and
+//! constructor.
 
 use cmsl_parser::Span;
 
 use crate::ir::{CallTarget, ClassKind, ConstructorId, Effects, FunctionId, MethodId, Program};
 
-/// Whether a method promises to change nothing.
+/// Whether a method is `const`, and how that was determined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Constness {
-    /// It is declared `const`, and was checked.
+    /// The method is declared `const`, and the compiler has verified this.
     Declared,
-    /// It changes nothing, and is treated as if it were declared `const`.
+    /// The method changes no state, and is treated as if it were declared `const`.
     Inferred,
-    /// It may change state.
+    /// The method may change state. Also used for functions and constructors.
     Absent,
 }
 
 impl Constness {
-    /// A word for it.
+    /// Returns the name of this value in reports.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -27,20 +28,20 @@ impl Constness {
     }
 }
 
-/// One line of the table.
+/// A row of the effects table.
 #[derive(Clone, Debug)]
 pub struct EffectRow {
-    /// As the source has it: `airspace::track::add (point)`.
+    /// The signature in CMSL syntax, such as `airspace::track::add (point)`.
     pub signature: String,
-    /// Where its name is declared.
+    /// The span of the name in the declaration.
     pub span: Span,
-    /// Whether it changes nothing.
+    /// Whether the method is declared or inferred to be `const`.
     pub constness: Constness,
-    /// What it may do.
+    /// The effects, including those of its callees.
     pub effects: Effects,
 }
 
-/// The effects of all that has code, in the order of the source.
+/// Returns a row for each function, method and constructor defined in CMSL, in source order.
 #[must_use]
 pub fn effects(program: &Program) -> Vec<EffectRow> {
     let functions = (0..program.functions.len()).map(FunctionId::at);
@@ -105,7 +106,7 @@ const HEADS: [&str; 10] = [
     "", "const", "state", "servers", "time", "random", "place", "extern", "order", "prints",
 ];
 
-/// The table as aligned text.
+/// Formats the rows as a table with aligned columns.
 #[must_use]
 pub fn effects_table(rows: &[EffectRow]) -> String {
     let lines: Vec<[String; 10]> = std::iter::once(HEADS.map(str::to_owned))

@@ -1,4 +1,4 @@
-//! What became of the `for every` loops that call servers.
+//! Reports which `for every` loops that call servers were parallelised.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,8 @@ use cmsl_parser::{Sources, Span};
 
 use crate::ir::Program;
 
-/// A line a loop: that its calls are sent together, or which dependence prevented it.
+/// Returns an entry for each loop, which states that its calls are sent in parallel or names the
+/// dependency that prevents this.
 #[must_use]
 pub fn parallel_loops(program: &Program, sources: &Sources) -> String {
     let mut text = String::new();
@@ -20,7 +21,7 @@ pub fn parallel_loops(program: &Program, sources: &Sources) -> String {
             ),
             Some(obstacle) => writeln!(
                 text,
-                "{}: one after the other: `{calls}`\n    {}: {}",
+                "{}: sequential: `{calls}`\n    {}: {}",
                 place(sources, item.span),
                 place(sources, obstacle.span),
                 obstacle.message
