@@ -113,8 +113,7 @@ rules! {
     /// `tolerance` is the number of replicas that may fail, but `model correct`, which is the
     /// default, assumes that none fails and keeps the state only in memory. Write `model crash` if
     /// the server must survive host crashes.
-    TOLERANCE_OF_CORRECT = "W0506" Warning "a tolerance is given, but the model assumes no \
-                                            failures";
+    TOLERANCE_OF_CORRECT = "W0506" Warning "a tolerance conflicts with model correct";
 
     /// `model byzantine` allows a failed replica to behave arbitrarily, and none of the implemented
     /// protocols tolerates that. This expression raises `resource_exhausted` at run time. Use
