@@ -1,16 +1,18 @@
-//! The intermediate representation: a program that is known to be right.
+//! The intermediate representation (IR) of a program that has passed all checks.
 //!
-//! Everything in it is resolved (ids instead of names, overloads chosen), typed (each expression
-//! has its type and its span) and explicit (widenings, casts and conversions between one, many and
-//! arrays are nodes of their own). Emission decides nothing about meaning: it only writes down what
-//! is here.
+//! The IR is resolved (ids replace names, and overloads are chosen), typed (every expression has a
+//! type and a span) and explicit (widenings, casts and conversions between single objects, groups
+//! and arrays are separate nodes). Emission makes no semantic decisions: it only translates the IR.
+//! A *group* is a class reference that refers to several objects, such as the result of `new C
+//! [n]`.
 //!
-//! What stays implicit, because the runtime does it at each use: null checks, index checks,
-//! overflow checks, taking the first object of a group where one object is needed, and keeping
-//! inverses (a write to a field whose [`Field::inverse`] is set updates the other side too).
+//! Some operations stay implicit because the runtime performs them at each use: null checks, index
+//! checks, overflow checks, selecting the first object of a group where a single object is
+//! required, and maintaining inverse relations (a write to a field whose [`Field::inverse`] is set
+//! also updates the other side).
 //!
-//! Tables are vectors that are indexed by ids; declarations stand in the order of the source, so
-//! iterating a table gives the same order each time. It must not know of Rust.
+//! Tables are vectors indexed by id. Declarations are stored in source order, so iteration over a
+//! table is deterministic. The IR must stay independent of Rust as the target language.
 
 mod builtin;
 mod effects;

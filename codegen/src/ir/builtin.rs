@@ -1,7 +1,7 @@
 //! Predefined functions, and methods of predefined types.
 
-/// Predefined functions and methods of predefined types. Arguments are typed as listed; the object
-/// of a method comes first.
+/// A predefined function, or a method of a predefined type. The arguments have the types listed
+/// here. For a method, the receiver is the first argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Builtin {
     /// `outcome_unknown::settle () : boolean`
@@ -66,13 +66,13 @@ pub enum Builtin {
     Floor,
     /// `ceil (double) : double`
     Ceil,
-    /// `round (double) : double`, halves away from zero.
+    /// `round (double) : double`; rounds halfway cases away from zero.
     Round,
     /// `trunc (double) : double`
     Trunc,
-    /// `abs (T) : T` of a number; checked.
+    /// `abs (T) : T` for numbers; checks for overflow.
     Abs,
-    /// `min (T, T) : T` of numbers, strings, chars, dates and times.
+    /// `min (T, T) : T` for numbers, strings, chars, dates and times.
     Min,
     /// `max (T, T) : T`
     Max,
@@ -114,9 +114,9 @@ pub enum Builtin {
     StringUpper,
     /// `string.lower () : string`
     StringLower,
-    /// `to_string (x) : string`: as `format ("{}", x)`.
+    /// `to_string (x) : string`; equivalent to `format ("{}", x)`.
     ToString,
-    /// `parse_int (string) : long`; raises `arithmetic_error` if it is none.
+    /// `parse_int (string) : long`; raises `arithmetic_error` if the string is not an integer.
     ParseInteger,
     /// `parse_double (string) : double`
     ParseDouble,

@@ -1,19 +1,19 @@
-//! What running a piece of code may do, found by following calls to a fixed point.
+//! The possible effects of running code, computed by propagating them along calls to a fixed point.
 
-/// What running a method, constructor or function may do. Each fact is an upper bound: what is
-/// false is proved, what is true is possible.
+/// The possible effects of a method, constructor or function. The flags are conservative: `false`
+/// proves that the effect cannot occur, and `true` only means that it may.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Effects {
-    /// Reads state variables.
+    /// Reads attributes.
     pub reads_state: bool,
-    /// Changes state variables of `this` itself.
+    /// Writes attributes of `this`.
     pub writes_this: bool,
-    /// Changes state of objects other than `this` and those it made itself, or variables outside
-    /// classes.
+    /// Writes global variables, or attributes of objects that are neither `this` nor created by the
+    /// code itself.
     pub writes_others: bool,
-    /// Calls a server, or may do so: calls a method through a reference that may be a server's.
+    /// Calls a method through a reference that may refer to a server.
     pub calls_servers: bool,
-    /// Waits for replies of what was invoked: uses `accept` or `->result`.
+    /// Waits for the reply to an `invoke`, with `accept` or `->result`.
     pub waits: bool,
     /// Creates, finds or deletes servers.
     pub manages_servers: bool,
@@ -21,33 +21,33 @@ pub struct Effects {
     pub time: bool,
     /// Uses `random`.
     pub randomness: bool,
-    /// Asks where it runs: `my_host`, `hosts`, `host`, `args`.
+    /// Queries its environment with `my_host`, `hosts`, `host` or `args`.
     pub surroundings: bool,
-    /// Uses the embedding Rust code.
+    /// Calls the embedding Rust code.
     pub embedded: bool,
-    /// Makes or uses objects of the embedding Rust code, which stay in their process.
+    /// Creates or uses objects of extern classes, which cannot leave their process.
     pub embedded_objects: bool,
-    /// Depends on the order in which replies come: uses `accept`.
+    /// Depends on the order in which replies arrive, because it uses `accept`.
     pub reply_order: bool,
-    /// Prints.
+    /// Uses `print` or `println`.
     pub output: bool,
 }
 
 impl Effects {
-    /// Changes any state that existed before.
+    /// Whether the code may modify state that existed before it ran.
     #[must_use]
     pub fn writes_state(self) -> bool {
         self.writes_this || self.writes_others
     }
 
-    /// Two runs from the same state with the same arguments may differ.
+    /// Whether two runs with the same state and arguments may behave differently.
     #[must_use]
     pub fn is_nondeterministic(self) -> bool {
         self.time || self.randomness || self.surroundings || self.embedded || self.reply_order
     }
 
-    /// Changes nothing, calls no server and leaves no trace elsewhere: its reply may be given
-    /// without an order of commands, and it may run again if the reply is lost.
+    /// Whether the code modifies no state, calls no server and has no external side effects. Such a
+    /// call needs no command in the log, and can safely run again if its reply is lost.
     #[must_use]
     pub fn is_read_only(self) -> bool {
         !self.writes_state()
@@ -58,7 +58,6 @@ impl Effects {
             && !self.output
     }
 
-    /// Both effects together.
     #[must_use]
     pub fn union(self, other: Self) -> Self {
         Self {

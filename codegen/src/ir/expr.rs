@@ -10,93 +10,75 @@ use super::types::{
     ClassId, ConstructorId, EnumId, FieldId, FunctionId, GlobalId, LocalId, MethodId, Type,
 };
 
-/// An expression.
 #[derive(Clone, Debug)]
 pub struct Expr {
-    /// What it computes.
     pub kind: ExprKind,
-    /// The type of its value.
     pub ty: Type,
-    /// Where it stands; a conversion has the span of what it converts.
+    /// A conversion has the span of its operand.
     pub span: Span,
 }
 
-/// A constant value. Its type is the expression's.
+/// A constant value. The enclosing expression holds its type.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Literal {
-    /// Of type boolean.
     Boolean(bool),
-    /// Of type char.
     Char(char),
-    /// Of an integer type, and in its range.
+    /// A value within the range of the expression's integer type.
     Integer(i128),
-    /// Of type float or double; exact for float.
+    /// A `float` or `double`. If the type is `float`, the value is exactly representable in it.
     Float(f64),
-    /// Of type string.
     String(Arc<str>),
-    /// The variant of an enumeration, by its position.
+    /// A variant, identified by its position in the enumeration.
     Enum(EnumId, u32),
-    /// `null`; the type is a class.
+    /// `null`. The expression has a class type.
     Null,
-    /// `ok`, the error that is none.
+    /// `ok`, the `error` value that denotes success.
     Ok,
 }
 
-/// An operator with one operand, of the expression's type.
+/// A unary operator. The operand has the same type as the expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UnaryOp {
-    /// `-` of signed integers (checked), floats, doubles and intervals.
+    /// `-` on signed integers (checked for overflow), floats, doubles and intervals.
     Negate,
-    /// `!` of booleans.
+    /// `!` on booleans.
     Not,
-    /// `~` of integers.
+    /// `~` on integers.
     Complement,
 }
 
-/// An operator that computes.
+/// An arithmetic, bitwise or shift operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BinaryOp {
-    /// `+`, joining strings too.
+    /// `+`, which also concatenates strings.
     Add,
-    /// `-`
     Subtract,
-    /// `*`
     Multiply,
-    /// `/`
     Divide,
-    /// `%`, of integers, floats and doubles; the sign of the dividend.
+    /// `%` on integers, floats and doubles. The result has the sign of the dividend.
     Remainder,
-    /// `&` of integers, and of booleans (both evaluated).
+    /// `&` on integers and on booleans. It does not short-circuit.
     BitAnd,
-    /// `|`
     BitOr,
-    /// `^`
     BitXor,
-    /// `<<`: the right operand has an integer type of its own.
+    /// `<<`. The right operand may have any integer type.
     ShiftLeft,
-    /// `>>`
     ShiftRight,
 }
 
-/// An operator that compares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Comparison {
-    /// `==`: identity of class references and hosts, else equality of content.
+    /// `==` compares class references and hosts by identity, and all other types by value.
     Equal,
-    /// `!=`
     NotEqual,
-    /// `<`
     Less,
-    /// `<=`
     LessOrEqual,
-    /// `>`
     Greater,
-    /// `>=`
     GreaterOrEqual,
 }
 
 impl Comparison {
-    /// The one that holds of two ordered values where this one does not.
+    /// Returns the negated comparison. This is only valid for totally ordered values.
     pub fn opposite(self) -> Comparison {
         match self {
             Comparison::Equal => Comparison::NotEqual,
@@ -109,151 +91,133 @@ impl Comparison {
     }
 }
 
-/// A change of type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Conversion {
-    /// A number to a number type that holds all values of its own.
+    /// Converts a number to a numeric type that can represent every value of the source type.
     Widen,
-    /// Written in the source: between number types, `char` and integers, enums and integers; raises
-    /// `arithmetic_error` if the value does not fit. Floats to integers truncate. A float cast to a
-    /// narrower float rounds.
+    /// An explicit cast between numeric types, between `char` and integers, or between enums and
+    /// integers. Raises `arithmetic_error` if the value is out of range. Casting a float to an
+    /// integer truncates, and casting to a narrower float rounds.
     Cast,
-    /// A reference to a reference of a base class.
+    /// Converts a reference to a base class.
     Upcast,
-    /// Written in the source: a reference to a reference of a derived class; raises `bad_cast` if
-    /// an object is not of it. `null` stays `null`.
+    /// An explicit cast of a reference to a derived class. Raises `bad_cast` if an object is not an
+    /// instance of that class. `null` stays `null`.
     Downcast,
-    /// An array variable `C name[n]` to a group of type `C`: all n references, nulls kept.
+    /// Converts an array `C name[n]` to a group of type `C` with all n references, including nulls.
     ArrayToGroup,
-    /// A group of type `C` to an array variable's value. Assigning it raises `index_out_of_range`
-    /// if lengths differ.
+    /// Converts a group of type `C` to an array. Assigning the result raises `index_out_of_range`
+    /// if the lengths differ.
     GroupToArray,
-    /// An array variable, all at once, whose elements need a conversion of their own (an upcast of
-    /// a class) to fit another array's.
+    /// Upcasts every element of an array of references to the element class of another array.
     ArrayUpcast,
-    /// An element to a list of it alone: what `hosts (h)` needs.
+    /// Wraps a value in a one-element list. Used for `hosts (h)`.
     ListOfOne,
 }
 
-/// A link of a long chain: what is done to what was computed so far.
+/// One step of an [`ExprKind::Chain`]. Its left operand is the result of the preceding steps.
 #[derive(Clone, Debug)]
 pub struct Link {
-    /// The operator.
     pub op: LinkOp,
-    /// Its right operand.
+    /// The right operand.
     pub operand: Expr,
 }
 
-/// The operator of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkOp {
-    /// As [`ExprKind::Binary`].
+    /// See [`ExprKind::Binary`].
     Compute(BinaryOp),
-    /// As [`ExprKind::Compare`].
+    /// See [`ExprKind::Compare`].
     Compare(Comparison),
-    /// As [`ExprKind::And`].
     And,
-    /// As [`ExprKind::Or`].
     Or,
 }
 
-/// How the method that runs is found.
+/// The way a method call selects its implementation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dispatch {
-    /// Exactly the named method: no class overrides it, or it is called by `base::method ()`. The
-    /// object is local.
+    /// Static dispatch on a local object. Used if no class overrides the method, and for
+    /// `base::method ()`.
     Exact,
-    /// By the dynamic class of a local object.
+    /// Dynamic dispatch on the class of a local object.
     Virtual,
-    /// The reference may name a server: if it does, the call is a command and arguments go by
-    /// value; else as [`Dispatch::Virtual`].
+    /// The reference may refer to a server. If it does, the call is sent as a command and its
+    /// arguments are passed by value. Otherwise this behaves like [`Dispatch::Virtual`].
     MaybeServer,
 }
 
-/// What a call names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CallTarget {
-    /// A function.
     Function(FunctionId),
-    /// A method.
     Method(MethodId),
-    /// A constructor.
     Constructor(ConstructorId),
 }
 
-/// The text of `print`, `println` and `format`, taken apart.
+/// A piece of the parsed format string of `print`, `println` or `format`.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TemplatePiece {
-    /// Text as it is, braces already single.
+    /// Literal text, with `{{` and `}}` already unescaped.
     Text(String),
-    /// The next argument, formatted.
+    /// A `{}` placeholder for the next argument.
     Argument,
 }
 
-/// A template and what it is for.
+/// The predefined function that a format string is passed to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Template {
-    /// `print`
     Print,
-    /// `println`
     Println,
-    /// `format`
     Format,
 }
 
-/// How a failed replica behaves.
+/// The kind of replica failure that a server must tolerate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultModel {
     /// Replicas do not fail.
     Correct,
-    /// They stop.
+    /// Replicas fail by stopping.
     Crash,
-    /// They do anything.
+    /// Faulty replicas may behave arbitrarily.
     Byzantine,
 }
 
-/// A coordination protocol.
+/// A replication protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
     /// Executive Paxos.
     Executive,
-    /// Multicast in the order of logical clocks: every replica executes every command.
+    /// Multicast ordered by logical clocks. Every replica executes every command.
     Logical,
 }
 
-/// A `server` expression. What is evaluated is evaluated in the order: constructor's arguments,
-/// size, then properties as listed here.
+/// A `server` expression. The constructor arguments are evaluated first, then the size, then the
+/// properties in the order of the fields below.
 #[derive(Clone, Debug)]
 pub struct ServerCreation {
-    /// A server class.
+    /// Always a server class.
     pub class: ClassId,
-    /// Its constructor.
     pub constructor: ConstructorId,
-    /// The constructor's arguments.
     pub arguments: Vec<Expr>,
-    /// The number of servers, a `long`; none makes one server.
+    /// The number of servers, a `long`. `None` creates a single server.
     pub size: Option<Expr>,
     /// A `long`.
     pub replicas: Option<Expr>,
     /// A `long`.
     pub tolerance: Option<Expr>,
-    /// How many replicas each server will have, if the compiler could compute it.
+    /// The number of replicas of each server, if it is known at compile time.
     pub replicas_known: Option<u32>,
-    /// How many hosts the cluster must have for it, if the compiler could compute it.
+    /// The minimum number of hosts in the cluster, if it is known at compile time.
     pub hosts_needed: Option<u32>,
-    /// `model`
     pub model: FaultModel,
-    /// Each a `list<host>`, in order of preference.
+    /// Expressions of type `list<host>`, in order of preference.
     pub hosts: Vec<Expr>,
-    /// `disjoint`
     pub disjoint: bool,
     /// A `long`.
     pub priority: Option<Expr>,
-    /// `protocol`, if given.
     pub protocol: Option<Protocol>,
     /// A `string`.
     pub name: Option<Expr>,
-    /// A `boolean`; if absent, off for [`FaultModel::Correct`] and on otherwise.
+    /// A `boolean`. Defaults to false for [`FaultModel::Correct`] and to true otherwise.
     pub durable: Option<Expr>,
 }
 
@@ -262,62 +226,58 @@ pub struct ServerCreation {
 pub struct Timeout {
     /// A `double`.
     pub seconds: Expr,
-    /// Run instead of raising `timeout_expired`; the value is then -1.
+    /// Runs instead of raising `timeout_expired`. The `accept` then evaluates to -1.
     pub block: Option<Block>,
 }
 
-/// An `accept` expression: the index (`int`) of the next reply among the first `count` futures.
+/// An `accept` expression. It evaluates to the index (an `int`) of the next reply among the first
+/// `count` futures.
 #[derive(Clone, Debug)]
 pub struct Accept {
-    /// A future (which counts as an array of one), an array of futures, or a list of futures.
+    /// An array of futures, a list of futures, or a single future, which is treated as an array of
+    /// length one.
     pub futures: Box<Expr>,
     /// A `long`.
     pub count: Box<Expr>,
-    /// The limit.
     pub timeout: Option<Box<Timeout>>,
 }
 
-/// What changes: an assignment's left side.
+/// An assignable location, such as the left-hand side of an assignment.
 #[derive(Clone, Debug)]
 pub struct Place {
-    /// The variable.
     pub root: PlaceRoot,
-    /// The way from its value to the part that changes; empty for the whole value.
+    /// The path from the root variable to the modified part. Empty if the whole variable is
+    /// modified.
     pub steps: Vec<PlaceStep>,
-    /// The type of the variable itself.
     pub root_ty: Type,
-    /// The type of the part that changes.
+    /// The type of the modified part.
     pub ty: Type,
-    /// Where it stands.
     pub span: Span,
 }
 
-/// The variable of a place.
+/// The variable at which a place starts.
 #[derive(Clone, Debug)]
 pub enum PlaceRoot {
-    /// A local.
     Local(LocalId),
-    /// A variable outside classes.
     Global(GlobalId),
-    /// A state variable of an object (the first of a group); `this` may be left out in the source.
+    /// An attribute of an object, or of the first object of a group. The object is explicit even if
+    /// the source omits `this`.
     Field(Box<Expr>, FieldId),
 }
 
-/// One step into a value.
+/// A projection from a value to one of its parts.
 #[derive(Clone, Debug)]
 pub struct PlaceStep {
-    /// Which part.
     pub kind: StepKind,
-    /// The type of that part.
+    /// The type of the selected part.
     pub ty: Type,
 }
 
-/// The part of a value that a step leads to.
 #[derive(Clone, Debug)]
 pub enum StepKind {
-    /// The element of a list or array variable at an index (`long`).
+    /// The element of a list or array at an index, which is a `long`.
     Index(Expr),
-    /// The value of a map's key; raises `no_such_element` if it is absent.
+    /// The value for a key of a map. Raises `no_such_element` if the key is absent.
     Key(Expr),
     /// `code` of an `error`.
     ErrorCode,
@@ -338,90 +298,78 @@ pub enum StepOp {
     DecrementAfter,
 }
 
-/// What an expression computes.
 #[derive(Clone, Debug)]
 pub enum ExprKind {
-    /// A constant.
     Literal(Literal),
-    /// A variable of the body.
     Local(LocalId),
-    /// A constant or variable outside classes. (A constant whose value is known is still this, so
-    /// that output reads well.)
+    /// A global constant or variable. Constants are not inlined even if their value is known, so
+    /// that the generated code stays readable.
     Global(GlobalId),
     /// The object whose method or constructor runs.
     This,
-    /// A state variable of an object: of the first one of a group.
+    /// An attribute of an object, or of the first object of a group.
     Field(Box<Expr>, FieldId),
-    /// `e->code`: the number of an `error`, an `int`.
+    /// The `code` of an `error`, an `int`.
     ErrorCode(Box<Expr>),
-    /// `e->message` of an `error`.
+    /// The `message` of an `error`.
     ErrorMessage(Box<Expr>),
-    /// `x[i]`, the index a `long`: by the type of `x`, an element of a list or array variable, the
-    /// i-th char of a string, or the i-th object of a group.
+    /// `x[i]`, where `i` is a `long`. Depending on the type of `x`, it selects an element of a list
+    /// or array, a char of a string, or an object of a group.
     Index(Box<Expr>, Box<Expr>),
-    /// `m[k]`: the value of a key, as `m.get (k)`.
+    /// `m[k]`, which is equivalent to `m.get (k)`.
     MapGet(Box<Expr>, Box<Expr>),
-    /// An operator with one operand.
     Unary(UnaryOp, Box<Expr>),
-    /// An operator that computes; both operands have the expression's type, but the right one of a
-    /// shift and those on dates and times.
+    /// Both operands have the expression's type, except for the right operand of a shift and for
+    /// date and time arithmetic.
     Binary(BinaryOp, Box<Expr>, Box<Expr>),
-    /// A comparison; both operands have the same type.
+    /// Both operands have the same type.
     Compare(Comparison, Box<Expr>, Box<Expr>),
-    /// `&&`
     And(Box<Expr>, Box<Expr>),
-    /// `||`
     Or(Box<Expr>, Box<Expr>),
-    /// `a + b + …`, from left to right, where it is long: what stands before, and what each link
-    /// does to what was computed so far. All that is computed on the way has the expression's type.
+    /// A long left-associative chain such as `a + b + …`, stored flat as the first operand and the
+    /// links that follow it. Every intermediate result has the expression's type.
     Chain(Box<Expr>, Vec<Link>),
-    /// `?:`; both outcomes have the expression's type.
+    /// `?:`. Both branches have the expression's type.
     Conditional(Box<Expr>, Box<Expr>, Box<Expr>),
-    /// A change of type, to the expression's.
+    /// Converts the operand to the expression's type.
     Convert(Conversion, Box<Expr>),
-    /// `++` or `--` of a number; its value is used or not.
+    /// `++` or `--` on a number, whether or not the result is used.
     Step(StepOp, Box<Place>),
-    /// A call of a function.
+    /// A call to a function outside a class.
     Call(FunctionId, Vec<Expr>),
-    /// A call of a method.
     CallMethod {
-        /// The object: the first one of a group.
+        /// The receiver. For a group, the method is called on the first object.
         object: Box<Expr>,
-        /// The method, as the static class has it.
+        /// The method as resolved in the static class of the receiver.
         method: MethodId,
-        /// Its arguments.
         arguments: Vec<Expr>,
-        /// How the method that runs is found.
         dispatch: Dispatch,
     },
-    /// A call of a predefined function or a method of a predefined type.
+    /// A call to a predefined function or to a method of a predefined type.
     Builtin(Builtin, Vec<Expr>),
     /// `print`, `println`, `format`.
     Template(Template, Vec<TemplatePiece>, Vec<Expr>),
     /// `new C (…)` or `new C [n]`.
     New {
-        /// The constructor, which names the class.
+        /// Also determines the class.
         constructor: ConstructorId,
-        /// Its arguments, evaluated once.
+        /// Evaluated once, regardless of the number of objects.
         arguments: Vec<Expr>,
-        /// The number of objects, a `long`; none makes one object.
+        /// The number of objects, a `long`. `None` creates a single object.
         size: Option<Box<Expr>>,
     },
     /// `server C …`
     Server(Box<ServerCreation>),
-    /// `find<C> (name)`: the running server of that name; raises `no_such_element` if there is
-    /// none.
+    /// `find<C> (name)` looks up a running server by name. Raises `no_such_element` if it does not
+    /// exist.
     Find(ClassId, Box<Expr>),
-    /// `invoke s->m (…)`; of type `future<T>`.
+    /// `invoke s->m (…)`, which has type `future<T>`.
     Invoke {
-        /// The server (or a local object of its class).
+        /// The server, or a local object of a server class.
         object: Box<Expr>,
-        /// The method.
         method: MethodId,
-        /// Its arguments.
         arguments: Vec<Expr>,
     },
-    /// `accept (…)`
     Accept(Accept),
     /// `f->result`
     FutureResult(Box<Expr>),

@@ -1,4 +1,4 @@
-//! What a program is made of: classes with their members, functions, enumerations, constants,
+//! Declarations: modules, classes and their members, functions, enumerations, constants and
 //! variables.
 
 use cmsl_parser::Span;
@@ -11,70 +11,53 @@ use super::types::{ClassId, ConstructorId, FieldId, LocalId, MethodId, ModuleId,
 /// The lines of a doc comment, without their `///`.
 pub type Documentation = Vec<String>;
 
-/// A module.
 #[derive(Clone, Debug)]
 pub struct Module {
-    /// The name; empty for the root.
+    /// Empty for the root module.
     pub name: String,
-    /// The name where the module is first written.
+    /// The span of the name in the module's first declaration.
     pub span: Span,
-    /// The enclosing module; none for the root.
+    /// `None` for the root module.
     pub parent: Option<ModuleId>,
-    /// Its former names, with their modules, the oldest last.
+    /// Fully qualified former names, with the oldest last.
     pub was: Vec<String>,
 }
 
-/// What a class is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClassKind {
-    /// `class`
     Ordinary,
-    /// `server class`
     Server,
-    /// A class that the embedding Rust code provides.
+    /// A class implemented by the embedding Rust code.
     External,
     /// `exception` or one of the predefined errors.
     Predefined(PredefinedClass),
 }
 
-/// The classes that exist in each program. All have the attribute `message` of `exception`, which
-/// is their root.
+/// The exception classes that exist in every program. All of them have the attribute `message` of
+/// their root class, `exception`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PredefinedClass {
-    /// `exception`
     Exception,
-    /// `arithmetic_error`
     ArithmeticError,
-    /// `assertion_failed`
     AssertionFailed,
-    /// `bad_cast`: an object is not of the class it was cast to.
+    /// Raised when an object is not an instance of the class that it is cast to.
     BadCast,
-    /// `index_out_of_range`
     IndexOutOfRange,
-    /// `invariant_failed`
     InvariantFailed,
-    /// `no_such_element`
     NoSuchElement,
-    /// `null_reference`
     NullReference,
-    /// `postcondition_failed`
     PostconditionFailed,
-    /// `precondition_failed`
     PreconditionFailed,
-    /// `reentrant_call`
     ReentrantCall,
-    /// `resource_exhausted`
     ResourceExhausted,
-    /// `server_failed`
     ServerFailed,
-    /// `timeout_expired`
     TimeoutExpired,
-    /// `outcome_unknown`, which derives from `server_failed`
+    /// Derives from `server_failed`.
     OutcomeUnknown,
 }
 
 impl PredefinedClass {
-    /// All of them, the root first.
+    /// All predefined classes, starting with the root.
     pub const ALL: [Self; 15] = [
         Self::Exception,
         Self::ArithmeticError,
@@ -93,14 +76,15 @@ impl PredefinedClass {
         Self::OutcomeUnknown,
     ];
 
-    /// Its class in every program: they come first, in this order.
+    /// Returns the class id, which is the same in every program: the predefined classes come first,
+    /// in the order of [`Self::ALL`].
     #[must_use]
     pub fn id(self) -> ClassId {
         let place = Self::ALL.iter().position(|&class| class == self);
         ClassId::at(place.unwrap_or_default())
     }
 
-    /// The class that it derives from; none for the root.
+    /// Returns the base class, or `None` for the root.
     #[must_use]
     pub fn base(self) -> Option<Self> {
         match self {
@@ -110,14 +94,14 @@ impl PredefinedClass {
         }
     }
 
-    /// Whether it was there in the first release. A program may declare a class with the name of
-    /// another one, and then has that.
+    /// Whether programs are forbidden to declare this name. Only the classes of the first release
+    /// are reserved. A declaration may shadow any other predefined class.
     #[must_use]
     pub fn is_reserved(self) -> bool {
         self != Self::OutcomeUnknown
     }
 
-    /// The name in the source.
+    /// Returns the name used in source code.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -140,56 +124,54 @@ impl PredefinedClass {
     }
 }
 
-/// A class.
 #[derive(Clone, Debug)]
 pub struct Class {
-    /// The name, without modules.
+    /// The unqualified name.
     pub name: String,
-    /// Where the name is declared.
+    /// The span of the name.
     pub span: Span,
-    /// The module it stands in.
     pub module: ModuleId,
-    /// What it is.
     pub kind: ClassKind,
-    /// The class it derives from.
     pub base: Option<ClassId>,
-    /// Own state variables, in the order of declaration; those of the base are the base's.
+    /// The attributes declared by this class, in declaration order. Excludes inherited ones.
     pub fields: Vec<FieldId>,
-    /// Its former names, with their modules. The last one identifies it in states and messages.
+    /// Fully qualified former names. The last one is the oldest, and identifies the class in stored
+    /// state and in messages.
     pub was: Vec<String>,
-    /// Names that own state variables had in stored states, each with its present one; none for a
-    /// variable that is gone.
+    /// Former names of this class's attributes, each with the attribute that it now maps to, or
+    /// `None` if the attribute was dropped.
     pub former: Vec<(String, Option<FieldId>)>,
-    /// Own methods, in the order of declaration.
+    /// The methods declared by this class, in declaration order.
     pub methods: Vec<MethodId>,
-    /// Constructors, in the order of declaration; an implied one is there too.
+    /// In declaration order. Includes the implicit constructor, if there is one.
     pub constructors: Vec<ConstructorId>,
-    /// Own invariants; those of the bases hold too. They see `this` alone.
+    /// The invariants declared by this class. Those of its bases apply as well. Only `this` is in
+    /// scope in an invariant.
     pub invariants: Vec<Condition>,
-    /// The fingerprints of its own invariants and then of those of its bases; empty in a program
-    /// without server classes.
+    /// The fingerprints of this class's invariants, followed by those of its bases. Empty if the
+    /// program has no server classes.
     pub invariant_hashes: Vec<u64>,
-    /// Classes that derive from it directly, in the order of declaration.
+    /// The direct subclasses, in declaration order.
     pub derived: Vec<ClassId>,
-    /// A reference of this type may name a server: it, or a class derived from it, is a server
-    /// class.
+    /// Whether a reference of this type may refer to a server, because this class or one of its
+    /// subclasses is a server class.
     pub may_be_server: bool,
-    /// Some `server` expression of the program creates servers of it.
+    /// Whether some `server` expression in the program instantiates this class.
     pub is_created_as_server: bool,
-    /// One of its methods may call, create, find or delete servers.
+    /// Whether any of its methods may call, create, find or delete servers.
     pub calls_servers: bool,
-    /// A server of it may run embedding Rust code itself; that of other servers does not count.
+    /// Whether a server of this class may run embedding Rust code. Rust code that runs in the
+    /// servers that it calls does not count.
     pub calls_rust: bool,
-    /// The fingerprint of its source code and of all that it uses; 0 in a program without server
-    /// classes.
+    /// The fingerprint of the source code of the class and of everything that it uses. Zero if the
+    /// program has no server classes.
     pub code: u64,
-    /// It is `exception` or derives from it.
+    /// Whether the class is `exception` or derives from it.
     pub is_exception: bool,
-    /// Doc comment.
     pub documentation: Documentation,
 }
 
-/// How many objects the other side of an inverse relation names, by its type.
+/// The number of objects that one side of a relation refers to, as determined by its type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Multiplicity {
     /// A class reference.
@@ -198,249 +180,210 @@ pub enum Multiplicity {
     Many,
 }
 
-/// A state variable of a class.
+/// An attribute of a class.
 #[derive(Clone, Debug)]
 pub struct Field {
-    /// The name.
     pub name: String,
-    /// Where the name is declared.
+    /// The span of the name.
     pub span: Span,
-    /// The class that declares it.
+    /// The declaring class.
     pub class: ClassId,
-    /// The type.
     pub ty: Type,
     /// The constant length if the type is an array.
     pub length: Option<u64>,
-    /// The initial value, computed for each new object before the constructor runs; it sees no
-    /// `this`. None: the type's zero.
+    /// The initial value, evaluated for each new object before the constructor runs. It cannot use
+    /// `this`. If `None`, the attribute starts with the zero value of its type.
     pub init: Option<Expr>,
-    /// Whether code outside the class may use it.
     pub is_public: bool,
-    /// The state variable of the related class that the runtime keeps as the inverse: when an
-    /// object is related to another here, the other is related to it there. Set on both sides.
+    /// The attribute of the related class that the runtime keeps in sync with this one: when `a`
+    /// refers to `b` through this attribute, `b` refers to `a` through the inverse. Set on both
+    /// sides.
     pub inverse: Option<FieldId>,
-    /// Whether it relates to one or many objects; meaningful for relations.
+    /// Only meaningful for relations.
     pub multiplicity: Multiplicity,
-    /// Doc comment.
     pub documentation: Documentation,
 }
 
-/// A condition, with its text for the message when it fails.
+/// A precondition, postcondition or invariant.
 #[derive(Clone, Debug)]
 pub struct Condition {
-    /// The boolean expression.
+    /// A `boolean`.
     pub expr: Expr,
-    /// Its text in the source, on one line.
+    /// The source code on a single line, for the message that reports a violation.
     pub text: String,
-    /// Where it stands.
     pub span: Span,
 }
 
-/// A variable of a body.
+/// A local variable or parameter.
 #[derive(Clone, Debug)]
 pub struct Local {
-    /// The name in the source; several locals of a body may share it (shadowing, sibling blocks).
+    /// The name in the source. It need not be unique within a body, because of shadowing and
+    /// sibling blocks.
     pub name: String,
-    /// Where it is declared.
     pub span: Span,
-    /// The type.
     pub ty: Type,
-    /// It is a parameter.
     pub is_parameter: bool,
-    /// It is assigned to or changed in place after its declaration.
+    /// Whether the variable is assigned or modified in place after its declaration.
     pub is_mutable: bool,
-    /// It is read, assigned to or changed somewhere.
+    /// Whether the variable is ever read, assigned or modified.
     pub is_used: bool,
 }
 
-/// Code with its variables. Parameters are the first locals.
+/// The code and the local variables of a function, method or constructor.
 #[derive(Clone, Debug, Default)]
 pub struct Body {
-    /// The variables.
     pub locals: Vec<Local>,
-    /// How many of them are parameters.
+    /// The number of parameters. They are the first entries of `locals`.
     pub parameters: usize,
-    /// The code. If the result is not void, each path through it ends in `return` or `throw` or
-    /// does not end.
+    /// Unless the return type is `void`, every path through the block ends in `return` or `throw`,
+    /// or loops forever.
     pub block: Block,
-    /// It may run again before it ends.
+    /// Whether the body may call itself, directly or indirectly.
     pub recurses: bool,
 }
 
 impl Body {
-    /// The ids of the parameters, in order.
     pub fn parameter_ids(&self) -> impl Iterator<Item = LocalId> {
         (0..self.parameters).map(LocalId::at)
     }
 }
 
-/// A method.
 #[derive(Clone, Debug)]
 pub struct Method {
-    /// The name.
     pub name: String,
-    /// Where the name is declared.
+    /// The span of the name.
     pub span: Span,
-    /// The class that declares it.
+    /// The declaring class.
     pub class: ClassId,
-    /// The number among the methods of this name in the class and its bases, overriders sharing
-    /// that of what they override; 0 for most.
+    /// The index among the methods with this name in the class and its bases, usually 0. An
+    /// override has the same index as the method that it overrides.
     pub overload: u32,
-    /// The result.
     pub result: Type,
-    /// Parameters (their names, types and spans) and code. A method of an external class has no
-    /// code: an empty block.
+    /// The block is empty for a method of an extern class.
     pub body: Body,
-    /// Whether code outside the class may call it.
     pub is_public: bool,
-    /// Declared `const`.
     pub is_const: bool,
-    /// The method of a base that it overrides directly.
+    /// The inherited method that this one directly overrides.
     pub overrides: Option<MethodId>,
-    /// A derived class overrides it, so that a call needs the dynamic class.
+    /// Whether a subclass overrides the method, so that calls need dynamic dispatch.
     pub is_overridden: bool,
-    /// Preconditions; they see `this` and the parameters.
+    /// Preconditions. They can use `this` and the parameters.
     pub pre: Vec<Condition>,
-    /// Postconditions; they see `this` and the parameters as they are at the end.
+    /// Postconditions. They can use `this` and the final values of the parameters.
     pub post: Vec<Condition>,
-    /// What it may do, the overriding methods included.
+    /// Includes the effects of all overriding methods.
     pub effects: Effects,
-    /// Doc comment.
     pub documentation: Documentation,
 }
 
 impl Method {
-    /// Proved to change nothing, itself and where it is overridden: a server may answer it from its
-    /// state without giving it a place in the order of commands.
+    /// Whether the method and all its overrides are provably read-only. A server can then answer a
+    /// call from its current state, without adding a command to the log.
     #[must_use]
     pub fn reads_only(&self) -> bool {
         self.effects.is_read_only()
     }
 }
 
-/// A constructor.
 #[derive(Clone, Debug)]
 pub struct Constructor {
-    /// The class.
     pub class: ClassId,
-    /// Where it is declared: the class's name if it is implied.
+    /// For an implicit constructor, the span of the class name.
     pub span: Span,
-    /// The number among the class's constructors.
+    /// The index among the constructors of the class.
     pub overload: u32,
-    /// Whether code outside the class may call it.
     pub is_public: bool,
-    /// The source does not declare it: it takes nothing and does nothing but call the base's.
+    /// Whether the constructor is implicit, that is, not declared in the source. It then has no
+    /// parameters and only calls the base constructor.
     pub is_implied: bool,
-    /// Preconditions.
     pub pre: Vec<Condition>,
-    /// Postconditions.
     pub post: Vec<Condition>,
-    /// The base's constructor and its arguments, run before the code; none if there is no base. The
-    /// arguments see the parameters.
+    /// The base constructor and its arguments, or `None` if the class has no base. The call runs
+    /// before the body, and its arguments can use the parameters.
     pub base_call: Option<(ConstructorId, Vec<Expr>)>,
-    /// Parameters and code.
     pub body: Body,
-    /// What it may do, to objects other than the one it makes.
+    /// Excludes effects on the object under construction.
     pub effects: Effects,
-    /// Doc comment.
     pub documentation: Documentation,
 }
 
 /// A function outside a class.
 #[derive(Clone, Debug)]
 pub struct Function {
-    /// The name, without modules.
+    /// The unqualified name.
     pub name: String,
-    /// Where the name is declared.
+    /// The span of the name.
     pub span: Span,
-    /// The module it stands in.
     pub module: ModuleId,
-    /// The number among the functions of this name in the module; 0 for most.
+    /// The index among the functions with this name in the module, usually 0.
     pub overload: u32,
-    /// The result.
     pub result: Type,
-    /// Parameters and code.
     pub body: Body,
-    /// The embedding Rust code provides it: there is no code.
+    /// Whether the embedding Rust code implements the function. The block is then empty.
     pub is_external: bool,
-    /// Preconditions; they see the parameters.
+    /// Preconditions. They can use the parameters.
     pub pre: Vec<Condition>,
-    /// Postconditions; they see the parameters as they are at the end.
+    /// Postconditions. They can use the final values of the parameters.
     pub post: Vec<Condition>,
-    /// A declaration whose definition is another entry: nothing calls it, and nothing is to be
-    /// emitted.
+    /// Whether this entry is a redundant declaration of a function that is defined elsewhere. It is
+    /// never called and must not be emitted.
     pub is_forward: bool,
-    /// What it may do.
     pub effects: Effects,
-    /// Doc comment.
     pub documentation: Documentation,
 }
 
-/// One name of an enumeration.
 #[derive(Clone, Debug)]
 pub struct Variant {
-    /// The name.
     pub name: String,
-    /// Where it stands.
     pub span: Span,
-    /// The number that a cast to an integer gives.
+    /// The result of casting the variant to an integer.
     pub value: i64,
-    /// Doc comment.
     pub documentation: Documentation,
 }
 
-/// An enumeration. Values are ordered by their numbers.
+/// An enumeration. Variants are ordered by their numeric values.
 #[derive(Clone, Debug)]
 pub struct Enumeration {
-    /// The name, without modules.
+    /// The unqualified name.
     pub name: String,
-    /// Where the name is declared.
+    /// The span of the name.
     pub span: Span,
-    /// The module it stands in.
     pub module: ModuleId,
-    /// The names; at least one. The first is the initial value of variables.
+    /// Never empty. The first variant is the default value for variables.
     pub variants: Vec<Variant>,
-    /// Doc comment.
     pub documentation: Documentation,
 }
 
-/// A constant or variable outside classes and functions.
+/// A constant or variable declared outside any class or function.
 #[derive(Clone, Debug)]
 pub struct Global {
-    /// The name, without modules.
+    /// The unqualified name.
     pub name: String,
-    /// Where the name is declared.
+    /// The span of the name.
     pub span: Span,
-    /// The module it stands in.
     pub module: ModuleId,
-    /// The type.
     pub ty: Type,
-    /// A constant: never assigned to, and usable in server classes.
+    /// Constants cannot be assigned, and server classes may use them.
     pub is_const: bool,
     /// The constant length if the type is an array.
     pub length: Option<u64>,
-    /// The value if the compiler could compute it.
+    /// The value of a constant, if it is known at compile time.
     pub value: Option<Literal>,
-    /// The initial value; none for a variable that starts as its type's zero.
+    /// If `None`, the variable starts with the zero value of its type.
     pub init: Option<Expr>,
-    /// Variables of the initial value's expression: none, but an expression's `accept` may have
-    /// blocks.
+    /// The locals of the initial value. Usually there are none, but the timeout block of an
+    /// `accept` can declare some.
     pub body: Body,
-    /// Doc comment.
     pub documentation: Documentation,
 }
 
-/// A type name.
 #[derive(Clone, Debug)]
 pub struct Typedef {
-    /// The name, without modules.
+    /// The unqualified name.
     pub name: String,
-    /// Where the name is declared.
+    /// The span of the name.
     pub span: Span,
-    /// The module it stands in.
     pub module: ModuleId,
-    /// What it stands for.
     pub ty: Type,
-    /// Doc comment.
     pub documentation: Documentation,
 }

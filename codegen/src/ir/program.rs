@@ -1,4 +1,4 @@
-//! The whole program: its tables, and what can be asked of them.
+//! The tables that make up a program, and queries on them.
 
 use std::collections::BTreeSet;
 
@@ -14,59 +14,55 @@ use super::types::{
     ClassId, ConstructorId, EnumId, FieldId, FunctionId, GlobalId, MethodId, ModuleId, Type, Types,
 };
 
-/// A whole program.
 #[derive(Clone, Debug, Default)]
 pub struct Program {
-    /// The types that stand inside other types.
+    /// The interner for types nested in other types.
     pub types: Types,
-    /// Modules; the first is the root.
+    /// The first module is the root.
     pub modules: Vec<Module>,
-    /// All classes. The predefined ones (`exception` and the errors) come first, then those of the
-    /// source in its order; a base may stand after a class derived from it.
+    /// The predefined classes (`exception` and the errors) come first, followed by the program's
+    /// own in source order. A base class may come after its subclasses.
     pub classes: Vec<Class>,
-    /// State variables of all classes.
+    /// The attributes of all classes.
     pub fields: Vec<Field>,
-    /// Methods of all classes.
+    /// The methods of all classes.
     pub methods: Vec<Method>,
-    /// Constructors of all classes; each class has at least one.
+    /// The constructors of all classes. Every class has at least one.
     pub constructors: Vec<Constructor>,
-    /// Functions outside classes, those of embedding Rust code included.
+    /// The functions outside classes, including extern functions.
     pub functions: Vec<Function>,
-    /// Enumerations.
     pub enums: Vec<Enumeration>,
-    /// Constants and variables outside classes and functions, in the order in which they are
-    /// initialised.
+    /// Global constants and variables, in initialisation order.
     pub globals: Vec<Global>,
-    /// Type names; uses are resolved, so emission needs them for documentation only.
+    /// All uses of typedefs are already resolved, so emission needs these only for documentation.
     pub typedefs: Vec<Typedef>,
-    /// `main`, unless the program is a library: it returns `void` or `int` and takes nothing or one
+    /// `None` for a library. `main` returns `void` or `int`, and takes either no parameters or one
     /// `list<string>`.
     pub main: Option<FunctionId>,
-    /// What of the embedding Rust code is handed the way to what is outside, before its other
-    /// arguments.
+    /// The extern functions, methods and constructors whose Rust implementation takes an `Outside`
+    /// handle before its other arguments.
     pub takes_outside: BTreeSet<CallTarget>,
-    /// What became of the `for every` loops that call servers, in the order of the source.
+    /// The optimiser's result for each `for every` loop that calls servers, in source order.
     pub loops: Vec<ServerLoop>,
 }
 
 /// A `for every` loop whose body calls a server.
 #[derive(Clone, Debug)]
 pub struct ServerLoop {
-    /// The whole loop.
+    /// The span of the whole loop.
     pub span: Span,
-    /// The methods that it calls, as the source has them; the first one first.
+    /// The signatures of the server methods that the loop calls, in source order.
     pub calls: Vec<String>,
-    /// What keeps it from sending all calls before it waits for the first reply; none if that is
-    /// what it does.
+    /// The reason why the loop stays sequential, or `None` if it sends its calls without waiting
+    /// for the replies.
     pub obstacle: Option<Obstacle>,
 }
 
-/// What makes an iteration of a loop depend on another one.
+/// A dependency between the iterations of a loop.
 #[derive(Clone, Debug)]
 pub struct Obstacle {
-    /// The reason, as the end of a sentence.
+    /// The reason, phrased as a lower-case clause.
     pub message: String,
-    /// Where it is.
     pub span: Span,
 }
 
@@ -75,12 +71,11 @@ macro_rules! tables {
         impl Program {
             $(
                 $(#[$doc])*
-                ///
                 /// # Panics
-                /// If the id is not of this program.
+                /// Panics if the id does not belong to this program.
                 #[must_use]
                 pub fn $name(&self, id: $id) -> &$item {
-                    self.$table.get(id.index()).expect("ids index the tables of the program they were made for")
+                    self.$table.get(id.index()).expect("id should belong to this program")
                 }
             )*
         }
@@ -88,37 +83,29 @@ macro_rules! tables {
 }
 
 tables! {
-    /// The class of an id.
     class(ClassId) -> Class in classes;
-    /// The state variable of an id.
     field(FieldId) -> Field in fields;
-    /// The method of an id.
     method(MethodId) -> Method in methods;
-    /// The constructor of an id.
     constructor(ConstructorId) -> Constructor in constructors;
-    /// The function of an id.
     function(FunctionId) -> Function in functions;
-    /// The enumeration of an id.
     enumeration(EnumId) -> Enumeration in enums;
-    /// The constant or variable of an id.
     global(GlobalId) -> Global in globals;
-    /// The module of an id.
     module(ModuleId) -> Module in modules;
 }
 
 impl Program {
-    /// The class and its bases, the class first.
+    /// Returns the class followed by its bases, nearest first.
     pub fn ancestry(&self, class: ClassId) -> impl Iterator<Item = ClassId> {
         std::iter::successors(Some(class), |&id| self.class(id).base)
     }
 
-    /// Whether a class is another or derives from it.
+    /// Whether `class` is `base` or derives from it.
     #[must_use]
     pub fn derives_from(&self, class: ClassId, base: ClassId) -> bool {
         self.ancestry(class).any(|id| id == base)
     }
 
-    /// The class and all that derive from it, directly or not, each after its base.
+    /// Returns the class and all its direct and indirect subclasses, each after its base.
     #[must_use]
     pub fn family(&self, class: ClassId) -> Vec<ClassId> {
         let mut family = vec![class];
@@ -130,7 +117,8 @@ impl Program {
         family
     }
 
-    /// The method that runs when a method is called on an object of a class: the nearest overrider.
+    /// Returns the method that runs when `method` is called on an instance of `class`, which is the
+    /// nearest override.
     #[must_use]
     pub fn implementation(&self, method: MethodId, class: ClassId) -> MethodId {
         let declared = self.method(method);
@@ -143,13 +131,13 @@ impl Program {
             .unwrap_or(method)
     }
 
-    /// Whether a method is another or overrides it, directly or not.
+    /// Whether `method` is `other` or overrides it, directly or indirectly.
     #[must_use]
     pub fn overrides(&self, method: MethodId, other: MethodId) -> bool {
         std::iter::successors(Some(method), |&id| self.method(id).overrides).any(|id| id == other)
     }
 
-    /// Whether it declares anything that embedding Rust code provides.
+    /// Whether the program declares any extern functions or classes.
     #[must_use]
     pub fn has_externals(&self) -> bool {
         let functions = self.functions.iter().any(|function| function.is_external);
@@ -157,7 +145,6 @@ impl Program {
         functions || classes.any(|class| class.kind == ClassKind::External)
     }
 
-    /// The parameters of what a call can name.
     #[must_use]
     pub fn body_of(&self, target: CallTarget) -> &Body {
         match target {
@@ -167,7 +154,7 @@ impl Program {
         }
     }
 
-    /// A type as the user writes it.
+    /// Formats a type in source syntax.
     #[must_use]
     pub fn show(&self, ty: Type) -> String {
         let inner = |id| self.show(self.types.at(id));
@@ -205,7 +192,7 @@ impl Program {
         }
     }
 
-    /// A name of a module as the source has it: `airspace::track`.
+    /// Qualifies `name` with the path of `module`, as in `airspace::track`.
     #[must_use]
     pub fn qualified(&self, name: &str, module: ModuleId) -> String {
         let mut parts = vec![name];
@@ -218,7 +205,7 @@ impl Program {
         parts.join("::")
     }
 
-    /// What a call can name, as the source has it: `airspace::track::add (point)`.
+    /// Formats the signature of `target` in source syntax, as in `airspace::track::add (point)`.
     #[must_use]
     pub fn signature(&self, target: CallTarget) -> String {
         let of_class = |id: ClassId| {
@@ -248,7 +235,6 @@ impl Program {
         format!("{name} ({})", types.join(", "))
     }
 
-    /// What a call of the target may do.
     #[must_use]
     pub fn effects_of(&self, target: CallTarget) -> Effects {
         match target {
@@ -260,7 +246,6 @@ impl Program {
 }
 
 impl Program {
-    /// The code of what a call can name, to be replaced.
     pub(crate) fn body_of_mut(&mut self, target: CallTarget) -> Option<&mut Body> {
         match target {
             CallTarget::Function(id) => self.functions.get_mut(id.index()).map(|f| &mut f.body),
@@ -271,8 +256,9 @@ impl Program {
         }
     }
 
-    /// What runs beside the code of what a call can name: its contract, the invariants of its
-    /// class, the initial values of attributes and the arguments of the base's constructor.
+    /// Returns the expressions outside the body of `target` that a call may also evaluate: its
+    /// contract, the arguments of the base constructor, and the invariants and initial attribute
+    /// values of its class and the bases.
     pub(crate) fn conditions_of(&self, target: CallTarget) -> impl Iterator<Item = &Expr> {
         let (pre, post, class, base): (_, _, _, &[Expr]) = match target {
             CallTarget::Function(id) => {

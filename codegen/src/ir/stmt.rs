@@ -5,46 +5,42 @@ use cmsl_parser::Span;
 use super::expr::{BinaryOp, Expr, ExprKind, Literal, Place};
 use super::types::{ClassId, LocalId};
 
-/// Statements in order. A block is a scope, but locals have ids of their own, so that scopes matter
-/// to readable output only.
+/// A sequence of statements. A block is a scope, but every local has a unique id, so scopes only
+/// affect the readability of the generated code.
 #[derive(Clone, Debug, Default)]
 pub struct Block {
-    /// The statements.
     pub statements: Vec<Stmt>,
     /// From the opening to the closing brace.
     pub span: Span,
 }
 
-/// A statement.
 #[derive(Clone, Debug)]
 pub struct Stmt {
-    /// What it does.
     pub kind: StmtKind,
-    /// Where it stands.
     pub span: Span,
 }
 
-/// Names a loop or `switch` of a body, for `break` and `continue`; unique in the body.
+/// Identifies a loop or `switch` as the target of `break` and `continue`. Unique within a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Label(pub u32);
 
-/// How an assignment changes its place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AssignOp {
     /// `=`
     Set,
-    /// `op=`: the place is read, the operator applied, and the outcome stored; objects and indexes
-    /// of the place are evaluated once. The value has the place's type, but for shifts (any
-    /// integer) and dates and times. For strings, `+=` joins.
+    /// `op=` reads the place, applies the operator and stores the result. The objects and indexes
+    /// in the place are evaluated once. The value has the type of the place, except for shifts (any
+    /// integer type) and for date and time arithmetic. On strings, `+=` concatenates.
     Compute(BinaryOp),
 }
 
-/// What changes a collection in place.
+/// An in-place modification of a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mutation {
     /// `list.append (element)`
     ListAppend,
-    /// `list.insert (index, element)`: before the index; at the length, appends.
+    /// `list.insert (index, element)` inserts before the index, or appends if the index equals the
+    /// length.
     ListInsert,
     /// `list.remove (index)`
     ListRemove,
@@ -52,20 +48,20 @@ pub enum Mutation {
     ListClear,
     /// `set.insert (element)`
     SetInsert,
-    /// `set.remove (element)`: nothing if absent.
+    /// `set.remove (element)` does nothing if the element is absent.
     SetRemove,
     /// `set.clear ()`
     SetClear,
     /// `bag.insert (element)`
     BagInsert,
-    /// `bag.remove (element)`: one occurrence; nothing if absent.
+    /// `bag.remove (element)` removes one occurrence, and does nothing if the element is absent.
     BagRemove,
     /// `bag.clear ()`
     BagClear,
-    /// `map.set (key, value)`; `map[key] = value` is this too, so no [`StmtKind::Assign`] ends in a
-    /// key but with `op=`.
+    /// `map.set (key, value)`. `map[key] = value` is lowered to this as well, so the place of a
+    /// [`StmtKind::Assign`] ends in a key only for `op=`.
     MapSet,
-    /// `map.remove (key)`: nothing if absent.
+    /// `map.remove (key)` does nothing if the key is absent.
     MapRemove,
     /// `map.clear ()`
     MapClear,
@@ -74,174 +70,142 @@ pub enum Mutation {
 /// One arm of a `switch`.
 #[derive(Clone, Debug)]
 pub struct SwitchCase {
-    /// The constants that select it, of the type of the switch's value.
+    /// The case labels. They have the type of the value being switched on.
     pub values: Vec<Literal>,
-    /// It is (also) the default.
+    /// Whether the arm has a `default` label, possibly in addition to `values`.
     pub is_default: bool,
-    /// The code, without its closing `break`; it has one only where it ends inside another
-    /// statement.
+    /// The statements without the trailing `break`. Any `break` nested in another statement is
+    /// kept.
     pub body: Block,
-    /// Control runs on into the next arm at its end.
+    /// Whether control continues into the next arm at the end of `body`.
     pub falls_through: bool,
 }
 
-/// One `catch`.
 #[derive(Clone, Debug)]
 pub struct Catch {
-    /// The class caught, subclasses included; it derives from `exception`.
+    /// The exception class to catch, including its subclasses.
     pub class: ClassId,
-    /// The variable that names the exception.
+    /// The variable bound to the exception.
     pub local: Option<LocalId>,
-    /// The code.
     pub body: Block,
 }
 
-/// What a statement does.
 #[derive(Clone, Debug)]
 pub enum StmtKind {
-    /// A declaration of one variable.
+    /// Declares a single variable.
     Declare {
-        /// The variable.
         local: LocalId,
-        /// The number of elements, an integer (`long`), if it is an array.
+        /// For an array, the number of elements, a `long`.
         length: Option<Expr>,
-        /// The value; without one the variable starts as its type's zero.
+        /// If `None`, the variable starts with the zero value of its type.
         init: Option<Expr>,
     },
-    /// An expression for its effect; its value, if any, is dropped.
+    /// An expression evaluated for its side effects. Any value is discarded.
     Expr(Expr),
-    /// An assignment. The place's objects and indexes are evaluated first, then the value.
+    /// The objects and indexes in the place are evaluated before the value.
     Assign {
-        /// What changes.
         place: Place,
-        /// How.
         op: AssignOp,
-        /// The value. For [`AssignOp::Set`] of the place's type.
+        /// For [`AssignOp::Set`], it has the type of the place.
         value: Expr,
     },
-    /// A change of a collection in place.
+    /// Modifies a collection in place.
     Mutate {
         /// The collection.
         place: Place,
-        /// The change.
         mutation: Mutation,
-        /// Its arguments, of the element's, key's or index's (`long`) type.
+        /// Each argument has the element type, the key type, or `long` for an index.
         arguments: Vec<Expr>,
     },
-    /// A block of its own.
     Block(Block),
-    /// `if`
     If {
-        /// Of type boolean.
+        /// A `boolean`.
         condition: Expr,
-        /// When true.
         then: Block,
-        /// When false.
         otherwise: Option<Block>,
     },
-    /// `while`
     While {
-        /// For `break` and `continue`.
         label: Label,
-        /// Of type boolean.
+        /// A `boolean`.
         condition: Expr,
-        /// The loop's body.
         body: Block,
     },
-    /// `do … while`
+    /// `do … while`. `continue` jumps to the condition.
     DoWhile {
-        /// For `break` and `continue`; `continue` goes to the condition.
         label: Label,
-        /// The loop's body.
         body: Block,
-        /// Of type boolean.
+        /// A `boolean`.
         condition: Expr,
     },
-    /// `for (;;)`
+    /// `for (;;)`. `continue` jumps to the step.
     For {
-        /// For `break` and `continue`; `continue` goes to the step.
         label: Label,
-        /// What is done first: declarations, assignments or expressions.
+        /// Declarations, assignments or expressions that run before the loop.
         init: Vec<Stmt>,
-        /// Of type boolean; none is `true`.
+        /// A `boolean`. `None` means `true`.
         condition: Option<Expr>,
-        /// What is done after each round.
+        /// Runs after each iteration.
         step: Vec<Stmt>,
-        /// The loop's body.
         body: Block,
     },
-    /// `for (T x : collection)`: over a copy of the collection taken before the first round. A map
-    /// gives its keys, a string its chars, a class reference its objects, an array its elements.
+    /// `for (T x : collection)` iterates over a copy of the collection taken before the first
+    /// iteration. A map yields its keys, a string its chars, a class reference its objects, and an
+    /// array its elements.
     ForEach {
-        /// For `break` and `continue`.
         label: Label,
-        /// The element.
+        /// The loop variable.
         local: LocalId,
-        /// The element needs this conversion from the collection's element type to the local's, if
-        /// any.
+        /// The conversion from the element type to the type of the loop variable, if they differ.
         conversion: Option<super::expr::Conversion>,
-        /// The collection.
         collection: Expr,
-        /// The loop's body.
         body: Block,
     },
-    /// `for every i, low <= i < high, body`: bounds are evaluated once, `i` is new in each round
-    /// and ascends.
+    /// `for every i, low <= i < high, body`. The bounds are evaluated once. `i` counts upwards and
+    /// is a new variable in each iteration.
     ForEvery {
-        /// For `break` and `continue`.
         label: Label,
-        /// The index, of the bounds' type.
+        /// The index variable, which has the type of the bounds.
         local: LocalId,
-        /// The lower bound.
         low: Expr,
-        /// The first value is above `low`: written `low < i`.
+        /// True for `low < i`, false for `low <= i`.
         low_exclusive: bool,
-        /// The upper bound.
         high: Expr,
-        /// The last value may be `high`: written `i <= high`.
+        /// True for `i <= high`, false for `i < high`.
         high_inclusive: bool,
-        /// The loop's body.
         body: Block,
     },
-    /// `switch`. One on an enum that names each value and has no default covers everything.
+    /// A `switch` on an enum that lists every variant is exhaustive even without a default.
     Switch {
-        /// For `break`.
         label: Label,
         /// An integer, char, enum or string.
         value: Expr,
-        /// The arms.
         cases: Vec<SwitchCase>,
     },
-    /// Leaves the loop or switch.
     Break(Label),
-    /// Goes to the next round of the loop.
     Continue(Label),
-    /// Leaves the function; in a constructor and for `void` without a value.
+    /// Has no value in constructors and if the return type is `void`.
     Return(Option<Expr>),
-    /// `try`
     Try {
-        /// The code that may raise.
         body: Block,
-        /// Tried in order; at least one.
+        /// Tried in order. Never empty.
         catches: Vec<Catch>,
     },
-    /// `throw object`
     Throw(Expr),
-    /// `throw` in a `catch`: the exception being handled by the innermost one, thrown on.
+    /// `throw;` rethrows the exception that the innermost `catch` is handling.
     Rethrow,
-    /// `assert`; raises `assertion_failed` with the text.
+    /// Raises `assertion_failed` with `text` if the condition is false.
     Assert {
-        /// Of type boolean.
+        /// A `boolean`.
         condition: Expr,
-        /// Its text in the source.
+        /// The source code of the condition.
         text: String,
     },
-    /// `delete server`; of a local object it does nothing.
+    /// Deletes a server. Has no effect on a local object.
     Delete(Expr),
 }
 
 impl Stmt {
-    /// Whether it is the creation or use of a value whose outcome nobody takes.
+    /// Whether this is an expression statement that discards a value. `++` and `--` do not count.
     #[must_use]
     pub fn drops_value(&self) -> bool {
         match &self.kind {

@@ -1,4 +1,5 @@
-//! What stored states, and the clients of servers, know of a program: names and types as texts.
+//! The names and type strings that describe a program in stored state and to the clients of its
+//! servers.
 
 use std::collections::BTreeSet;
 
@@ -8,14 +9,14 @@ use super::program::Program;
 use super::types::{ClassId, FieldId, MethodId, Type};
 
 impl Program {
-    /// The name of a class in the source, with its modules.
+    /// Returns the fully qualified name of a class in the current source.
     #[must_use]
     pub fn class_name(&self, id: ClassId) -> String {
         let class = self.class(id);
         self.qualified(&class.name, class.module)
     }
 
-    /// The name of a class in states and messages: the oldest one that it has had.
+    /// Returns the name of a class in stored state and in messages, which is its oldest name.
     #[must_use]
     pub fn stored_class_name(&self, id: ClassId) -> String {
         self.stored_name(self.class(id))
@@ -26,7 +27,8 @@ impl Program {
         oldest.unwrap_or_else(|| self.qualified(&class.name, class.module))
     }
 
-    /// The name of an enumeration in states and messages, with the oldest name of its module.
+    /// Returns the name of an enumeration in stored state and in messages. It is qualified with the
+    /// oldest name of its module.
     #[must_use]
     pub fn stored_enum_name(&self, enumeration: &Enumeration) -> String {
         match self.module(enumeration.module).was.last() {
@@ -35,7 +37,8 @@ impl Program {
         }
     }
 
-    /// The last name behind the `was` of an attribute, or else its own.
+    /// Returns the last name in the `was` clause of an attribute, or its current name if it has no
+    /// such clause.
     #[must_use]
     pub fn oldest_field_name(&self, id: FieldId) -> &str {
         let field = self.field(id);
@@ -44,15 +47,16 @@ impl Program {
         oldest.map_or(&field.name, |(name, _)| name)
     }
 
-    /// The name of a relation as states record it: the oldest name of its class and its own present
-    /// name, which is the one that the `was` of the next program must give.
+    /// Returns the name of a relation in stored state: the oldest name of its class, followed by
+    /// the current name of the attribute. A later program that renames the attribute must list that
+    /// name in `was`.
     #[must_use]
     pub fn relation_name(&self, id: FieldId) -> String {
         let class = self.stored_class_name(self.field(id).class);
         format!("{class}::{}", self.field(id).name)
     }
 
-    /// Whether an attribute has an initial value that may differ from the zero of its type.
+    /// Whether an attribute has an initial value that may differ from the zero value of its type.
     #[must_use]
     pub fn has_initial_value(&self, id: FieldId) -> bool {
         let init = self.field(id).init.as_ref();
@@ -77,8 +81,8 @@ impl Program {
         })
     }
 
-    /// The invariants of a class and of its bases, each with the class that declares it and its
-    /// fingerprint. Empty in a program without server classes.
+    /// Returns the invariants of a class and its bases, each with its declaring class and its
+    /// fingerprint. Empty if the program has no server classes.
     pub fn invariants(&self, id: ClassId) -> impl Iterator<Item = (ClassId, &Condition, u64)> {
         let declared = self.ancestry(id).flat_map(|owner| {
             let conditions = self.class(owner).invariants.iter();
@@ -88,14 +92,14 @@ impl Program {
         all.map(|((owner, condition), hash)| (owner, condition, *hash))
     }
 
-    /// A type as stored states name it: with the values of enumerations, and the length of an
+    /// Formats a type for stored state, including the variants of enumerations and the length of an
     /// array.
     #[must_use]
     pub fn stored_type(&self, ty: Type, length: Option<u64>) -> String {
         self.type_text(ty, length, true)
     }
 
-    /// A type as calls name it: enumerations without their values.
+    /// Formats a type for call signatures, which omit the variants of enumerations.
     #[must_use]
     pub fn called_type(&self, ty: Type) -> String {
         self.type_text(ty, None, false)
@@ -132,8 +136,7 @@ impl Program {
         }
     }
 
-    /// The state variables of a class in the order in which they are stored: those of the bases
-    /// first.
+    /// Returns the attributes of a class in storage order, with inherited attributes first.
     #[must_use]
     pub fn stored_fields(&self, class: &Class) -> Vec<FieldId> {
         let base = class.base.map(|base| self.class(base));
@@ -142,8 +145,7 @@ impl Program {
         fields
     }
 
-    /// What the source calls the state variables, in that order: the class that declares each, its
-    /// name and its type.
+    /// Returns the declaring class, name and type of each attribute, in storage order.
     #[must_use]
     pub fn stored_attributes(&self, class: &Class) -> Vec<[String; 3]> {
         let fields = self.stored_fields(class).into_iter().map(|id| {
@@ -155,8 +157,9 @@ impl Program {
         fields.collect()
     }
 
-    /// What state variables were called: the class that says so, the former name and the present
-    /// one, which is empty for those that are gone.
+    /// Returns the renamed and dropped attributes of a class and its bases. Each entry holds the
+    /// declaring class, the former name, and the current name, which is empty for a dropped
+    /// attribute.
     #[must_use]
     pub fn former_attributes(&self, class: &Class) -> Vec<[String; 3]> {
         let base = class.base.map(|base| self.class(base));
@@ -169,7 +172,8 @@ impl Program {
         former
     }
 
-    /// The classes that states can name, by their numbers there: those of the source.
+    /// Returns the classes defined in CMSL source, in the order in which stored state numbers them.
+    /// Predefined and extern classes are excluded.
     pub fn own_classes(&self) -> impl Iterator<Item = ClassId> {
         let all = (0..self.classes.len()).map(ClassId::at);
         all.filter(|&id| {
@@ -178,8 +182,8 @@ impl Program {
         })
     }
 
-    /// The classes whose objects the state of a server can hold: those of servers, and what their
-    /// attributes lead to.
+    /// Returns the classes whose objects can occur in the state of a server: the server classes,
+    /// and all classes reachable through their attributes.
     #[must_use]
     pub fn storable_classes(&self) -> BTreeSet<ClassId> {
         let is_server = |id: &ClassId| self.class(*id).kind == ClassKind::Server;
@@ -195,7 +199,7 @@ impl Program {
         found
     }
 
-    /// Appends the classes of the objects that a value of this type can name.
+    /// Appends the classes of all objects that a value of type `ty` can directly refer to.
     fn classes_in(&self, ty: Type, to: &mut Vec<ClassId>) {
         match ty {
             Type::Class(id) => to.extend(self.family(id)),
@@ -210,7 +214,8 @@ impl Program {
         }
     }
 
-    /// The public methods of a class and its bases; of overridden ones the first declaration.
+    /// Returns the public methods of a class and its bases. An overridden method is represented by
+    /// its original declaration.
     #[must_use]
     pub fn public_methods(&self, id: ClassId) -> Vec<MethodId> {
         self.ancestry(id)

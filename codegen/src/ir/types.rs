@@ -1,8 +1,7 @@
 //! Types and ids.
 //!
-//! A [`Type`] is a small `Copy` value that compares in one step; the types it is made of (the
-//! element of a list, say) are ids into [`Types`], the program's interner, so that equal types have
-//! equal ids.
+//! A [`Type`] is a small `Copy` value that is cheap to compare. Nested types, such as the element
+//! type of a list, are ids into the program's interner, [`Types`], so equal types have equal ids.
 
 use std::collections::BTreeMap;
 
@@ -14,14 +13,13 @@ macro_rules! ids {
             pub struct $name(pub u32);
 
             impl $name {
-                /// The position in the table that this id indexes.
                 #[must_use]
                 pub fn index(self) -> usize {
                     self.0 as usize
                 }
 
-                /// The id of a table's position; tables have fewer than 2³² entries because source
-                /// text is bounded well below that.
+                /// Returns the id for a table index. The limit on source size keeps every table
+                /// well below 2³² entries.
                 #[must_use]
                 pub fn at(index: usize) -> Self {
                     Self(u32::try_from(index).unwrap_or(u32::MAX))
@@ -32,96 +30,84 @@ macro_rules! ids {
 }
 
 ids! {
-    /// A class, of any kind: an index into `Program::classes`.
+    /// An index into `Program::classes`.
     ClassId;
-    /// An enumeration: an index into `Program::enums`.
+    /// An index into `Program::enums`.
     EnumId;
-    /// A function outside a class: an index into `Program::functions`.
+    /// An index into `Program::functions`.
     FunctionId;
-    /// A method: an index into `Program::methods`.
+    /// An index into `Program::methods`.
     MethodId;
-    /// A constructor: an index into `Program::constructors`.
+    /// An index into `Program::constructors`.
     ConstructorId;
-    /// A state variable of a class: an index into `Program::fields`.
+    /// An index into `Program::fields`.
     FieldId;
-    /// A variable or constant outside classes and functions: an index into `Program::globals`.
+    /// An index into `Program::globals`.
     GlobalId;
-    /// A variable of a body, a parameter included: an index into `Body::locals`.
+    /// An index into `Body::locals`, which includes the parameters.
     LocalId;
-    /// A module: an index into `Program::modules`; 0 is the root, which has no name.
+    /// An index into `Program::modules`. Index 0 is the unnamed root module.
     ModuleId;
-    /// A type within another: an index into [`Types`].
+    /// An index into [`Types`].
     TypeId;
 }
 
-/// The type of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Type {
-    /// No value: of calls only.
+    /// The type of a call that returns no value.
     Void,
-    /// `boolean`
     Boolean,
-    /// `char`: a Unicode scalar.
+    /// A Unicode scalar value.
     Char,
-    /// `octet`: 8 bits, unsigned.
+    /// An unsigned 8-bit integer.
     Octet,
-    /// `short`: 16 bits.
+    /// A signed 16-bit integer.
     Short,
-    /// `int`: 32 bits.
+    /// A signed 32-bit integer.
     Int,
-    /// `long`: 64 bits.
+    /// A signed 64-bit integer.
     Long,
-    /// `unsigned short`
     UnsignedShort,
-    /// `unsigned int`
     UnsignedInt,
-    /// `unsigned long`
     UnsignedLong,
-    /// `float`: IEEE, 32 bits.
+    /// A 32-bit IEEE floating-point number.
     Float,
-    /// `double`: IEEE, 64 bits.
+    /// A 64-bit IEEE floating-point number.
     Double,
-    /// `string`
     String,
-    /// `date`
     Date,
-    /// `time` of a day
+    /// A time of day.
     Time,
-    /// `timestamp`: UTC nanoseconds.
+    /// A point in time, in UTC with nanosecond resolution.
     Timestamp,
-    /// `interval`: a length of time.
+    /// A duration.
     Interval,
-    /// `host`: a processor in the network.
+    /// A host of the cluster.
     Host,
-    /// `error`: the predefined value of `code` and `message`.
+    /// The predefined value type with the members `code` and `message`.
     Error,
-    /// An enumeration.
     Enum(EnumId),
-    /// A reference to one or more objects of the class or its subclasses, or `null`; of a class for
-    /// which [`Class::may_be_server`](super::Class) holds also to a server.
+    /// A nullable reference to one or more objects of the class or its subclasses. If
+    /// [`Class::may_be_server`](super::Class) is set, it may also refer to a server.
     Class(ClassId),
-    /// `set<T>`
     Set(TypeId),
-    /// `bag<T>`
     Bag(TypeId),
-    /// `list<T>`
     List(TypeId),
-    /// `map<K, V>`
     Map(TypeId, TypeId),
-    /// A variable declared `T name[n]`: n elements held by the variable itself. The length is the
-    /// declaration's.
+    /// The type of a variable declared as `T name[n]`, which holds its n elements by value. The
+    /// length belongs to the declaration and is not part of the type.
     Array(TypeId),
-    /// `future<T>`; T is `void` for a method without a value. Look T up with [`Types::element`]: it
-    /// may have been inferred after this type was made.
+    /// `future<T>`, where T is `void` if the method returns no value. Look up T with
+    /// [`Types::element`], because it may be inferred after this type is created.
     Future(TypeId),
-    /// What a wrong expression has while checking; never in a finished program.
+    /// The type of an erroneous expression during checking. Never occurs in a checked program.
     Poison,
-    /// The type of `null` before it is known what it is compared with; never in a finished program.
+    /// The type of `null` until its context determines a class. Never occurs in a checked program.
     Null,
 }
 
 impl Type {
-    /// Whether values are whole numbers with checked arithmetic.
+    /// Whether this is an integer type. Integer arithmetic is checked for overflow.
     #[must_use]
     pub fn is_integer(self) -> bool {
         matches!(
@@ -136,13 +122,11 @@ impl Type {
         )
     }
 
-    /// Whether values are numbers.
     #[must_use]
     pub fn is_number(self) -> bool {
         self.is_integer() || matches!(self, Self::Float | Self::Double)
     }
 
-    /// Whether the type is an integer without negative values.
     #[must_use]
     pub fn is_unsigned(self) -> bool {
         matches!(
@@ -151,7 +135,7 @@ impl Type {
         )
     }
 
-    /// The least and greatest value of an integer type.
+    /// Returns the minimum and maximum value of an integer type.
     #[must_use]
     pub fn integer_range(self) -> Option<(i128, i128)> {
         Some(match self {
@@ -173,17 +157,17 @@ impl Type {
     }
 }
 
-/// The interner of types that stand inside other types.
+/// The interner for types nested in other types.
 #[derive(Clone, Debug, Default)]
 pub struct Types {
     types: Vec<Type>,
     ids: BTreeMap<Type, TypeId>,
-    /// How many types stand in one another, of each.
+    /// The nesting depth of each entry in `types`.
     depths: Vec<usize>,
 }
 
 impl Types {
-    /// The id of a type; the same for equal types.
+    /// Returns the id of `ty`. Equal types get the same id.
     pub fn intern(&mut self, ty: Type) -> TypeId {
         if let Some(&id) = self.ids.get(&ty) {
             return id;
@@ -195,7 +179,8 @@ impl Types {
         id
     }
 
-    /// A place for a type that is not known yet: the result of a plain `future`.
+    /// Allocates a placeholder for a type that has yet to be inferred: the result type of a plain
+    /// `future`.
     pub fn unknown(&mut self) -> TypeId {
         let id = TypeId::at(self.types.len());
         self.depths.push(1);
@@ -203,7 +188,7 @@ impl Types {
         id
     }
 
-    /// How many types stand in one another.
+    /// Returns the nesting depth of `ty`, which is 1 if it contains no other type.
     pub(crate) fn depth(&self, ty: Type) -> usize {
         let inner = |id: TypeId| self.depths.get(id.index()).copied().unwrap_or_default();
         match ty {
@@ -215,24 +200,25 @@ impl Types {
         }
     }
 
-    /// The greatest depth of all.
+    /// Returns the maximum nesting depth of all interned types.
     pub(crate) fn depth_max(&self) -> usize {
         self.depths.iter().copied().max().unwrap_or_default()
     }
 
-    /// Fills a place made by [`Types::unknown`].
+    /// Fills in a placeholder allocated by [`Types::unknown`].
     pub fn resolve(&mut self, id: TypeId, ty: Type) {
         if let Some(slot) = self.types.get_mut(id.index()) {
             *slot = ty;
         }
     }
 
-    /// Whether some type is not known yet.
+    /// Whether any placeholder is still unresolved.
     pub(crate) fn has_unknown(&self) -> bool {
         self.types.contains(&Type::Null)
     }
 
-    /// Makes futures that nothing was ever assigned to futures of nothing.
+    /// Resolves all remaining placeholders to `void`. They belong to futures that are never
+    /// assigned.
     pub fn settle(&mut self) {
         for slot in &mut self.types {
             if *slot == Type::Null {
@@ -241,13 +227,13 @@ impl Types {
         }
     }
 
-    /// The type behind an id.
     #[must_use]
     pub fn at(&self, id: TypeId) -> Type {
         self.types.get(id.index()).copied().unwrap_or(Type::Poison)
     }
 
-    /// The element of a collection or array, the value of a map, the result of a future.
+    /// Returns the element type of a collection or array, the value type of a map, or the result
+    /// type of a future.
     #[must_use]
     pub fn element(&self, ty: Type) -> Option<Type> {
         match ty {
@@ -261,7 +247,7 @@ impl Types {
         }
     }
 
-    /// The key of a map.
+    /// Returns the key type of a map.
     #[must_use]
     pub fn key(&self, ty: Type) -> Option<Type> {
         match ty {

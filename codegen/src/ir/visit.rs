@@ -1,5 +1,5 @@
-//! Walking through code: the parts of an expression, place or statement, one level at a time, in
-//! the order in which they are evaluated.
+//! Traversal of the IR. The children of an expression, place or statement are visited one level at
+//! a time, in evaluation order.
 
 use super::expr::{Expr, ExprKind, Place, PlaceRoot, StepKind};
 use super::stmt::{Block, Stmt, StmtKind};
@@ -7,7 +7,7 @@ use super::stmt::{Block, Stmt, StmtKind};
 macro_rules! walkers {
     ($expr:ident, $place:ident, $stmt:ident, $blocks:ident, $inner:ident $(, $mutable:tt)?) => {
         impl Expr {
-            /// Calls `each` for the expressions that this one is made of; not for those in blocks.
+            /// Calls `each` for the direct operands. Does not enter blocks.
             pub fn $expr(& $($mutable)? self, each: &mut dyn FnMut(& $($mutable)? Expr)) {
                 match & $($mutable)? self.kind {
                     ExprKind::Literal(_)
@@ -103,7 +103,7 @@ macro_rules! walkers {
         }
 
         impl Place {
-            /// Calls `each` for the expressions that say which place is meant.
+            /// Calls `each` for the object, index and key expressions of the place.
             pub fn $place(& $($mutable)? self, each: &mut dyn FnMut(& $($mutable)? Expr)) {
                 if let PlaceRoot::Field(object, _) = & $($mutable)? self.root {
                     each(object);
@@ -117,8 +117,8 @@ macro_rules! walkers {
         }
 
         impl Stmt {
-            /// Calls `each` for the expressions that the statement itself evaluates; not for those
-            /// in blocks.
+            /// Calls `each` for the expressions that the statement itself evaluates. Does not enter
+            /// blocks.
             pub fn $stmt(& $($mutable)? self, each: &mut dyn FnMut(& $($mutable)? Expr)) {
                 match & $($mutable)? self.kind {
                     StmtKind::Declare { length, init, .. } => {
@@ -175,7 +175,7 @@ macro_rules! walkers {
                 }
             }
 
-            /// Calls `each` for the blocks that stand directly in the statement.
+            /// Calls `each` for the blocks directly nested in the statement.
             pub fn $blocks(& $($mutable)? self, each: &mut dyn FnMut(& $($mutable)? Block)) {
                 match & $($mutable)? self.kind {
                     StmtKind::Block(block) => each(block),
@@ -207,7 +207,7 @@ macro_rules! walkers {
         }
 
         impl Block {
-            /// Calls `each` for each statement in the block, those of inner blocks included.
+            /// Calls `each` for every statement, including those in nested blocks.
             pub fn $inner(& $($mutable)? self, each: &mut dyn FnMut(& $($mutable)? Stmt)) {
                 for stmt in & $($mutable)? self.statements {
                     each(stmt);
@@ -237,7 +237,8 @@ walkers!(
 );
 
 impl Expr {
-    /// Calls `each` for the expression and all in it, those in the block of a timeout included.
+    /// Calls `each` for this expression and all its subexpressions, including those in the timeout
+    /// block of an `accept`.
     pub fn each(&self, each: &mut dyn FnMut(&Expr)) {
         each(self);
         self.operands(&mut |operand| operand.each(each));
@@ -249,7 +250,7 @@ impl Expr {
         }
     }
 
-    /// Whether some expression in it, or itself, is such a one.
+    /// Whether this expression or any subexpression satisfies the predicate `is`.
     #[must_use]
     pub fn any(&self, is: &dyn Fn(&Expr) -> bool) -> bool {
         let mut found = false;
@@ -259,7 +260,7 @@ impl Expr {
 }
 
 impl Stmt {
-    /// Calls `each` for all expressions in the statement, those in its blocks included.
+    /// Calls `each` for all expressions in the statement, including those in nested blocks.
     pub fn each_expr(&self, each: &mut dyn FnMut(&Expr)) {
         self.expressions(&mut |expr| expr.each(each));
         self.blocks(&mut |block| {
