@@ -1,8 +1,8 @@
-//! Names to ids: what is declared where, and what a name means at a place.
+//! Name resolution: assigns ids to declarations, and looks up names in their scopes.
 //!
-//! [`Checker`] is the state of one compilation while it is checked: the program as far as it is
-//! known and, beside its tables, the syntax that is still to be lowered. Nothing here looks at
-//! statements or expressions.
+//! [`Checker`] holds the state of one compilation during checking: the partially built program and,
+//! in tables parallel to the program's, the syntax that has yet to be lowered. This module does not
+//! inspect statements or expressions.
 
 mod declare;
 mod former;
@@ -31,27 +31,27 @@ use crate::lower::{ClassPart, Facts, Replicated};
 pub(crate) use scope::Found;
 pub(crate) use ty::{PREDEFINED_TYPES, describe};
 
-/// The most errors, and the most warnings, that are reported.
+/// Maximum number of reported errors. The same limit applies separately to warnings.
 const REPORTED_MAX: usize = 200;
 
-/// The most that are kept, those included that are consequences of what is reported otherwise.
+/// Maximum number of stored diagnostics, including follow-on errors that will be suppressed.
 const KEPT_MAX: usize = 10 * REPORTED_MAX;
 
-/// Where a name is looked up from.
+/// The context of a name lookup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Scope {
     pub module: ModuleId,
     pub file: FileId,
 }
 
-/// What a name of a module stands for.
+/// The item that a module-level name refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Symbol {
     Module(ModuleId),
     Class(ClassId),
     Enum(EnumId),
     Variant(EnumId, u32),
-    /// The name of values of several enumerations.
+    /// An ambiguous name, shared by variants of several enumerations.
     Variants,
     Typedef(usize),
     /// An index into `Checker::function_sets`.
@@ -59,26 +59,26 @@ pub(crate) enum Symbol {
     Global(GlobalId),
 }
 
-/// The names of a module.
+/// The names declared in a module.
 #[derive(Debug, Default)]
 pub(crate) struct ModuleScope<'a> {
     pub names: BTreeMap<&'a str, (Symbol, Span)>,
 }
 
-/// What a name of a class stands for.
+/// The member that a name in a class refers to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Member {
     Field(FieldId),
     Methods(Vec<MethodId>),
 }
 
-/// The names of a class, those of its bases excluded.
+/// The names declared in a class, excluding inherited ones.
 #[derive(Debug, Default)]
 pub(crate) struct Members<'a> {
     pub names: BTreeMap<&'a str, Member>,
 }
 
-/// A type name on its way to a type.
+/// The progress of resolving a typedef. Used to detect cycles.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum TypedefState {
     Waiting,
@@ -86,7 +86,7 @@ pub(crate) enum TypedefState {
     Done(Type),
 }
 
-/// A constant or variable on its way to a value.
+/// The progress of lowering a global constant or variable. Used to detect cycles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GlobalState {
     Waiting,
@@ -97,13 +97,13 @@ pub(crate) enum GlobalState {
 /// The syntax of a function, method or constructor.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Source<'a> {
-    /// What declares it, with its contracts; none for what is implied or predefined.
+    /// The declaration, with its contracts. `None` for implicit and predefined items.
     pub declaration: Option<&'a ast::Function>,
-    /// What has its body, if it is another one.
+    /// The definition, if it is separate from the declaration.
     pub definition: Option<&'a ast::Function>,
-    /// Where names of the declaration are looked up.
+    /// The scope for names in the declaration.
     pub scope: Scope,
-    /// Where names of the body are looked up.
+    /// The scope for names in the body.
     pub body_scope: Scope,
 }
 
@@ -126,21 +126,21 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// What has the body.
+    /// Returns the definition or declaration that has the body.
     pub fn with_body(&self) -> Option<&'a ast::Function> {
         self.definition
             .or_else(|| self.declaration.filter(|function| function.body.is_some()))
     }
 }
 
-/// A class and the syntax of its members.
+/// The syntax of a class.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClassSource<'a> {
     pub class: Option<&'a ast::Class>,
     pub scope: Scope,
 }
 
-/// A constant or variable and its syntax.
+/// The syntax of a global constant or variable.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct GlobalSource<'a> {
     pub variables: &'a ast::Variables,
@@ -149,7 +149,8 @@ pub(crate) struct GlobalSource<'a> {
     pub state: GlobalState,
 }
 
-/// What is defined outside its class, until the class's members are known.
+/// A method or constructor defined outside its class. It is attached to the class once the members
+/// are resolved.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OutOfLine<'a> {
     pub function: &'a ast::Function,
@@ -157,41 +158,41 @@ pub(crate) struct OutOfLine<'a> {
     pub scope: Scope,
 }
 
-/// The state of one compilation while it is checked.
+/// The state of one compilation during checking.
 pub(crate) struct Checker<'a> {
     pub sources: &'a Sources,
     pub program: Program,
     pub diagnostics: Vec<Diagnostic>,
-    /// How many type names are being resolved, each for the one before it.
+    /// The current recursion depth of typedef resolution.
     pub typedefs_open: usize,
     errors: usize,
     warnings: usize,
 
     pub modules: Vec<ModuleScope<'a>>,
-    /// The modules that `using` opens in a module, in one file.
+    /// The modules opened with `using`, keyed by the module and file that contain the `using`.
     pub opened: BTreeMap<(ModuleId, FileId), Vec<ModuleId>>,
     pub usings: Vec<(Scope, &'a ast::Path)>,
     pub members: Vec<Members<'a>>,
-    /// For each enumeration, where its values stand.
+    /// For each enumeration, the position of each variant by name.
     pub variants: Vec<BTreeMap<&'a str, u32>>,
     pub function_sets: Vec<Vec<FunctionId>>,
 
     pub class_sources: Vec<ClassSource<'a>>,
     pub typedef_sources: Vec<(&'a ast::Typedef, Scope, TypedefState)>,
     pub global_sources: Vec<GlobalSource<'a>>,
-    /// How many variables outside classes are being lowered, each for the one before.
+    /// The current recursion depth of lowering globals that depend on one another.
     pub(crate) globals_open: usize,
-    /// How many bytes of the texts of constants have been joined, compared and used as cases.
+    /// The total bytes of constant strings concatenated, compared or used as `case` labels so far.
     pub(crate) text_bytes: usize,
-    /// Whether the result of a future was asked for that is not known yet.
+    /// Whether the current body needed the result type of a future that is not inferred yet.
     pub(crate) meets_unknown: bool,
     pub function_sources: Vec<Source<'a>>,
     pub method_sources: Vec<Source<'a>>,
     pub constructor_sources: Vec<Source<'a>>,
     pub field_sources: Vec<Option<(&'a ast::Field, &'a ast::Declarator, Scope)>>,
-    /// What classes say that attributes were called.
+    /// The former attribute names that classes list in `was` and `drop`.
     pub former_names: Vec<(ClassId, ast::Name)>,
-    /// The `was` of each module that has one.
+    /// The `was` clause of each module that has one.
     pub former_modules: BTreeMap<ModuleId, &'a [ast::FormerName]>,
     pub enum_sources: Vec<(&'a ast::Enum, Scope)>,
     pub out_of_line: Vec<OutOfLine<'a>>,
@@ -200,15 +201,16 @@ pub(crate) struct Checker<'a> {
     pub function_facts: Vec<Facts>,
     pub method_facts: Vec<Facts>,
     pub constructor_facts: Vec<Facts>,
-    /// Where the text is wrong.
+    /// The locations of syntax errors, used to suppress follow-on errors.
     pub form: Form,
-    /// The replicated servers that are created.
+    /// The `server` expressions that create replicated servers.
     pub replicated: Vec<Replicated>,
-    /// What the initial values and the invariants of classes do.
+    /// The facts about each class's initial attribute values and invariants.
     pub class_facts: BTreeMap<(ClassId, ClassPart), Facts>,
-    /// Who names what, if somebody wants to know.
+    /// The cross-reference index for editors, if one was requested.
     pub index: Option<Index>,
-    /// What was found out about bodies, for the next version of the program, if there will be one.
+    /// Cached results for each body, reused for the next version of the program. `None` unless the
+    /// analysis is incremental.
     pub bodies: Option<Bodies>,
 }
 
@@ -256,7 +258,7 @@ impl<'a> Checker<'a> {
         checker
     }
 
-    /// Remembers what is wrong, unless nobody could read so much.
+    /// Records a diagnostic, unless the limit on diagnostics has been reached.
     pub fn report(&mut self, diagnostic: Diagnostic) {
         let count = match diagnostic.severity() {
             Severity::Error => &mut self.errors,
@@ -268,19 +270,19 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Whether another error would be remembered.
+    /// Whether `report` would still record another error.
     pub fn hears_more(&self) -> bool {
         self.errors < REPORTED_MAX && self.diagnostics.len() < KEPT_MAX
     }
 
-    /// Notes what a name stands for, if somebody wants to know.
+    /// Records in the index, if there is one, that the name at `span` refers to `entity`.
     pub fn note(&mut self, span: Span, entity: Entity) {
         if let Some(index) = &mut self.index {
             index.note(span, entity);
         }
     }
 
-    /// Notes a use of what is predefined, where somebody asks.
+    /// Records a use of a predefined item in the index, if there is one.
     pub fn note_predefined(&mut self, span: Span, place: impl FnOnce() -> Option<usize>) {
         if let Some(index) = &mut self.index
             && let Some(place) = place()
@@ -330,7 +332,7 @@ impl<'a> Checker<'a> {
     }
 }
 
-/// The lines of a doc comment.
+/// Splits a doc comment into lines.
 pub(crate) fn documentation(doc: Option<&ast::Doc>) -> Vec<String> {
     doc.map(|doc| doc.text.lines().map(str::to_owned).collect())
         .unwrap_or_default()

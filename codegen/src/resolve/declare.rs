@@ -1,4 +1,4 @@
-//! The first pass: every item gets an id and its name.
+//! The first pass, which assigns an id to every item and binds its name.
 
 use std::collections::BTreeMap;
 
@@ -166,7 +166,7 @@ impl<'a> Checker<'a> {
             if let Some((Symbol::Class(id), _)) = known {
                 self.note(name.span, Entity::Class(id));
             } else {
-                let message = format!("class `{name}` is declared and never defined");
+                let message = format!("class `{name}` is declared but never defined");
                 self.report(
                     Diagnostic::new(names::UNDEFINED, name.span, message)
                         .help(format!("write `class {name} {{ … }}`")),
@@ -212,7 +212,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Values of enumerations are known by their bare names where no other item has the name.
+    /// Binds the unqualified name of a variant, unless another kind of item already has that name.
     fn bind_variant(&mut self, name: &'a ast::Name, scope: Scope, symbol: Symbol) {
         let Some(module) = self.modules.get_mut(scope.module.index()) else {
             return;
@@ -315,7 +315,8 @@ impl<'a> Checker<'a> {
         self.bind(&function.name.name, scope, Symbol::Functions(set));
     }
 
-    /// Gives a name its meaning in a module.
+    /// Binds a name in a module, or reports a duplicate. The new item shadows variants and
+    /// predefined classes that are not reserved.
     fn bind(&mut self, name: &'a ast::Name, scope: Scope, symbol: Symbol) {
         let Some(module) = self.modules.get_mut(scope.module.index()) else {
             return;
@@ -332,7 +333,7 @@ impl<'a> Checker<'a> {
     }
 }
 
-/// Whether a class keeps its name, whatever else is declared.
+/// Whether redeclaring the name of this class is an error, as opposed to shadowing it.
 fn is_reserved(program: &Program, id: ClassId) -> bool {
     match program.class(id).kind {
         ClassKind::Predefined(predefined) => predefined.is_reserved(),

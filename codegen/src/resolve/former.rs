@@ -11,8 +11,8 @@ use super::{Checker, PREDEFINED_TYPES};
 use crate::check::classes::BAD_FORMER_NAME;
 use crate::ir::{ClassId, ClassKind, ModuleId};
 
-/// Maximum number of former names of a class or module, counting those that it has through the
-/// modules around it.
+/// Maximum number of former names of a class or module, including those that result from renamed
+/// enclosing modules.
 const FORMER_NAMES_MAX: usize = 64;
 
 impl<'a> Checker<'a> {
@@ -55,7 +55,8 @@ impl<'a> Checker<'a> {
         self.check_former_names_are_free();
     }
 
-    /// All names that an item in this module may have had, with their modules, the oldest last.
+    /// Returns all fully qualified names that an item in `module` may have had, with the oldest
+    /// last.
     fn full_names(&mut self, name: &str, module: ModuleId, was: &[ast::FormerName]) -> Vec<String> {
         let parent = &self.program.module(module).was;
         let moved = |name: &str| -> Vec<String> {
@@ -72,7 +73,7 @@ impl<'a> Checker<'a> {
                 names.extend(moved(&path));
             }
         }
-        // Of equal names the last one stays.
+        // Remove duplicates, keeping the last occurrence of each name.
         let mut seen = BTreeSet::new();
         names.reverse();
         names.retain(|name| seen.insert(name.clone()));
@@ -80,13 +81,13 @@ impl<'a> Checker<'a> {
         if let Some(first) = was.first().filter(|_| names.len() > FORMER_NAMES_MAX) {
             let message = format!("`{name}` has more than {FORMER_NAMES_MAX} former names");
             let diagnostic = Diagnostic::new(BAD_FORMER_NAME, first.path.span, message);
-            self.report(diagnostic.help("keep only the names that stored data has"));
+            self.report(diagnostic.help("keep only the names that occur in stored data"));
             names.clear();
         }
         names
     }
 
-    /// Checks that each name in stored data leads to one class.
+    /// Checks that each name in stored data identifies exactly one class.
     fn check_former_names_are_free(&mut self) {
         let program = &self.program;
         if program.classes.iter().all(|class| class.was.is_empty()) {
@@ -119,7 +120,7 @@ impl<'a> Checker<'a> {
     /// Reports a `was` on a class declaration that stores nothing.
     pub(super) fn refuse_former_names(&mut self, class: &ast::Class) {
         if let Some(first) = class.was.first() {
-            let message = "forward declarations and extern classes have no former names";
+            let message = "forward declarations and extern classes cannot have former names";
             let diagnostic = Diagnostic::new(BAD_FORMER_NAME, first.path.span, message);
             self.report(diagnostic.help("write `was` only where a CMSL class is defined"));
         }

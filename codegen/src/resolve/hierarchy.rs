@@ -1,4 +1,4 @@
-//! Who derives from whom, and what overrides what.
+//! Resolves base classes and method overrides.
 
 use cmsl_parser::{Diagnostic, ast};
 
@@ -6,11 +6,11 @@ use super::{Checker, Member};
 use crate::check::classes;
 use crate::ir::{ClassId, ClassKind, MethodId};
 
-/// The most classes above one: what is printed of it nests as deep.
+/// Maximum number of ancestors of a class. The generated code nests one level for each ancestor.
 const BASES_MAX: usize = ast::NESTING_MAX;
 
 impl Checker<'_> {
-    /// Resolves the bases of all classes; afterwards there are no cycles.
+    /// Resolves the bases of all classes. The resulting hierarchy has no cycles.
     pub fn resolve_bases(&mut self) {
         for index in 0..self.class_sources.len() {
             let id = ClassId::at(index);
@@ -24,12 +24,16 @@ impl Checker<'_> {
                 continue;
             };
             if let Some(problem) = self.base_problem(id, base) {
-                let message = format!("`{}` cannot be a base of `{}`", path, self.class_name(id));
+                let message = format!(
+                    "`{}` cannot be a base class of `{}`",
+                    path,
+                    self.class_name(id)
+                );
                 let declared = self.program.class(base).span;
                 let mut diagnostic =
                     Diagnostic::new(classes::BAD_BASE, path.span, message).help(problem);
                 if declared != cmsl_parser::Span::default() {
-                    diagnostic = diagnostic.label(declared, "the base is declared here");
+                    diagnostic = diagnostic.label(declared, "base class declared here");
                 }
                 self.report(diagnostic);
                 continue;
@@ -38,7 +42,7 @@ impl Checker<'_> {
                 let message = format!("class `{}` derives from itself", self.class_name(id));
                 self.report(
                     Diagnostic::new(classes::INHERITANCE_CYCLE, path.span, message)
-                        .help("remove one of the bases of the circle"),
+                        .help("remove one of the base classes to break the cycle"),
                 );
                 continue;
             }
@@ -48,7 +52,8 @@ impl Checker<'_> {
         self.spread_along_hierarchy();
     }
 
-    /// Bases that are declared behind what derives from them were not counted yet.
+    /// Reports and truncates inheritance chains that exceed `BASES_MAX`. `base_problem` misses
+    /// those in which a base is declared after its subclass.
     fn cut_hierarchy(&mut self) {
         for index in 0..self.program.classes.len() {
             let above = self.program.ancestry(ClassId::at(index)).skip(BASES_MAX);
@@ -62,12 +67,12 @@ impl Checker<'_> {
                 class.derived.retain(|&id| id != last);
             }
             let message = format!(
-                "too many classes lie above `{}`",
+                "`{}` has too many ancestors",
                 self.class_name(ClassId::at(index))
             );
             let span = self.program.class(last).span;
             let diagnostic = Diagnostic::new(classes::BAD_BASE, span, message)
-                .help("no more than 256 classes may lie above one");
+                .help("a class can have at most 256 direct and indirect base classes");
             self.report(diagnostic);
         }
     }
@@ -85,18 +90,18 @@ impl Checker<'_> {
         let server = |id| self.program.class(id).kind == ClassKind::Server;
         let external = |id| self.program.class(id).kind == ClassKind::External;
         if external(base) || external(id) {
-            return Some("classes of the embedding Rust code neither derive nor are derived from");
+            return Some("extern classes cannot have base classes or subclasses");
         }
         if self.program.ancestry(base).nth(BASES_MAX - 1).is_some() {
-            return Some("no more than 256 classes may lie above one");
+            return Some("a class can have at most 256 direct and indirect base classes");
         }
         if server(base) && !server(id) {
-            return Some("what derives from a server class is one: write `server class`");
+            return Some("a subclass of a server class must be declared as `server class`");
         }
         None
     }
 
-    /// A class may be a server if one that derives from it is; it is an exception if its base is.
+    /// Propagates `is_exception` down to subclasses and `may_be_server` up to bases.
     fn spread_along_hierarchy(&mut self) {
         let all = self.base_first();
         for &id in &all {
@@ -116,7 +121,7 @@ impl Checker<'_> {
         }
     }
 
-    /// All classes, each after its base.
+    /// Returns all classes, each after its base.
     pub fn base_first(&self) -> Vec<ClassId> {
         let roots = (0..self.program.classes.len())
             .map(ClassId::at)
@@ -124,7 +129,7 @@ impl Checker<'_> {
         roots.flat_map(|root| self.program.family(root)).collect()
     }
 
-    /// Finds for each method what it overrides, and numbers overloads.
+    /// Finds the method that each method overrides, and numbers the overloads.
     pub fn resolve_overrides(&mut self) {
         for class in self.base_first() {
             for method in self.program.class(class).methods.clone() {
@@ -200,8 +205,8 @@ impl Checker<'_> {
             self.show(base.result),
         );
         let diagnostic = Diagnostic::new(classes::OVERRIDE, method.span, message)
-            .label(base.span, "overridden here")
-            .help("give it the same result, or another name");
+            .label(base.span, "overridden method declared here")
+            .help("use the same return type, or rename the method");
         self.report(diagnostic);
     }
 }

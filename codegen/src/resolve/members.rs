@@ -1,4 +1,4 @@
-//! The members of classes: ids, types and signatures.
+//! Declares class members, and resolves their types and signatures.
 
 use cmsl_parser::{Diagnostic, ast};
 
@@ -42,13 +42,14 @@ impl<'a> Checker<'a> {
             ast::MemberKind::Method(function) => {
                 self.declare_method(class, function, member.doc.as_ref(), is_public, scope);
             }
-            // Invariants are expressions: they are lowered with the bodies.
+            // Invariants are expressions, so they are lowered with the bodies.
             ast::MemberKind::Invariant(_) | ast::MemberKind::Error => {}
             ast::MemberKind::Dropped(names) => self.declare_former(class, names, None),
         }
     }
 
-    /// Names that stored states have for an attribute, or for none any more.
+    /// Records former names of the attribute `field`, or of dropped attributes if `field` is
+    /// `None`.
     fn declare_former(&mut self, class: ClassId, names: &[ast::Name], field: Option<FieldId>) {
         if let Some(class) = self.class_mut(class) {
             let former = names.iter().map(|name| (name.as_str().to_owned(), field));
@@ -58,19 +59,20 @@ impl<'a> Checker<'a> {
             .extend(names.iter().map(|name| (class, name.clone())));
     }
 
-    /// What the class has is no former attribute of it.
+    /// Reports names in `was` and `drop` that the class still uses for an attribute.
     pub fn check_former_names(&mut self) {
         for (class, name) in std::mem::take(&mut self.former_names) {
             let Some(present) = self.find_field(class, name.as_str()) else {
                 continue;
             };
-            let message = format!("the class has an attribute `{}`", name.as_str());
+            let message = format!("the class still has an attribute `{}`", name.as_str());
             let there = self.program.field(present).span;
             self.report(
                 Diagnostic::new(classes::BAD_MEMBER, name.span, message)
-                    .label(there, "here")
+                    .label(there, "declared here")
                     .help(
-                        "`was` and `drop` name what stored states have and the class has no more",
+                        "`was` and `drop` can only name attributes that no longer exist in the \
+                         class",
                     ),
             );
         }
@@ -86,7 +88,7 @@ impl<'a> Checker<'a> {
     ) {
         let mut ty = self.value_type(field.ty(), scope);
         if self.program.class(class).kind == ClassKind::External {
-            let message = "classes of the embedding Rust code have methods only";
+            let message = "extern classes cannot have attributes";
             self.report(Diagnostic::new(
                 classes::BAD_MEMBER,
                 declarator.span,
@@ -130,7 +132,7 @@ impl<'a> Checker<'a> {
         self.bind_member(class, &declarator.name, Member::Field(id));
     }
 
-    /// Whether a type is a future or holds some.
+    /// Whether a type is a future or contains one.
     pub fn mentions_future(&self, ty: Type) -> bool {
         match ty {
             Type::Future(_) => true,
@@ -190,8 +192,9 @@ impl<'a> Checker<'a> {
     ) {
         if function.name.name.as_str() != self.class_name(class) {
             let name = self.class_name(class);
-            let message = format!("`{}` has no result type", function.name.name);
-            let help = format!("write its result before it, or `{name}` for a constructor");
+            let message = format!("`{}` has no return type", function.name.name);
+            let help =
+                format!("add a return type, or rename it to `{name}` if it is a constructor");
             self.report(
                 Diagnostic::new(classes::BAD_MEMBER, function.name.span, message).help(help),
             );
@@ -232,7 +235,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// A constructor without parameters; it is not yet among its class's.
+    /// Creates a constructor without parameters. The caller must add it to `Class::constructors`.
     fn add_constructor(
         &mut self,
         class: ClassId,
@@ -259,7 +262,7 @@ impl<'a> Checker<'a> {
         id
     }
 
-    /// Gives classes that declare no constructor an empty one.
+    /// Adds an implicit empty constructor to every class that declares none.
     pub fn imply_constructors(&mut self) {
         for index in 0..self.program.classes.len() {
             let id = ClassId::at(index);
@@ -287,7 +290,8 @@ impl<'a> Checker<'a> {
         self.program.classes.get_mut(id.index())
     }
 
-    /// Gives a name its meaning in a class; methods of one name may differ in their parameters.
+    /// Binds a member name in a class, or reports a duplicate. Methods may share a name if their
+    /// parameter types differ.
     fn bind_member(&mut self, class: ClassId, name: &'a ast::Name, member: Member) {
         let first = self
             .members

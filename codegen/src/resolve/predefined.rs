@@ -1,4 +1,4 @@
-//! The classes that exist in each program: `exception` and the errors that derive from it.
+//! Declares the classes that exist in every program: `exception` and the errors derived from it.
 
 use cmsl_parser::Span;
 
@@ -10,7 +10,8 @@ use crate::ir::{
 use crate::lower::Facts;
 
 impl Checker<'_> {
-    /// Declares the predefined classes, before all others: see [`PredefinedClass::id`].
+    /// Declares the predefined classes. [`PredefinedClass::id`] requires them to come before all
+    /// others.
     pub fn declare_predefined(&mut self) {
         let root = ModuleId(0);
         for predefined in PredefinedClass::ALL {

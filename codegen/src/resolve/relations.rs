@@ -8,7 +8,7 @@ use crate::index::Entity;
 use crate::ir::{ClassId, ClassKind, FieldId, Type};
 
 impl Checker<'_> {
-    /// Finds the inverse of each relation that names one.
+    /// Resolves and checks every `inverse` clause.
     pub fn resolve_inverses(&mut self) {
         for index in 0..self.field_sources.len() {
             let Some(&Some((field, _, scope))) = self.field_sources.get(index) else {
@@ -32,7 +32,7 @@ impl Checker<'_> {
                 }
                 Found::Reported => {}
                 _ => {
-                    let message = "an inverse is written `class::relation`";
+                    let message = "an inverse must have the form `class::relation`";
                     self.report(Diagnostic::new(classes::BAD_INVERSE, path.span, message));
                 }
             }
@@ -48,7 +48,7 @@ impl Checker<'_> {
             let declared = self.program.field(other).span;
             self.report(
                 Diagnostic::new(classes::BAD_INVERSE, span, problem)
-                    .label(declared, "the other side"),
+                    .label(declared, "inverse declared here"),
             );
             return;
         }
@@ -64,7 +64,8 @@ impl Checker<'_> {
         }
     }
 
-    /// What one server changes, it cannot change in another one as well.
+    /// Returns an error message and help text if both attributes belong to server classes. A write
+    /// in one server cannot also update the inverse in another.
     fn between_servers(&self, id: FieldId, other: FieldId) -> Option<(String, String)> {
         let (this, that) = (self.program.field(id), self.program.field(other));
         let is_server = |class| self.program.class(class).kind == ClassKind::Server;
@@ -72,12 +73,12 @@ impl Checker<'_> {
             return None;
         }
         let message = format!(
-            "`{}` and `{}` are attributes of two servers",
+            "`{}` and `{}` cannot be inverses, because both are attributes of servers",
             this.name, that.name
         );
         let owner = self.class_name(that.class);
         let help = format!(
-            "leave `inverse` out, and change `{}` by a method of `{owner}`",
+            "remove `inverse`, and update `{}` through a method of `{owner}`",
             that.name
         );
         Some((message, help))
@@ -88,7 +89,7 @@ impl Checker<'_> {
         for field in [this, that] {
             if self.related(field.ty).is_none() {
                 return Some(format!(
-                    "`{}` is no relation: it has the type `{}`",
+                    "`{}` is not a relation: it has type `{}`",
                     field.name,
                     self.show(field.ty)
                 ));
@@ -100,7 +101,7 @@ impl Checker<'_> {
         };
         if !fits(this, that) || !fits(that, this) {
             return Some(format!(
-                "`{}` of `{}` and `{}` of `{}` do not relate to each other's class",
+                "`{}` of `{}` and `{}` of `{}` do not refer to each other's class",
                 this.name,
                 self.class_name(this.class),
                 that.name,
@@ -110,10 +111,11 @@ impl Checker<'_> {
         let taken = [(this, other), (that, id)]
             .into_iter()
             .any(|(field, wanted)| field.inverse.is_some_and(|inverse| inverse != wanted));
-        taken.then(|| format!("`{}` has another inverse already", that.name))
+        taken.then(|| format!("`{}` already has a different inverse", that.name))
     }
 
-    /// The class that a relation's type leads to.
+    /// Returns the class that a relation of type `ty` refers to, or `None` if `ty` is not a valid
+    /// type for a relation.
     fn related(&self, ty: Type) -> Option<ClassId> {
         match ty {
             Type::Class(id) => Some(id),

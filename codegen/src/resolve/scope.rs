@@ -1,4 +1,4 @@
-//! Looking names up.
+//! Name lookup in modules and classes.
 
 use std::collections::BTreeMap;
 
@@ -9,20 +9,19 @@ use crate::check::names;
 use crate::index::Entity;
 use crate::ir::{ClassId, FieldId, MethodId, ModuleId};
 
-/// The most modules that are opened for one place, in its module and those around.
+/// Maximum number of modules opened with `using` in a module and its enclosing modules combined.
 const OPENED_MAX: usize = 256;
 
-/// The most names that are looked at for one that could have been meant.
+/// Maximum number of names considered for a "did you mean" suggestion.
 const CANDIDATES_MAX: usize = 5_000;
 
-/// What looking a path up gives.
+/// The result of looking up a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Found {
-    /// One thing.
     Symbol(Symbol),
-    /// Nothing; not reported.
+    /// The path was not found, and no error has been reported yet.
     Nothing,
-    /// It has been reported.
+    /// The lookup failed, and an error has already been reported.
     Reported,
 }
 
@@ -34,7 +33,7 @@ impl<'a> Checker<'a> {
             .map_or(&EMPTY, |scope| &scope.names)
     }
 
-    /// Opens the modules that `using` names.
+    /// Resolves all `using` declarations and opens their modules.
     pub fn resolve_usings(&mut self) {
         for (scope, path) in std::mem::take(&mut self.usings) {
             match self.find_path(path, scope) {
@@ -52,7 +51,7 @@ impl<'a> Checker<'a> {
                     self.report(unknown);
                 }
                 Found::Symbol(_) => {
-                    let message = format!("`{path}` is no module");
+                    let message = format!("`{path}` is not a module");
                     self.report(Diagnostic::new(names::WRONG_KIND, path.span, message));
                 }
             }
@@ -67,22 +66,23 @@ impl<'a> Checker<'a> {
             around = self.program.module(id).parent;
         }
         if seen >= OPENED_MAX {
-            let message = format!("more than {OPENED_MAX} modules are opened here");
+            let message = format!("more than {OPENED_MAX} modules are opened in this scope");
             let diagnostic = Diagnostic::new(names::TOO_MANY, path.span, message);
-            self.report(diagnostic.help("write the module before its names: `module::name`"));
+            self.report(diagnostic.help("use qualified names instead: `module::name`"));
             return;
         }
         let opened = self.opened.entry((scope.module, scope.file)).or_default();
         opened.push(module);
     }
 
-    /// The modules that `using` opens in a module itself, in one file.
+    /// Returns the modules that `file` opens with `using` directly in `module`.
     fn opened_in(&self, module: ModuleId, file: FileId) -> &[ModuleId] {
         let opened = self.opened.get(&(module, file));
         opened.map_or(&[][..], Vec::as_slice)
     }
 
-    /// What a single name means in a module, its enclosing ones, or those that are opened there.
+    /// Looks up an unqualified name, from the innermost module outwards. At each level, the
+    /// module's own names take precedence over those of the modules that it opens.
     pub fn find_name(&mut self, name: &ast::Name, scope: Scope) -> Found {
         let mut module = Some(scope.module);
         while let Some(id) = module {
@@ -97,7 +97,10 @@ impl<'a> Checker<'a> {
                 match found {
                     Some((first, other)) if first != symbol => {
                         let (one, two) = (self.module_path(other), self.module_path(opened));
-                        let message = format!("`{name}` is in `{one}` and in `{two}`");
+                        let message = format!(
+                            "`{name}` is ambiguous: it is declared in both \
+                                               `{one}` and `{two}`"
+                        );
                         self.report(
                             Diagnostic::new(names::AMBIGUOUS_NAME, name.span, message)
                                 .help(format!("write `{one}::{name}` or `{two}::{name}`")),
@@ -115,7 +118,8 @@ impl<'a> Checker<'a> {
         Found::Nothing
     }
 
-    /// A name that was found. Which function of several it is, the call says later.
+    /// Records a successful lookup in the index. For an overloaded function this records the first
+    /// overload, which overload resolution corrects later.
     fn found(&mut self, name: &ast::Name, symbol: Symbol) -> Found {
         let entity = match symbol {
             Symbol::Module(id) => Some(Entity::Module(id)),
@@ -137,8 +141,8 @@ impl<'a> Checker<'a> {
         Found::Symbol(symbol)
     }
 
-    /// What a path means. Members of classes are not looked up here: a path through a class is
-    /// nothing.
+    /// Looks up a path. Class members are not considered, so a path through a class yields
+    /// `Found::Nothing`.
     pub fn find_path(&mut self, path: &ast::Path, scope: Scope) -> Found {
         if path.qualifiers.is_empty() {
             return self.find_name(&path.name, scope);
@@ -149,7 +153,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// What a path means, if that is one thing; nothing is said or noted of it.
+    /// Looks up a path through modules without reporting errors or updating the index.
     pub fn peek_path(&self, path: &ast::Path, scope: Scope) -> Option<Symbol> {
         let mut names = path.qualifiers.iter().chain([&path.name]);
         let mut symbol = self.peek_name(names.next()?.as_str(), scope)?;
@@ -172,7 +176,8 @@ impl<'a> Checker<'a> {
         })
     }
 
-    /// What stands before the last `::` of a path; nothing if it has none.
+    /// Looks up the part of a path before the last `::`. Returns `Found::Nothing` for an
+    /// unqualified path.
     pub fn find_qualifier(&mut self, path: &ast::Path, scope: Scope) -> Found {
         let Some((first, rest)) = path.qualifiers.split_first() else {
             return Found::Nothing;
@@ -220,7 +225,7 @@ impl<'a> Checker<'a> {
         Found::Reported
     }
 
-    /// A module's name with those around it.
+    /// Returns the fully qualified name of a module.
     pub fn module_path(&self, module: ModuleId) -> String {
         let this = self.program.module(module);
         match this.parent {
@@ -231,13 +236,13 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// How many names to look at for one that could have been meant: none once nobody would hear of
-    /// it.
+    /// Returns the number of names to consider for a suggestion, which is zero once the error limit
+    /// has been reached.
     pub fn candidates_max(&self) -> usize {
         if self.hears_more() { CANDIDATES_MAX } else { 0 }
     }
 
-    /// The names that can be seen from a scope, for suggestions.
+    /// Returns the names visible in a scope, for suggestions.
     pub fn visible_names(&self, scope: Scope, wanted: impl Fn(Symbol) -> bool) -> Vec<&'a str> {
         let mut visible = Vec::new();
         let most = self.candidates_max();
@@ -254,7 +259,7 @@ impl<'a> Checker<'a> {
         visible
     }
 
-    /// The attribute of a class or its bases.
+    /// Looks up an attribute in a class and its bases.
     pub fn find_field(&self, class: ClassId, name: &str) -> Option<FieldId> {
         self.program.ancestry(class).find_map(|id| {
             match self.members.get(id.index())?.names.get(name)? {
@@ -264,7 +269,7 @@ impl<'a> Checker<'a> {
         })
     }
 
-    /// The methods of a name of a class and its bases; those that are overridden are left out.
+    /// Returns the methods called `name` in a class and its bases, excluding overridden ones.
     pub fn find_methods(&self, class: ClassId, name: &str) -> Vec<MethodId> {
         let mut found: Vec<MethodId> = Vec::new();
         for id in self.program.ancestry(class) {
@@ -287,7 +292,7 @@ impl<'a> Checker<'a> {
         found
     }
 
-    /// The names of the members of a class and its bases, for suggestions.
+    /// Returns the member names of a class and its bases, for suggestions.
     pub fn member_names(&self, class: ClassId) -> Vec<&'a str> {
         self.program
             .ancestry(class)

@@ -1,4 +1,4 @@
-//! Signatures of functions, and the definitions that stand outside their classes.
+//! Resolves function signatures, and attaches out-of-line definitions to their classes.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +12,12 @@ use crate::ir::{
 };
 use crate::lower::predefined_signature;
 
-/// The most functions, methods or constructors of one name in one scope: a call looks at all of
-/// them.
+/// Maximum number of overloads of a function, method or constructor in one scope. Every call has to
+/// check all of them.
 pub(super) const OVERLOADS_MAX: usize = 256;
 
 impl<'a> Checker<'a> {
-    /// The parameters of a function as the first locals of a body without code.
+    /// Returns an empty body whose locals are the parameters of `function`.
     pub fn parameters(&mut self, function: &'a ast::Function, scope: Scope) -> Body {
         let mut locals: Vec<Local> = Vec::with_capacity(function.parameters.len());
         let mut known: BTreeMap<&str, Span> = BTreeMap::new();
@@ -54,7 +54,8 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Resolves the types of constants and variables; their values are lowered with the bodies.
+    /// Resolves the types of global constants and variables. Their values are lowered with the
+    /// bodies.
     pub fn resolve_globals(&mut self) {
         for index in 0..self.global_sources.len() {
             let Some(&source) = self.global_sources.get(index) else {
@@ -70,7 +71,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Resolves the signatures of functions, joins declarations with definitions, and numbers
+    /// Resolves function signatures, merges declarations with their definitions, and numbers the
     /// overloads.
     pub fn resolve_functions(&mut self) {
         for index in 0..self.function_sources.len() {
@@ -139,8 +140,8 @@ impl<'a> Checker<'a> {
                     self.define(twin, definition, new.scope);
                 }
             }
-            // The declaration that was joined is nobody's any more: it must not be reported as
-            // undefined.
+            // This declaration has been merged into `twin`. Clear its source so that it is not
+            // reported as undefined.
             if let Some(source) = self.function_sources.get_mut(id.index()) {
                 source.declaration = None;
                 source.definition = None;
@@ -161,7 +162,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// A function has one result, however often it is declared.
+    /// Checks that two declarations of the same function have the same return type.
     fn check_same_result(&mut self, id: FunctionId, twin: FunctionId) {
         let (new, old) = (self.program.function(id), self.program.function(twin));
         if new.result == old.result || [new.result, old.result].contains(&Type::Poison) {
@@ -169,7 +170,7 @@ impl<'a> Checker<'a> {
         }
         let (span, declared) = (new.span, old.span);
         let message = format!(
-            "`{}` is declared with the result `{}`, not `{}`",
+            "`{}` is declared with return type `{}`, not `{}`",
             new.name,
             self.show(old.result),
             self.show(new.result)
@@ -177,11 +178,14 @@ impl<'a> Checker<'a> {
         self.report(
             Diagnostic::new(names::DUPLICATE_NAME, span, message)
                 .label(declared, "declared here")
-                .help("give both one result: functions of one name differ in their parameters"),
+                .help(
+                    "use the same return type in both: overloads must differ in their parameters",
+                ),
         );
     }
 
-    /// Whether a function without a body declares a predefined one as it is.
+    /// Whether the function is a declaration without a body that exactly matches a predefined
+    /// function.
     fn is_predefined(&mut self, id: FunctionId) -> bool {
         let has_body = self
             .function_sources
@@ -198,7 +202,8 @@ impl<'a> Checker<'a> {
             .is_some_and(|known| known == (parameters, result))
     }
 
-    /// Takes a declaration out of the program: its name means what it meant without it.
+    /// Removes a redeclaration of a predefined function, so that the name resolves to the
+    /// predefined function again.
     fn forget(&mut self, id: FunctionId) {
         let name = self.program.function(id).name.clone();
         let span = self.program.function(id).span;
@@ -229,7 +234,7 @@ impl<'a> Checker<'a> {
         types(a).eq(types(b))
     }
 
-    /// Gives the methods and constructors that are defined outside their classes their bodies.
+    /// Attaches out-of-line definitions to the methods and constructors that they implement.
     pub fn attach_definitions(&mut self) {
         for item in std::mem::take(&mut self.out_of_line) {
             let path = &item.function.name;
@@ -310,7 +315,7 @@ impl<'a> Checker<'a> {
             return true;
         }
         let message = format!(
-            "`{}` is declared with the result `{}`, not `{}`",
+            "`{}` is declared with return type `{}`, not `{}`",
             method.name,
             self.show(method.result),
             self.show(defined)
@@ -369,18 +374,18 @@ impl<'a> Checker<'a> {
         let name = &item.function.name.name;
         let owner = self.class_name(class).to_owned();
         let message = match declared {
-            Some(_) => format!("class `{owner}` declares no `{name}` with these parameters"),
-            None => format!("class `{owner}` declares no `{name}`"),
+            Some(_) => format!("class `{owner}` does not declare `{name}` with these parameters"),
+            None => format!("class `{owner}` does not declare `{name}`"),
         };
         let mut diagnostic = Diagnostic::new(classes::NOT_DECLARED, name.span, message)
             .help(format!("declare it in class `{owner}` first"));
         if let Some(declared) = declared {
-            diagnostic = diagnostic.label(declared, "declared with other parameters");
+            diagnostic = diagnostic.label(declared, "declared here with different parameters");
         }
         self.report(diagnostic);
     }
 
-    /// Finds `main` and checks its form.
+    /// Finds `main` and checks its signature.
     pub fn resolve_main(&mut self) {
         let Some(&(Symbol::Functions(set), _)) = self.module_names(ModuleId(0)).get("main") else {
             return;
@@ -404,7 +409,7 @@ impl<'a> Checker<'a> {
             if fits {
                 self.program.main = Some(id);
             } else if function.result != Type::Poison && !types.contains(&Type::Poison) {
-                let message = "`main` has a wrong form";
+                let message = "`main` has an invalid signature";
                 self.report(Diagnostic::new(names::BAD_MAIN, span, message).help(
                     "write `void main ()`, `int main ()`, or `int main (list<string> args)`",
                 ));
@@ -412,7 +417,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Reports what is declared and has no body.
+    /// Reports functions, methods and constructors that are declared but never defined.
     pub fn check_defined(&mut self) {
         for index in 0..self.method_sources.len() {
             let id = MethodId::at(index);
@@ -454,13 +459,16 @@ impl<'a> Checker<'a> {
     }
 
     fn undefined(&mut self, name: &str, span: cmsl_parser::Span) {
-        let message = format!("`{name}` is declared and never defined");
+        let message = format!("`{name}` is declared but never defined");
         let known = predefined::function(name).and_then(predefined::described);
         let help = match known {
             Some((declaration, _)) => {
-                format!("leave it out for the predefined `{declaration}`, or write its body")
+                format!(
+                    "remove the declaration to use the predefined `{declaration}`, or add a \
+                         body"
+                )
             }
-            None => format!("write its body: `{name} (…) {{ … }}`"),
+            None => format!("add a body: `{name} (…) {{ … }}`"),
         };
         self.report(Diagnostic::new(names::UNDEFINED, span, message).help(help));
     }
@@ -471,7 +479,7 @@ fn attach_source<'a>(source: &mut Source<'a>, item: &OutOfLine<'a>) {
     source.body_scope = item.scope;
 }
 
-/// The body sees the parameters under the names of the definition.
+/// Renames the parameters to match the definition, since the body uses those names.
 fn rename(body: &mut Body, definition: &ast::Function) {
     for (local, parameter) in body.locals.iter_mut().zip(&definition.parameters) {
         if let Some(name) = &parameter.name {

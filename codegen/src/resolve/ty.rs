@@ -1,4 +1,4 @@
-//! Types as they are written to types.
+//! Resolves type syntax to IR types.
 
 use cmsl_parser::{Diagnostic, Span, ast, diagnostic, words};
 
@@ -6,7 +6,7 @@ use super::{Checker, Found, Scope, Symbol, TypedefState};
 use crate::check::{names, types};
 use crate::ir::{ClassId, Type};
 
-/// The predefined types that are no keywords.
+/// The predefined types whose names are not keywords.
 pub(crate) const PREDEFINED_TYPES: [(&str, Type); 6] = [
     ("date", Type::Date),
     ("error", Type::Error),
@@ -16,7 +16,6 @@ pub(crate) const PREDEFINED_TYPES: [(&str, Type); 6] = [
     ("timestamp", Type::Timestamp),
 ];
 
-/// The type of a predefined name.
 pub(crate) fn predefined_type(name: &str) -> Option<Type> {
     PREDEFINED_TYPES
         .iter()
@@ -25,21 +24,21 @@ pub(crate) fn predefined_type(name: &str) -> Option<Type> {
 }
 
 impl<'a> Checker<'a> {
-    /// The type of a variable, parameter or element: not `void`.
+    /// Resolves the type of a variable, parameter or element. Rejects `void`.
     pub fn value_type(&mut self, ty: &ast::Type, scope: Scope) -> Type {
         let resolved = self.ty(ty, scope);
         if resolved == Type::Void {
-            let message = "`void` is no type of values";
+            let message = "a value cannot have type `void`";
             self.report(
                 Diagnostic::new(types::VOID_VALUE, ty.span, message)
-                    .help("`void` is the result of functions that return nothing"),
+                    .help("`void` is only allowed as the return type of a function"),
             );
             return Type::Poison;
         }
         resolved
     }
 
-    /// The type that is written.
+    /// Resolves a type, which may be `void`, and checks its nesting depth.
     pub fn ty(&mut self, ty: &ast::Type, scope: Scope) -> Type {
         let resolved = self.written_type(ty, scope);
         if self.program.types.depth(resolved) <= ast::NESTING_MAX {
@@ -65,7 +64,7 @@ impl<'a> Checker<'a> {
             ast::TypeKind::Double => Type::Double,
             ast::TypeKind::String => Type::String,
             ast::TypeKind::Set(element) => {
-                let element = self.key_type(element, scope, "element of a set");
+                let element = self.key_type(element, scope, "set element");
                 self.wrap(element, Type::Set)
             }
             ast::TypeKind::Bag(element) => {
@@ -77,7 +76,7 @@ impl<'a> Checker<'a> {
                 self.wrap(element, Type::List)
             }
             ast::TypeKind::Map(key, value) => {
-                let key = self.key_type(key, scope, "key of a map");
+                let key = self.key_type(key, scope, "map key");
                 let value = self.value_type(value, scope);
                 if key == Type::Poison || value == Type::Poison {
                     return Type::Poison;
@@ -98,7 +97,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// A type around another.
+    /// Builds a type such as `list<T>` from its element type. Propagates `Type::Poison`.
     pub fn wrap(&mut self, element: Type, make: impl FnOnce(crate::ir::TypeId) -> Type) -> Type {
         if element == Type::Poison {
             return Type::Poison;
@@ -111,8 +110,7 @@ impl<'a> Checker<'a> {
         if self.is_key(resolved) {
             return resolved;
         }
-        let message =
-            format!("`{}` cannot be an {what}", self.show(resolved)).replace("an key", "a key");
+        let message = format!("`{}` cannot be used as a {what}", self.show(resolved));
         self.report(Diagnostic::new(types::BAD_KEY, ty.span, message).help(
             "use an integer, char, boolean, string, enum, date, time, host or class, or a `bag`",
         ));
@@ -174,20 +172,19 @@ impl<'a> Checker<'a> {
         self.report(diagnostic);
     }
 
-    /// A class that is named where nothing but a class can stand.
+    /// Resolves a path that must name a class.
     pub fn class_named(&mut self, path: &ast::Path, scope: Scope) -> Option<ClassId> {
         match self.named_type(path, scope) {
             Type::Class(id) => Some(id),
             Type::Poison => None,
             _ => {
-                let message = format!("`{path}` is no class");
+                let message = format!("`{path}` is not a class");
                 self.report(Diagnostic::new(names::WRONG_KIND, path.span, message));
                 None
             }
         }
     }
 
-    /// Resolves all type names.
     pub fn resolve_typedefs(&mut self) {
         for index in 0..self.typedef_sources.len() {
             self.typedef(index);
@@ -201,7 +198,7 @@ impl<'a> Checker<'a> {
         match state {
             TypedefState::Done(ty) => return ty,
             TypedefState::Resolving => {
-                let message = format!("`{}` is defined by itself", item.name);
+                let message = format!("`{}` is defined in terms of itself", item.name);
                 self.report(Diagnostic::new(
                     names::TYPEDEF_CYCLE,
                     item.name.span,
@@ -235,31 +232,31 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// An array of a type, of a declaration with a size.
+    /// Returns the array type for a declarator that has a size. Rejects arrays of arrays.
     pub fn array_of(&mut self, element: Type, span: Span) -> Type {
         if matches!(element, Type::Array(_)) {
             self.report(Diagnostic::new(
                 types::BAD_LENGTH,
                 span,
-                "an array of arrays",
+                "arrays of arrays are not supported",
             ));
             return Type::Poison;
         }
         self.wrap(element, Type::Array)
     }
 
-    /// A type as it is written in the source.
+    /// Formats a type in source syntax.
     pub fn show(&self, ty: Type) -> String {
         self.program.show(ty)
     }
 }
 
 fn made_of_too_many(span: Span) -> Diagnostic {
-    let message = "too many types stand in one another, or name one another";
-    Diagnostic::new(diagnostic::TOO_DEEP, span, message).help("write a class for a part of them")
+    let message = "types or typedefs are nested too deeply";
+    Diagnostic::new(diagnostic::TOO_DEEP, span, message).help("move part of the type into a class")
 }
 
-/// What a symbol is, in words.
+/// Returns the kind of a symbol as a noun phrase, for diagnostics.
 pub(crate) fn describe(symbol: Symbol) -> &'static str {
     match symbol {
         Symbol::Module(_) => "a module",
