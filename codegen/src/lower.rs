@@ -1,9 +1,9 @@
-//! Bodies: statements and expressions to typed ones.
+//! Type-checks bodies and lowers their statements and expressions to the IR.
 //!
-//! Checking and lowering are one walk, because the type of an expression is what both are about.
-//! What is wrong is reported by its rule in `check` and becomes an expression of the type
-//! [`Type::Poison`], which converts to everything in silence. Facts about effects are collected on
-//! the way and followed through calls afterwards.
+//! Checking and lowering share one pass, because both need the type of every expression. An error
+//! is reported with a diagnostic code from `check`, and the erroneous expression gets the type
+//! [`Type::Poison`], which converts to any type without further errors. The pass also collects the
+//! direct effects of each body, which are later propagated along calls.
 
 mod accept;
 mod body;
@@ -39,42 +39,42 @@ use visible::Visible;
 pub(crate) use builtin::{function_names, method_names, predefined_signature};
 pub(crate) use facts::{Call, ClassPart, Facts, Receiver, Replicated, Varying, Write};
 
-/// A loop or `switch` around a statement.
+/// An enclosing loop or `switch`, which `break` or `continue` can target.
 #[derive(Clone, Copy, Debug)]
 struct Jump {
     label: Label,
     is_loop: bool,
     broken: bool,
-    /// A `continue` leads to its condition.
+    /// Whether a `continue` targets this loop.
     continued: bool,
 }
 
-/// One body on its way to typed code.
+/// The state for lowering one body.
 pub(crate) struct Lower<'c, 'a> {
     checker: &'c mut Checker<'a>,
     scope: Scope,
-    /// The class whose members are visible by their bare names.
+    /// The class whose members are in scope without qualification.
     class: Option<ClassId>,
     has_this: bool,
-    /// The class whose attribute gets the initial value that is lowered.
+    /// The class of the attribute whose initial value is being lowered, if any.
     initialised: Option<ClassId>,
-    /// The result of the function; none where nothing can be returned.
+    /// The return type, or `None` where `return` is not allowed.
     result: Option<Type>,
     locals: Vec<Local>,
-    /// For each local whether it only ever names objects that were made here.
+    /// For each local, whether it only ever refers to objects created in this body.
     fresh: Vec<bool>,
     visible: Visible<'a>,
-    /// Where the innermost block begins in `visible`.
+    /// The index in `visible` at which the innermost block starts.
     block_start: usize,
     jumps: Vec<Jump>,
     labels: u32,
     /// Locals that are declared `const`.
     constants: BTreeSet<LocalId>,
-    /// Variables that were declared with a constant host.
+    /// The identity of the host for each variable that was initialised with a constant host.
     host_variables: BTreeMap<LocalId, String>,
-    /// The names that nothing declares.
+    /// The undeclared names that have already been reported.
     unknown: BTreeSet<String>,
-    /// How many `catch` blocks are around.
+    /// The number of enclosing `catch` blocks.
     catches: usize,
     facts: Facts,
 }
@@ -110,7 +110,7 @@ impl<'c, 'a> Lower<'c, 'a> {
         self.checker.show(ty)
     }
 
-    /// A new local that is visible from here to the end of the block.
+    /// Declares a local that is in scope until the end of the current block.
     fn declare(&mut self, name: &'a ast::Name, ty: Type) -> LocalId {
         let twin = self
             .visible
@@ -143,7 +143,7 @@ impl<'c, 'a> Lower<'c, 'a> {
         id
     }
 
-    /// Runs something in a scope of its own.
+    /// Calls `run` in a new scope.
     fn scoped<T>(&mut self, run: impl FnOnce(&mut Self) -> T) -> T {
         let start = std::mem::replace(&mut self.block_start, self.visible.len());
         let outcome = run(self);
@@ -159,7 +159,7 @@ impl<'c, 'a> Lower<'c, 'a> {
     }
 }
 
-/// What stands for a wrong expression.
+/// Returns a placeholder for an erroneous expression.
 fn poison(span: Span) -> Expr {
     Expr {
         kind: ExprKind::Literal(Literal::Null),
@@ -168,7 +168,6 @@ fn poison(span: Span) -> Expr {
     }
 }
 
-/// An expression of a kind and type.
 fn typed(kind: ExprKind, ty: Type, span: Span) -> Expr {
     Expr { kind, ty, span }
 }

@@ -1,4 +1,4 @@
-//! `accept`.
+//! Lowers `accept` expressions.
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
@@ -34,11 +34,11 @@ impl<'a> Lower<'_, 'a> {
         };
         if !fits {
             if futures.ty != Type::Poison {
-                let message = format!("`{}` is no future", self.show(futures.ty));
+                let message = format!("`{}` is not a future", self.show(futures.ty));
                 self.report(
                     Diagnostic::new(servers::ACCEPT_NOT_FUTURE, futures.span, message)
                         .note("`accept` waits for futures")
-                        .help("a future is what `invoke s->m (…)` gives"),
+                        .help("use `invoke s->m (…)` to get a future"),
                 );
             }
             return typed(poison(span).kind, Type::Int, span);

@@ -1,4 +1,4 @@
-//! Whole bodies: functions, methods, constructors, with their contracts.
+//! Lowers functions, methods and constructors, together with their contracts.
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
@@ -11,7 +11,7 @@ use crate::ir::{
 use crate::resolve::{Checker, Source};
 
 impl<'a> Checker<'a> {
-    /// Lowers everything that has code.
+    /// Lowers all code in the program.
     pub fn lower(&mut self) {
         self.lower_enums();
         for index in 0..self.global_sources.len() {
@@ -32,8 +32,9 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Lowers bodies. One that reads the result of a plain `future` waits until another one has
-    /// said what that is.
+    /// Lowers the given bodies. A body that reads the result of a plain `future` is deferred until
+    /// another body has determined the result type. Once a round makes no progress, the remaining
+    /// bodies are lowered regardless.
     fn lower_bodies(&mut self, mut waiting: Vec<CallTarget>) {
         let mut may_wait = self.program.types.has_unknown();
         while !waiting.is_empty() {
@@ -43,13 +44,14 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// The text of an expression on one line, for messages of the running program.
+    /// Returns the source code at `span` on a single line, for run-time messages.
     pub fn text(&self, span: Span) -> String {
         let words: Vec<&str> = self.sources.slice(span).split_whitespace().collect();
         words.join(" ")
     }
 
-    /// Lowers a body, unless what comes out is known. False if it has to wait, and may.
+    /// Lowers a body, unless a cached result exists. Returns false if the body was deferred, which
+    /// happens only if `may_wait` is set.
     fn lower_body(&mut self, target: CallTarget, may_wait: bool) -> bool {
         let source = match target {
             CallTarget::Function(id) => self.function_sources.get(id.index()).copied(),
@@ -215,7 +217,8 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// What goes to and comes from a server is copied, so it must be something that can be.
+    /// Checks that the parameters and result of a public method that may run on a server can be
+    /// copied between processes.
     fn check_sendable_method(&mut self, id: MethodId, declaration: &ast::Function) {
         let method = self.program.method(id);
         if !method.is_public || !self.program.class(method.class).may_be_server {
@@ -234,9 +237,11 @@ impl<'a> Checker<'a> {
         }
         for (ty, span) in wrong {
             let message = format!("`{}` cannot be sent to or from a server", self.show(ty));
-            self.report(Diagnostic::new(servers::NOT_SENDABLE, span, message).help(
-                "send values, objects of classes, servers or hosts, or make the method private",
-            ));
+            self.report(
+                Diagnostic::new(servers::NOT_SENDABLE, span, message).help(
+                    "use values, objects, servers or hosts instead, or make the method private",
+                ),
+            );
         }
     }
 
@@ -266,7 +271,7 @@ impl<'a> Lower<'_, 'a> {
         self.see_parameters(function);
     }
 
-    /// Makes the parameters visible under the names that a declaration or definition gives them.
+    /// Brings the parameters into scope under the names that `function` gives them.
     fn see_parameters(&mut self, function: &'a ast::Function) {
         self.visible.truncate(0);
         for (position, parameter) in function.parameters.iter().enumerate() {
@@ -276,13 +281,14 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// The code of a body, which must not end without its result.
+    /// Lowers the statements of a body, and checks that every path returns a value if one is
+    /// required.
     fn code(&mut self, function: &'a ast::Function, result: Type) -> Block {
         let Some(body) = &function.body else {
             return Block::default();
         };
-        // The outermost block shares its scope with the parameters, so that none of them is hidden
-        // by accident.
+        // The outermost block shares its scope with the parameters, so that a local cannot shadow
+        // one by accident.
         self.block_start = 0;
         let (block, reachable) = self.statements(&body.statements, body.span);
         if reachable && result != Type::Void && result != Type::Poison {
@@ -292,12 +298,12 @@ impl<'a> Lower<'_, 'a> {
                 body.span.end,
             );
             let name = &function.name;
-            let message = format!("`{name}` can end without a result");
+            let message = format!("`{name}` can reach its end without returning a value");
             let ty = self.show(result);
             self.report(
                 Diagnostic::new(types::MISSING_RETURN, name.span, message)
                     .note(format!("returns `{ty}`"))
-                    .label(end, "this end can be reached")
+                    .label(end, "control can reach this point")
                     .help("end each path with `return` or `throw`"),
             );
         }
@@ -316,7 +322,7 @@ impl<'a> Lower<'_, 'a> {
         (body, facts)
     }
 
-    /// Pre- and postconditions of the declaration and of the definition.
+    /// Lowers the preconditions and postconditions of both the declaration and the definition.
     fn contracts(&mut self, source: &Source<'a>) -> (Vec<Condition>, Vec<Condition>) {
         let (mut pre, mut post) = (Vec::new(), Vec::new());
         let parts = [
@@ -347,7 +353,7 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// The call of the base's constructor, written or implied.
+    /// Lowers the explicit or implicit call to the base constructor.
     fn base_call(
         &mut self,
         class: ClassId,
@@ -364,12 +370,12 @@ impl<'a> Lower<'_, 'a> {
         let chosen = match (named, base) {
             (Some(named), Some(base)) if named == base => self.constructor(base, values, call.span),
             (Some(_), _) => {
-                let message = format!("`{}` is not the base", call.class);
+                let message = format!("`{}` is not the direct base class", call.class);
                 let diagnostic = Diagnostic::new(classes::BAD_BASE, call.class.span, message);
                 let help = base.map(|base| format!("write `{}`", self.checker.class_name(base)));
                 self.report(match help {
                     Some(help) => diagnostic.help(help),
-                    None => diagnostic.help("the class has no base"),
+                    None => diagnostic.help("this class has no base class"),
                 });
                 None
             }
@@ -402,18 +408,19 @@ impl<'a> Lower<'_, 'a> {
         }
         let name = self.checker.class_name(base).to_owned();
         let declared = self.checker.program.class(base).span;
-        let message = format!("the base `{name}` has no constructor without parameters");
+        let message = format!("base class `{name}` has no constructor without parameters");
         self.report(
             Diagnostic::new(classes::MISSING_BASE_CALL, span, message)
-                .label(declared, "the base")
+                .label(declared, "base class declared here")
                 .help(format!(
-                    "call one: write `: {name} (…)` behind the constructor's parameters"
+                    "call a base constructor: add `: {name} (…)` after the constructor's \
+                     parameters"
                 )),
         );
         None
     }
 
-    /// The constructor that was called last works on this object.
+    /// Marks the most recently recorded constructor call as operating on `this`.
     fn base_is_this(&mut self) {
         if let Some(call) = self.facts.calls.last_mut()
             && matches!(call.target, CallTarget::Constructor(_))

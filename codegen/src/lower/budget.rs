@@ -1,7 +1,7 @@
-//! The fault budget: what the constants in the properties of a `server` expression say about one
-//! another.
+//! Checks the fault budget of a `server` expression: its constant properties, such as `replicas`,
+//! `tolerance` and `model`, must be consistent with one another.
 //!
-//! What is not constant is checked when the server is created.
+//! Properties that are not constant are checked at run time, when the server is created.
 
 use std::collections::BTreeMap;
 
@@ -14,21 +14,22 @@ use crate::ir::{
     Type,
 };
 
-/// The most replicas that one server can have: what a group of the protocol holds.
+/// Maximum number of replicas of a server, which is the protocol's maximum group size.
 const REPLICAS_MAX: i128 = 63;
 
-/// The constants of a creation.
+/// The constant properties of a `server` expression. A value is `None` if it is not constant, or if
+/// an optional property is absent.
 struct Budget<'c> {
     creation: &'c ServerCreation,
     replicas: Option<i128>,
     tolerance: Option<i128>,
-    /// How many servers are made.
+    /// The number of servers created.
     size: Option<i128>,
     span: Span,
 }
 
 impl Budget<'_> {
-    /// The tolerance, 0 if it is not known.
+    /// Returns the tolerance, or 0 if it is unknown.
     fn faults(&self) -> i128 {
         self.tolerance.unwrap_or(0)
     }
@@ -37,7 +38,7 @@ impl Budget<'_> {
         self.creation.protocol == Some(Protocol::Logical)
     }
 
-    /// How many replicas the tolerance needs, and the formula.
+    /// Returns the number of replicas that the tolerance requires, and the formula for diagnostics.
     fn needed(&self) -> (i128, &'static str) {
         let (factor, rule) = match self.creation.model {
             FaultModel::Correct | FaultModel::Crash if self.is_logical() => (1, "t + 1"),
@@ -48,7 +49,7 @@ impl Budget<'_> {
         (needed, rule)
     }
 
-    /// How many replicas there will be, if both numbers are constant.
+    /// Returns the number of replicas if `replicas` and `tolerance` are each constant or absent.
     fn replicas_known(&self) -> Option<u32> {
         let is_known = |property: &Option<Expr>, constant: Option<i128>| {
             property.is_none() || constant.is_some()
@@ -59,20 +60,21 @@ impl Budget<'_> {
         u32::try_from(self.replicas()).ok().filter(|_| both)
     }
 
-    /// How many hosts the cluster needs: a majority of them, the directory, must survive too.
+    /// Returns the minimum number of hosts in the cluster. The directory needs a majority of the
+    /// hosts, and must survive the tolerated failures too.
     fn hosts(&self) -> i128 {
         let for_directory = self.faults().saturating_mul(2).saturating_add(1);
         self.replicas().max(for_directory)
     }
 
-    /// How many replicas there will be.
+    /// Returns the requested number of replicas, raised to the number that the tolerance requires.
     fn replicas(&self) -> i128 {
         self.needed().0.max(self.replicas.unwrap_or(1))
     }
 }
 
 impl<'a> Lower<'_, 'a> {
-    /// The hosts of `hosts (…)`, none of which may occur twice.
+    /// Lowers the arguments of `hosts (…)`, and reports duplicates.
     pub fn hosts(&mut self, hosts: &'a [ast::Expr], property: &ast::Property) -> Vec<Expr> {
         let list = self.checker.wrap(Type::Host, Type::List);
         let mut lists = Vec::with_capacity(hosts.len());
@@ -107,17 +109,22 @@ impl<'a> Lower<'_, 'a> {
     }
 
     fn no_host(&mut self, ty: Type, span: Span, property: &ast::Property) {
-        let message = format!("`{}` takes hosts, not `{}`", property.name, self.show(ty));
+        let message = format!(
+            "`{}` expects hosts, found `{}`",
+            property.name,
+            self.show(ty)
+        );
         let mut diagnostic = Diagnostic::new(servers::PROPERTY_TYPE, span, message);
         if ty == Type::String {
             diagnostic = diagnostic.help("write `host (\"…\")`");
         } else if self.checker.program.types.element(ty) == Some(Type::Host) {
-            diagnostic = diagnostic.help("name the hosts, or give a `list<host>`");
+            diagnostic = diagnostic.help("list the hosts individually, or pass a `list<host>`");
         }
         self.report(diagnostic);
     }
 
-    /// What identifies a host that is the same each time it is written.
+    /// Returns a key for detecting duplicates, if the expression denotes the same host wherever it
+    /// appears.
     fn constant_host(&mut self, value: &Expr) -> Option<String> {
         match &value.kind {
             ExprKind::Builtin(Builtin::HostByName, arguments) => {
@@ -143,7 +150,8 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// The host that a variable has had since its declaration, or the variable itself.
+    /// Returns the key of the constant host that the variable was initialised with. If there is
+    /// none, or the variable has been reassigned, returns a key for the variable itself.
     fn host_variable(&self, id: LocalId) -> String {
         let unchanged = self
             .locals
@@ -155,7 +163,7 @@ impl<'a> Lower<'_, 'a> {
             .map_or_else(|| format!("local {}", id.0), String::clone)
     }
 
-    /// Remembers which host a new variable has.
+    /// Records the initial value of a new variable if it is a constant host.
     pub fn note_host(&mut self, local: LocalId, value: Option<&Expr>) {
         if let Some(value) = value
             && value.ty == Type::Host
@@ -165,8 +173,8 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// Proves the constants of a creation against one another; gives the numbers of replicas and of
-    /// hosts if they tell them.
+    /// Checks the constant properties of a `server` expression for consistency. Returns the number
+    /// of replicas and the minimum number of hosts, if both are known at compile time.
     pub fn fault_budget(
         &mut self,
         creation: &ServerCreation,
@@ -210,9 +218,12 @@ impl<'a> Lower<'_, 'a> {
         let creation = budget.creation;
         let at = |expr: &Option<Expr>| expr.as_ref().map_or(budget.span, |expr| expr.span);
         let (place, message) = if budget.replicas.is_some_and(|count| count < 1) {
-            (at(&creation.replicas), "a server has at least one replica")
+            (
+                at(&creation.replicas),
+                "a server needs at least one replica",
+            )
         } else if budget.faults() < 0 {
-            (at(&creation.tolerance), "a tolerance is not negative")
+            (at(&creation.tolerance), "tolerance cannot be negative")
         } else {
             return self.possible_group(budget);
         };
@@ -235,7 +246,7 @@ impl<'a> Lower<'_, 'a> {
         let place = expr.as_ref().map_or(budget.span, |expr| expr.span);
         let message = format!("a server cannot have {wanted} replicas");
         let mut diagnostic = Diagnostic::new(servers::TOO_MANY_REPLICAS, place, message)
-            .help(format!("a server has at most {REPLICAS_MAX} replicas"));
+            .help(format!("a server can have at most {REPLICAS_MAX} replicas"));
         if by_tolerance {
             diagnostic = diagnostic.note(format!("needs {rule} = {needed} replicas"));
         }
@@ -255,13 +266,13 @@ impl<'a> Lower<'_, 'a> {
         let named = |wanted: fn(&ast::PropertyKind) -> bool| place_of(properties, wanted);
         let protocol = named(|kind| matches!(kind, ast::PropertyKind::Protocol(_)));
         let model = named(|kind| matches!(kind, ast::PropertyKind::Model(_)));
-        let message = format!("`protocol {name}` does not survive byzantine replicas");
+        let message = format!("`protocol {name}` does not tolerate byzantine faults");
         let place = protocol.unwrap_or(budget.span);
         let diagnostic = Diagnostic::new(servers::PROTOCOL_MODEL, place, message)
-            .note("survives replicas that stop")
-            .help("leave `protocol` out, or write `model crash`");
+            .note("tolerates only crashes")
+            .help("remove `protocol`, or write `model crash`");
         self.report(match model {
-            Some(model) => diagnostic.label(model, "these may do anything"),
+            Some(model) => diagnostic.label(model, "allows arbitrary faults"),
             None => diagnostic,
         });
         false
@@ -276,10 +287,10 @@ impl<'a> Lower<'_, 'a> {
                 Diagnostic::new(
                     servers::NO_BYZANTINE,
                     place,
-                    "no protocol serves `model byzantine` yet",
+                    "no protocol supports `model byzantine` yet",
                 )
                 .note("creating this server raises `resource_exhausted`")
-                .help("write `model crash`, which survives replicas that stop"),
+                .help("write `model crash`, which tolerates replicas that crash"),
             );
         }
     }
@@ -294,10 +305,10 @@ impl<'a> Lower<'_, 'a> {
                 Diagnostic::new(
                     servers::TOLERANCE_OF_CORRECT,
                     place,
-                    "`model correct` says that no replica fails",
+                    "`model correct` assumes that no replica fails",
                 )
-                .note("to be survived")
-                .help("write `model crash` beside it"),
+                .note("but this asks to tolerate failures")
+                .help("add `model crash`"),
             );
         }
     }
@@ -323,12 +334,13 @@ impl<'a> Lower<'_, 'a> {
         let message = format!("`replicas ({count})` is raised to {needed}");
         self.report(
             Diagnostic::new(servers::REPLICAS_RAISED, place, message).help(format!(
-                "`{reason}` needs {rule} replicas for t = {faults}: write `replicas ({needed})`, or leave it out"
+                "`{reason}` needs {rule} replicas for t = {faults}: write `replicas ({needed})`, \
+                 or remove it"
             )),
         );
     }
 
-    /// What the named hosts, `disjoint` and `name` have to do with the numbers.
+    /// Checks `hosts`, `disjoint` and `name` against the numbers of replicas and servers.
     fn placement(&mut self, budget: &Budget<'_>, properties: &[ast::Property]) {
         let creation = budget.creation;
         let hosts = place_of(properties, |kind| {
@@ -348,28 +360,31 @@ impl<'a> Lower<'_, 'a> {
             && (1..replicas).contains(&count)
         {
             let plural = if count == 1 { "" } else { "s" };
-            let message = format!("{count} host{plural} named for {replicas} replicas");
+            let message = format!("only {count} host{plural} listed for {replicas} replicas");
             self.report(
                 Diagnostic::new(servers::FEW_HOSTS, place, message)
-                    .note("each replica runs on a host of its own; the others are chosen freely")
-                    .help(format!("name {replicas} hosts, or leave `hosts` out")),
+                    .note(
+                        "each replica needs its own host; the remaining hosts are chosen \
+                           automatically",
+                    )
+                    .help(format!("list {replicas} hosts, or remove `hosts`")),
             );
         }
         if let (Some(place), Some(1)) = (disjoint, budget.size) {
-            let message = "`disjoint` says nothing about one server";
+            let message = "`disjoint` has no effect on a single server";
             self.report(
                 Diagnostic::new(servers::DISJOINT_ALONE, place, message)
-                    .note("the servers of an array are kept apart")
+                    .note("only applies to an array of servers")
                     .help("remove it, or create several servers: `server C [n] … disjoint`"),
             );
         }
         if let (Some(place), Some(size)) = (named, budget.size)
             && size > 1
         {
-            let message = format!("one name for {size} servers");
+            let message = format!("{size} servers cannot share one name");
             self.report(
                 Diagnostic::new(servers::SHARED_NAME, place, message)
-                    .help("create them one by one, each with a name of its own"),
+                    .help("create the servers individually, each with its own name"),
             );
         }
     }

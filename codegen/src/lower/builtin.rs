@@ -107,7 +107,7 @@ const FUNCTIONS: &[(&str, Builtin, &[Type], Type)] = &[
 /// Functions whose types depend on their arguments.
 const GENERIC: [&str; 7] = ["hosts", "args", "length", "abs", "min", "max", "to_string"];
 
-/// Methods of types without elements: type, name, method, parameters, result.
+/// Methods of non-generic types: receiver type, name, method, parameters, result.
 const METHODS: &[(Type, &str, Builtin, &[Type], Type)] = &[
     (
         Type::String,
@@ -203,7 +203,8 @@ const METHODS: &[(Type, &str, Builtin, &[Type], Type)] = &[
     ),
 ];
 
-/// Parameters and result of a predefined function, if they are always the same.
+/// Returns the parameter and return types of a predefined function, unless they depend on the
+/// arguments.
 pub(crate) fn predefined_signature(types: &mut Types, name: &str) -> Option<(Vec<Type>, Type)> {
     let element = match name {
         "hosts" => Some(Type::Host),
@@ -217,12 +218,12 @@ pub(crate) fn predefined_signature(types: &mut Types, name: &str) -> Option<(Vec
     Some((parameters.to_vec(), *result))
 }
 
-/// The names of the predefined functions, for suggestions.
+/// Returns the names of the predefined functions, for suggestions.
 pub(crate) fn function_names() -> impl Iterator<Item = &'static str> {
     FUNCTIONS.iter().map(|(name, ..)| *name).chain(GENERIC)
 }
 
-/// The names of the methods of a predefined type, for suggestions.
+/// Returns the method names of a predefined type, for suggestions.
 pub(crate) fn method_names(ty: Type) -> Vec<&'static str> {
     match ty {
         Type::List(_) => vec![
@@ -243,7 +244,7 @@ pub(crate) fn method_names(ty: Type) -> Vec<&'static str> {
     }
 }
 
-/// The change that a method of a collection makes, with its parameters.
+/// Looks up a mutating method of a collection. Returns the mutation and its parameter types.
 pub(super) fn mutation(types: &Types, ty: Type, name: &str) -> Option<(Mutation, Vec<Type>)> {
     Some(match (ty, name) {
         (Type::List(id), "append") => (Mutation::ListAppend, vec![types.at(id)]),
@@ -264,7 +265,7 @@ pub(super) fn mutation(types: &Types, ty: Type, name: &str) -> Option<(Mutation,
 }
 
 impl Lower<'_, '_> {
-    /// A call of a predefined function; none if there is none of that name.
+    /// Lowers a call to a predefined function. Returns `None` if no function has that name.
     pub fn builtin(&mut self, name: &str, arguments: &[Expr], span: Span) -> Option<Expr> {
         let fixed = FUNCTIONS.iter().find(|(known, ..)| *known == name);
         if let Some(&(_, builtin, parameters, result)) = fixed {
@@ -352,7 +353,7 @@ impl Lower<'_, '_> {
             _ => (Builtin::Abs, ty.is_number() || ty == Type::Interval, ty),
         };
         if !fits {
-            let message = format!("`{name}` does not work on `{}`", self.show(ty));
+            let message = format!("`{name}` cannot be applied to `{}`", self.show(ty));
             self.report(Diagnostic::new(types::MISMATCH, value.span, message));
             return typed(poison(span).kind, result, span);
         }
@@ -365,7 +366,7 @@ impl Lower<'_, '_> {
         };
         let ty = first.ty;
         if !is_ordered(ty) {
-            let message = format!("values of `{}` have no order", self.show(ty));
+            let message = format!("values of type `{}` cannot be ordered", self.show(ty));
             self.report(Diagnostic::new(types::BAD_OPERANDS, span, message));
             return poison(span);
         }
@@ -377,7 +378,7 @@ impl Lower<'_, '_> {
         typed(ExprKind::Builtin(builtin, vec![first, last]), ty, span)
     }
 
-    /// Arguments as values of fixed parameters.
+    /// Checks the number of arguments, and converts each one to its parameter type.
     pub fn convert_all(
         &mut self,
         name: &str,
@@ -403,7 +404,7 @@ impl Lower<'_, '_> {
         Some(converted)
     }
 
-    /// `value.m (a)` of a predefined type.
+    /// Lowers `value.m (a)` on a predefined type.
     pub fn value_method(
         &mut self,
         object: Expr,
@@ -427,8 +428,8 @@ impl Lower<'_, '_> {
         self.predefined_method(object, access, name, arguments, method, span)
     }
 
-    /// A call of a predefined method with these parameters and this result. Of the two kinds of
-    /// access the first was written, the other one is right.
+    /// Lowers a call to a predefined method with the given signature. `access` is the operator in
+    /// the source (`.` or `->`), and `right` is the one that the method requires.
     pub fn predefined_method(
         &mut self,
         object: Expr,
@@ -490,10 +491,10 @@ impl Lower<'_, '_> {
     fn unknown_value_method(&mut self, ty: Type, name: &ast::Name, span: Span) {
         let changes = mutation(&self.checker.program.types, ty, name.as_str()).is_some();
         if changes {
-            let message = format!("`{name}` changes the collection and has no value");
+            let message = format!("`{name}` modifies the collection and does not return a value");
             self.report(
                 Diagnostic::new(types::VOID_VALUE, span, message)
-                    .help("write it as a statement of its own"),
+                    .help("call it in a separate statement"),
             );
             return;
         }
@@ -509,7 +510,7 @@ impl Lower<'_, '_> {
     }
 }
 
-/// Whether a value has a text.
+/// Whether values of this type can be formatted as a string.
 pub(super) fn is_printable(ty: Type) -> bool {
     ty.is_number()
         || matches!(

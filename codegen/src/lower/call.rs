@@ -1,4 +1,4 @@
-//! Calls of functions and methods.
+//! Lowers calls to functions and methods.
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
@@ -13,7 +13,7 @@ use crate::ir::{
 use crate::resolve::{Found, Symbol};
 
 impl<'a> Lower<'_, 'a> {
-    /// The arguments of a call, not yet converted.
+    /// Lowers the arguments of a call, without converting them to parameter types.
     pub fn arguments(&mut self, arguments: &'a [ast::Expr]) -> Vec<Expr> {
         arguments
             .iter()
@@ -51,7 +51,7 @@ impl<'a> Lower<'_, 'a> {
             Found::Symbol(Symbol::Class(_)) => {
                 let arguments = self.arguments(arguments);
                 drop(arguments);
-                let message = format!("`{path}` is a class: objects are made with `new`");
+                let message = format!("`{path}` is a class: use `new` to create an object");
                 self.report(
                     Diagnostic::new(names::WRONG_KIND, path.span, message)
                         .help(format!("write `new {path} (…)`")),
@@ -159,7 +159,8 @@ impl<'a> Lower<'_, 'a> {
         typed(ExprKind::Call(id, arguments), result, span)
     }
 
-    /// What stands for a call that is wrong: of the result's type if all candidates agree on it.
+    /// Returns a placeholder for an erroneous call. If all candidates have the same return type,
+    /// the placeholder has that type.
     fn result_of_failed(&mut self, candidates: &[CallTarget], span: Span) -> Expr {
         let program = &self.checker.program;
         let mut results = candidates.iter().map(|&target| match target {
@@ -176,7 +177,7 @@ impl<'a> Lower<'_, 'a> {
         typed(poison(span).kind, ty, span)
     }
 
-    /// `m (a)` in a class: `this->m (a)`.
+    /// Lowers `m (a)` inside a class, which means `this->m (a)`.
     fn own_method(
         &mut self,
         methods: &[MethodId],
@@ -192,7 +193,7 @@ impl<'a> Lower<'_, 'a> {
         self.finish_method(this, methods, name, values, None, span)
     }
 
-    /// `base::m (a)`: exactly the method of that class.
+    /// Lowers `base::m (a)`, which bypasses dynamic dispatch.
     fn base_method(
         &mut self,
         class: ClassId,
@@ -204,7 +205,8 @@ impl<'a> Lower<'_, 'a> {
         let name = &path.name;
         if !self.has_this && !self.checker.find_methods(class, name.as_str()).is_empty() {
             let owner = self.checker.class_name(class);
-            let message = format!("`{name}` is a method of `{owner}`, and there is no object here");
+            let message =
+                format!("method `{name}` of `{owner}` cannot be called without an object");
             self.report(
                 Diagnostic::new(classes::NO_THIS, path.span, message).help(format!(
                     "write `x->{name} (…)`, where `x` refers to a `{owner}`"
@@ -303,7 +305,8 @@ impl<'a> Lower<'_, 'a> {
         typed(kind, result, span)
     }
 
-    /// The method that a call means; reports if there is none, or if it is private.
+    /// Resolves the overload for a method call. Reports an error if none matches or the method is
+    /// private.
     pub fn choose_method(
         &mut self,
         object: &Expr,
@@ -421,7 +424,8 @@ impl<'a> Lower<'_, 'a> {
         self.report(diagnostic);
     }
 
-    /// A method call for its effect: a change of a collection, or any other call.
+    /// Lowers a method call used as a statement. Mutating methods of collections are only allowed
+    /// here.
     pub fn call_statement(
         &mut self,
         object: &'a ast::Expr,

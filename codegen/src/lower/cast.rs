@@ -1,6 +1,7 @@
-//! `(num) -x`: a cast where `num` is a type, a difference where it is a value. The grammar, which
-//! does not know what is a type, takes it for a difference; here it gets its meaning, and its
-//! neighbours their precedence.
+//! Disambiguates `(num) -x`, which is a cast if `num` is a type and a subtraction if it is a value.
+//!
+//! The parser cannot distinguish types from values, so it always produces a subtraction. This
+//! module recognises the casts and reapplies operator precedence to the surrounding expression.
 
 use cmsl_parser::ast::NESTING_MAX;
 use cmsl_parser::{Span, ast};
@@ -10,13 +11,13 @@ use super::{Lower, poison};
 use crate::ir::Expr;
 use crate::resolve::Symbol;
 
-/// An operator before an operand, and where it stands.
+/// A prefix operator and its span.
 type Sign = (ast::UnaryOp, Span);
 
 /// An operand of a chain.
 enum Operand<'a> {
     Plain(&'a ast::Expr),
-    /// `(num) -x`, and the signs before it
+    /// `(num) -x`, with any prefix operators that precede it.
     Cast {
         signs: Vec<Sign>,
         to: &'a ast::Path,
@@ -35,7 +36,7 @@ impl Operand<'_> {
         }
     }
 
-    /// How many casts there are, one of the other.
+    /// Returns the number of nested casts.
     fn depth(&self) -> usize {
         match self {
             Operand::Plain(_) => 0,
@@ -44,7 +45,7 @@ impl Operand<'_> {
     }
 }
 
-/// The operators that stand before an operand, too.
+/// Returns the prefix operator that has the same symbol as `op`, if there is one.
 fn prefix(op: ast::BinaryOp) -> Option<ast::UnaryOp> {
     match op {
         ast::BinaryOp::Add => Some(ast::UnaryOp::Plus),
@@ -53,8 +54,8 @@ fn prefix(op: ast::BinaryOp) -> Option<ast::UnaryOp> {
     }
 }
 
-/// The operands and operators of a chain in the order of the text, what is in parentheses left as
-/// it is.
+/// The operands and operators of a chain, in source order. Parenthesised subexpressions are not
+/// flattened.
 #[derive(Default)]
 struct Flat<'a> {
     operands: Vec<&'a ast::Expr>,
@@ -94,7 +95,8 @@ impl<'a> Flat<'a> {
 }
 
 impl<'a> Lower<'_, 'a> {
-    /// Whether what stands before an operator ends with a type in parentheses.
+    /// Whether `op` is really the sign of a cast's operand, because `left` ends with a
+    /// parenthesised type name.
     pub fn is_cast(&mut self, op: ast::BinaryOp, left: &'a ast::Expr) -> bool {
         if prefix(op).is_none() {
             return false;
@@ -113,7 +115,8 @@ impl<'a> Lower<'_, 'a> {
         self.type_in_parentheses(last).is_some()
     }
 
-    /// The type's name and the signs before it, if that is what an operand is.
+    /// Returns the prefix operators and the type name, if the operand is a parenthesised type name
+    /// with optional prefix operators.
     fn signs_and_type(&mut self, operand: &'a ast::Expr) -> Option<(Vec<Sign>, &'a ast::Path)> {
         let (mut signs, mut last) = (Vec::new(), operand);
         while let ast::ExprKind::Unary(op, operand) = &last.kind
@@ -125,7 +128,7 @@ impl<'a> Lower<'_, 'a> {
         Some((signs, self.type_in_parentheses(last)?))
     }
 
-    /// The type's name, if that is what an expression is.
+    /// Returns the path if `expr` is a parenthesised type name.
     fn type_in_parentheses(&mut self, expr: &'a ast::Expr) -> Option<&'a ast::Path> {
         let ast::ExprKind::Path(path) = &expr.kind else {
             return None;
@@ -143,7 +146,7 @@ impl<'a> Lower<'_, 'a> {
         matches!(symbol, Symbol::Enum(_) | Symbol::Typedef(_)).then_some(path)
     }
 
-    /// A chain of operators in which some are the signs of what is cast.
+    /// Lowers an operator chain in which some `+` or `-` operators are signs of cast operands.
     pub fn with_casts(&mut self, expr: &'a ast::Expr) -> Expr {
         let mut flat = Flat::default();
         flat.add_inside(expr);
@@ -153,7 +156,7 @@ impl<'a> Lower<'_, 'a> {
         } = flat;
         let mut operands: Vec<Operand<'a>> = Vec::with_capacity(plain.len());
         let mut between: Vec<(ast::BinaryOp, Span)> = Vec::with_capacity(operators.len());
-        // From the right: the operand of a cast may be a cast itself.
+        // Work from right to left, because the operand of a cast may be another cast.
         while let Some(operand) = plain.pop() {
             let sign = between
                 .last()
@@ -183,7 +186,7 @@ impl<'a> Lower<'_, 'a> {
         self.climb(operands, between)
     }
 
-    /// By precedence, as the parser does it.
+    /// Combines the operands using the same operator precedence as the parser.
     fn climb(&mut self, operands: Vec<Operand<'a>>, operators: Vec<(ast::BinaryOp, Span)>) -> Expr {
         let is_long = operands.len() > NESTING_MAX;
         let mut operators = operators.into_iter();

@@ -1,4 +1,4 @@
-//! Values that are known when the program is compiled.
+//! Compile-time evaluation of constant expressions.
 
 use cmsl_parser::{Diagnostic, Span};
 
@@ -8,20 +8,19 @@ use crate::ir::{
 };
 use crate::resolve::Checker;
 
-/// A constant that has no value: what is wrong with it.
+/// The error message for a constant expression whose evaluation fails.
 pub(crate) type Fault = &'static str;
 
 const OVERFLOW: Fault = "the value overflows its type";
 
-const TOO_LONG: Fault =
-    "the texts that must be known before the program runs are too long together";
+const TOO_LONG: Fault = "the total length of compile-time strings exceeds the limit";
 
-/// The most bytes of text that are joined, compared and used as cases while a program is compiled:
-/// each text may be twice the one before it.
+/// Maximum total bytes of strings that one compilation concatenates, compares or uses as `case`
+/// labels. Without a limit, each constant could double the length of the previous one.
 const TEXT_BYTES_MAX: usize = 16 << 20;
 
 impl Checker<'_> {
-    /// The value of an expression if it is constant.
+    /// Evaluates an expression. Returns `Ok(None)` if it is not constant.
     pub fn evaluate(&mut self, expr: &Expr) -> Result<Option<Literal>, Fault> {
         let value = match &expr.kind {
             ExprKind::Literal(literal) if expr.ty != Type::Poison => Some(literal.clone()),
@@ -77,7 +76,7 @@ impl Checker<'_> {
         Ok(value)
     }
 
-    /// `left op right`, if both are constant.
+    /// Evaluates `left op right` if both operands are constant.
     fn computed(
         &mut self,
         op: LinkOp,
@@ -111,7 +110,8 @@ impl Checker<'_> {
         })
     }
 
-    /// `a + b + c …` of strings, at once: the parts on the way are nobody's.
+    /// Evaluates the string concatenation `a + b + c …` in one pass, without building the
+    /// intermediate strings.
     fn joined(&mut self, expr: &Expr) -> Result<Option<Literal>, Fault> {
         let (mut parts, mut first) = (Vec::new(), expr);
         loop {
@@ -185,13 +185,13 @@ impl Checker<'_> {
         Ok(compare(op, &number(a), &number(b)))
     }
 
-    /// What stands behind `=` in an enumeration, or follows from it.
+    /// Returns the numeric value of a variant, whether explicit or implicit.
     fn number_of(&self, id: EnumId, position: u32) -> i64 {
         let variants = &self.program.enumeration(id).variants;
         variants.get(position as usize).map_or(0, |v| v.value)
     }
 
-    /// The value of an expression that must be constant; reports if it is not.
+    /// Evaluates an expression that must be constant, and reports an error if it is not.
     pub fn constant(&mut self, expr: &Expr, what: &str) -> Option<Literal> {
         if expr.ty == Type::Poison {
             return None;
@@ -210,7 +210,7 @@ impl Checker<'_> {
                 let message = format!("{what} must be constant");
                 self.report(
                     Diagnostic::new(types::NOT_CONSTANT, expr.span, message)
-                        .help("use literals, constants and operators"),
+                        .help("use only literals, constants and operators"),
                 );
                 None
             }
@@ -222,11 +222,12 @@ impl Checker<'_> {
     }
 }
 
-/// What is reported of an expression that has no value.
+/// Builds the diagnostic for a constant expression whose evaluation failed.
 pub(super) fn faulty(span: Span, fault: Fault) -> Diagnostic {
     let diagnostic = Diagnostic::new(types::CONSTANT_FAULT, span, fault);
     if fault == TOO_LONG {
-        return diagnostic.help("join texts in a function, and compare long ones with `==`");
+        return diagnostic
+            .help("concatenate strings in a function, and compare long ones with `==`");
     }
     diagnostic
 }
@@ -305,18 +306,19 @@ fn integers(op: BinaryOp, a: i128, b: i128, ty: Type) -> Result<Option<Literal>,
         u32::try_from(b)
             .ok()
             .filter(|&by| by < width)
-            .ok_or("the shift is as wide as the type or wider")
+            .ok_or("the shift amount is out of range for the type")
     };
     let value = match op {
         BinaryOp::Add => a.checked_add(b),
         BinaryOp::Subtract => a.checked_sub(b),
         BinaryOp::Multiply => a.checked_mul(b),
-        BinaryOp::Divide => Some(a.checked_div(b).ok_or("a division by zero")?),
-        BinaryOp::Remainder => Some(a.checked_rem(b).ok_or("a division by zero")?),
+        BinaryOp::Divide => Some(a.checked_div(b).ok_or("division by zero")?),
+        BinaryOp::Remainder => Some(a.checked_rem(b).ok_or("division by zero")?),
         BinaryOp::BitAnd => Some(a & b),
         BinaryOp::BitOr => Some(a | b),
         BinaryOp::BitXor => Some(a ^ b),
-        // What a shift to the left pushes out is the run time's rule; it is left to it.
+        // If the result does not fit the type, do not fold: the runtime defines what happens to the
+        // bits that are shifted out.
         BinaryOp::ShiftLeft => {
             let shifted = a << shift(b)?;
             return Ok(in_range(shifted, ty).ok().flatten());

@@ -1,4 +1,4 @@
-//! Conversions: from the type that an expression has to the one that is needed.
+//! Implicit conversions from the type of an expression to the type that its context expects.
 
 use cmsl_parser::Diagnostic;
 
@@ -6,7 +6,7 @@ use super::{Lower, typed};
 use crate::check::types;
 use crate::ir::{Conversion, Expr, ExprKind, Literal, Type};
 
-/// How well an argument fits a parameter; smaller is better.
+/// The quality of the match between an argument and a parameter. Smaller is better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fit {
     Exact,
@@ -15,8 +15,8 @@ pub(crate) enum Fit {
 }
 
 impl<'a> Lower<'_, 'a> {
-    /// The expression as a value of a type; reports if it cannot be one. The note says what it is
-    /// for.
+    /// Converts an expression to the type `to`, or reports an error. `note` describes the role of
+    /// the expression in that error.
     pub fn convert(&mut self, expr: Expr, to: Type, note: &str) -> Expr {
         if expr.ty == Type::Poison || to == Type::Poison {
             return Expr { ty: to, ..expr };
@@ -34,7 +34,7 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// How an expression fits a type, if it does.
+    /// Returns how well an expression matches the type `to`, or `None` if it cannot be converted.
     pub fn fit(&mut self, expr: &Expr, to: Type) -> Option<Fit> {
         let from = expr.ty;
         if from == Type::Poison || to == Type::Poison || self.is_same(from, to) {
@@ -86,7 +86,8 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// Whether types are equal, futures by their results.
+    /// Whether two types are equal. Futures are compared by result type, and an unknown result type
+    /// matches any other.
     fn is_same(&self, from: Type, to: Type) -> bool {
         let types = &self.checker.program.types;
         match (from, to) {
@@ -101,7 +102,8 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// As [`Self::is_same`]; a future whose result is not known yet learns it from the other.
+    /// Like [`Self::is_same`], but also infers the unknown result type of a future from the other
+    /// type.
     pub fn same(&mut self, from: Type, to: Type) -> bool {
         let same = self.is_same(from, to);
         if same {
@@ -114,7 +116,7 @@ impl<'a> Lower<'_, 'a> {
         let types = &mut self.checker.program.types;
         match (from, to) {
             (Type::Future(a), Type::Future(b)) if a != b => match (types.at(a), types.at(b)) {
-                // One of them may learn it from another body.
+                // Neither is known yet, but lowering another body may determine one of them.
                 (Type::Null, Type::Null) => self.checker.meets_unknown = true,
                 (Type::Null, known) if known != Type::Null => types.resolve(a, known),
                 (known, Type::Null) if known != Type::Null => types.resolve(b, known),
@@ -128,7 +130,7 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// Whether a reference or array converts by itself.
+    /// Whether a reference or array converts implicitly.
     fn converts(&self, from: Type, to: Type) -> bool {
         let program = &self.checker.program;
         match (from, to) {
@@ -150,7 +152,7 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// A constant number as a value of a number type, if it is one there.
+    /// Converts a constant number to the numeric type `to`, if that type can represent it.
     fn constant_as(&mut self, expr: &Expr, to: Type) -> Option<Literal> {
         if expr.ty == Type::String {
             return None;
@@ -167,65 +169,68 @@ impl<'a> Lower<'_, 'a> {
             _ if from.is_number() && to.is_number() => {
                 match self.checker.evaluate(expr).ok().flatten() {
                     Some(Literal::Integer(value)) if to.is_integer() => {
-                        let message = format!("{value} does not fit `{expected}`");
+                        let message = format!("{value} is out of range for `{expected}`");
                         Diagnostic::new(types::OUT_OF_RANGE, span, message).note(note)
                     }
                     _ => types::narrowing(span, &expected, &found, note),
                 }
             }
             (Type::Char, _) if to.is_integer() => types::mismatch(span, &expected, &found, note)
-                .help(format!("write the cast: `({expected}) …`")),
+                .help(format!("add a cast: `({expected}) …`")),
             (Type::Enum(_), _) if to.is_integer() => types::mismatch(span, &expected, &found, note)
-                .help(format!("write the cast: `({expected}) …`")),
+                .help(format!("add a cast: `({expected}) …`")),
             (_, Type::String) if from != Type::Null => {
-                types::mismatch(span, &expected, &found, note)
-                    .help("nothing becomes text by itself: write `format (\"{}\", …)`")
+                types::mismatch(span, &expected, &found, note).help(
+                    "values are not converted to strings implicitly: write `format (\"{}\", \
+                           …)`",
+                )
             }
             (_, Type::Interval) if from.is_number() => {
                 let written = self.checker.text(span);
                 types::mismatch(span, &expected, &found, note).help(format!(
-                    "a length of time is made of seconds: write `interval ({written})`"
+                    "to convert seconds to an interval, write `interval ({written})`"
                 ))
             }
             (Type::Class(base), Type::Class(derived))
                 if self.checker.program.derives_from(derived, base) =>
             {
                 types::mismatch(span, &expected, &found, note).help(format!(
-                    "not each `{found}` is one of `{expected}`: write the cast `({expected}) …`"
+                    "not every `{found}` is an instance of `{expected}`: add the cast \
+                     `({expected}) …`"
                 ))
             }
-            (Type::Future(_), Type::Array(_) | Type::List(_)) => types::mismatch(
-                span, &expected, &found, note,
-            )
-            .help("a future is the ticket for one reply: assign it to an element, `f[i] = …`"),
+            (Type::Future(_), Type::Array(_) | Type::List(_)) => {
+                types::mismatch(span, &expected, &found, note)
+                    .help("a future holds a single reply: assign it to an element, `f[i] = …`")
+            }
             (other, Type::Future(_)) if !matches!(other, Type::Future(_)) => {
                 types::mismatch(span, &expected, &found, note)
-                    .help("a future is what `invoke` gives: write `invoke s->m (…)`")
+                    .help("use `invoke s->m (…)` to get a future")
             }
             (Type::String, Type::Char) => types::mismatch(span, &expected, &found, note)
-                .help("a character stands in single quotes: `'c'`"),
+                .help("a character literal uses single quotes: `'c'`"),
             (Type::Future(_), Type::Future(_)) => types::mismatch(span, &expected, &found, note)
                 .help(format!(
-                    "a future has the type of its reply: write `{found}`"
+                    "the type of a future must match its reply: write `{found}`"
                 )),
             (Type::Future(_), _) => types::mismatch(span, &expected, &found, note)
-                .help("the reply of a future is its `->result`"),
+                .help("use `->result` to get the reply of a future"),
             (Type::Null, _) => types::mismatch(span, &expected, &found, note)
-                .help("only references to objects of classes can be `null`"),
+                .help("only class references can be `null`"),
             _ => types::mismatch(span, &expected, &found, note),
         };
         self.report(diagnostic);
     }
 }
 
-/// What is said where a call without a result is used as a value.
+/// Builds the diagnostic for a `void` call that is used as a value.
 pub(crate) fn no_value(span: cmsl_parser::Span) -> Diagnostic {
-    Diagnostic::new(types::VOID_VALUE, span, "this has no value")
+    Diagnostic::new(types::VOID_VALUE, span, "this expression has no value")
         .note("returns `void`")
-        .help("write it as a statement of its own")
+        .help("call it in a separate statement")
 }
 
-/// Whether all values of a number type are values of another.
+/// Whether the numeric type `to` can represent every value of `from`.
 pub(crate) fn widens(from: Type, to: Type) -> bool {
     if let (Some(from), Some(to)) = (from.integer_range(), to.integer_range()) {
         return to.0 <= from.0 && from.1 <= to.1;
@@ -249,7 +254,7 @@ pub(crate) fn widens(from: Type, to: Type) -> bool {
     }
 }
 
-/// The smallest number type that holds all values of both.
+/// Returns the smallest numeric type that can represent every value of both types.
 pub(crate) fn meet(a: Type, b: Type) -> Option<Type> {
     const BY_SIZE: [Type; 9] = [
         Type::Octet,
@@ -270,8 +275,8 @@ pub(crate) fn meet(a: Type, b: Type) -> Option<Type> {
         .find(|&ty| widens(a, ty) && widens(b, ty))
 }
 
-/// A constant as a value of a number type. Whole numbers must be exact; a literal with a fraction
-/// is rounded to `float` as it is to `double`.
+/// Converts a constant to the numeric type `to`. The value must be exactly representable, except
+/// that a floating-point literal is rounded to `float`, just as it is rounded to `double`.
 fn constant_fits(value: &Literal, to: Type, is_literal: bool) -> Option<Literal> {
     match *value {
         Literal::Integer(number) => {

@@ -1,4 +1,4 @@
-//! Creation of objects and servers, and finding servers.
+//! Lowers `new`, `server`, `find` and `delete`.
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
@@ -34,7 +34,8 @@ impl<'a> Lower<'_, 'a> {
         typed(kind, ty, span)
     }
 
-    /// Objects could be servers.
+    /// Records a `new` expression in the index, since it could be turned into a `server`
+    /// expression.
     fn note_creation(&mut self, class: ClassId, span: Span) {
         let kind = self.checker.program.class(class).kind;
         if matches!(kind, ClassKind::Server | ClassKind::Ordinary)
@@ -45,20 +46,20 @@ impl<'a> Lower<'_, 'a> {
     }
 
     fn size(&mut self, size: Option<&'a ast::Expr>) -> Option<Expr> {
-        let size = self.expect(size?, Type::Long, "a number of objects");
+        let size = self.expect(size?, Type::Long, "the number of objects");
         if let Ok(Some(Literal::Integer(number))) = self.checker.evaluate(&size)
             && number < 1
         {
-            let message = format!("{number} objects cannot be made");
+            let message = format!("cannot create {number} objects");
             self.report(
                 Diagnostic::new(classes::BAD_NEW, size.span, message)
-                    .help("the number is at least 1"),
+                    .help("the number must be at least 1"),
             );
         }
         Some(size)
     }
 
-    /// The constructor that a creation means.
+    /// Resolves the constructor overload, checks its visibility and records the call.
     pub fn constructor(
         &mut self,
         class: ClassId,
@@ -97,7 +98,8 @@ impl<'a> Lower<'_, 'a> {
         Some((id, arguments))
     }
 
-    /// The class of `server`, `find` or `delete`; reports if it is none of servers.
+    /// Returns `class` if it is a server class, and otherwise reports an error with the note
+    /// `what`.
     fn server_class(&mut self, class: ClassId, span: Span, what: &str) -> Option<ClassId> {
         let declared = self.checker.program.class(class);
         if declared.kind == ClassKind::Server {
@@ -123,7 +125,7 @@ impl<'a> Lower<'_, 'a> {
         self.facts.effects.manages_servers = true;
         let Type::Class(id) = ty else {
             if ty != Type::Poison {
-                let message = format!("`{}` is no class", self.show(ty));
+                let message = format!("`{}` is not a class", self.show(ty));
                 self.report(Diagnostic::new(names::WRONG_KIND, class.span, message));
             }
             return poison(span);
@@ -148,16 +150,19 @@ impl<'a> Lower<'_, 'a> {
                 let message = format!("`{name}` is not a server class");
                 self.report(
                     Diagnostic::new(servers::NOT_A_SERVER_CLASS, value.span, message)
-                        .note("only servers are deleted")
-                        .help("remove it: objects go by themselves when nothing refers to them"),
+                        .note("only servers can be deleted")
+                        .help(
+                            "remove this statement: objects are freed automatically when nothing \
+                               refers to them",
+                        ),
                 );
                 None
             }
             ty => {
-                let message = format!("`{}` is no server", self.show(ty));
+                let message = format!("`{}` is not a server", self.show(ty));
                 self.report(
                     Diagnostic::new(servers::NOT_A_SERVER_CLASS, value.span, message)
-                        .note("only servers are deleted"),
+                        .note("only servers can be deleted"),
                 );
                 None
             }
@@ -174,7 +179,7 @@ impl<'a> Lower<'_, 'a> {
             self.server_class(
                 class,
                 server.class.span,
-                "servers are made of server classes",
+                "a server must be an instance of a server class",
             )
         });
         let Some(class) = known else {
@@ -220,7 +225,8 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// Checks the properties, and writes them down if there is a creation to write to.
+    /// Checks the properties and stores them in `creation`. If `creation` is `None`, they are only
+    /// checked.
     fn properties(
         &mut self,
         properties: &'a [ast::Property],
@@ -249,10 +255,10 @@ impl<'a> Lower<'_, 'a> {
         for property in properties {
             let kind = std::mem::discriminant(&property.kind);
             if let Some(&(_, first)) = seen.iter().find(|(other, _)| *other == kind) {
-                let message = format!("`{}` is given twice", property.name);
+                let message = format!("`{}` is specified twice", property.name);
                 self.report(
                     Diagnostic::new(servers::DUPLICATE_PROPERTY, property.span, message)
-                        .label(first, "first given here")
+                        .label(first, "first specified here")
                         .help("remove one of them"),
                 );
                 continue;
@@ -285,7 +291,7 @@ impl<'a> Lower<'_, 'a> {
                 if let (ast::ExprKind::Path(path), Some(wrong)) =
                     (&value.kind, self.checker.diagnostics.get_mut(before))
                 {
-                    let help = format!("the name of a server is a text: write `name (\"{path}\")`");
+                    let help = format!("a server name must be a string: write `name (\"{path}\")`");
                     wrong.help = Some(help);
                 }
             }
@@ -325,7 +331,7 @@ impl<'a> Lower<'_, 'a> {
             ty => format!("a `{}`", self.show(ty)),
         };
         let message = format!(
-            "`{}` takes {wanted}, not `{}`",
+            "`{}` expects {wanted}, found `{}`",
             property.name,
             self.show(value.ty)
         );
@@ -347,7 +353,7 @@ impl<'a> Lower<'_, 'a> {
             let message = format!("unknown protocol `{name}`");
             Diagnostic::new(names::UNKNOWN_NAME, name.span, message)
         };
-        let help = "write `protocol executive` or `protocol logical`, or leave it out";
+        let help = "write `protocol executive` or `protocol logical`, or remove the property";
         self.report(diagnostic.help(help));
         None
     }

@@ -1,4 +1,4 @@
-//! Expressions.
+//! Lowers expressions.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::check::types;
 use crate::ir::{Conversion, Expr, ExprKind, Literal, StepOp, Type, UnaryOp};
 
 impl<'a> Lower<'_, 'a> {
-    /// An expression, with or without a value.
+    /// Lowers an expression, which may have type `void`.
     pub fn expr(&mut self, expr: &'a ast::Expr) -> Expr {
         let span = expr.span;
         match &expr.kind {
@@ -66,7 +66,7 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// An expression that has a value.
+    /// Lowers an expression that must have a value.
     pub fn value(&mut self, expr: &'a ast::Expr) -> Expr {
         let value = self.expr(expr);
         if value.ty == Type::Void {
@@ -76,19 +76,19 @@ impl<'a> Lower<'_, 'a> {
         value
     }
 
-    /// An expression of a type; the note says what it is for.
+    /// Lowers an expression and converts it to `ty`. `note` describes the role of the expression in
+    /// any error.
     pub fn expect(&mut self, expr: &'a ast::Expr, ty: Type, note: &str) -> Expr {
         let value = self.value(expr);
         self.convert(value, ty, note)
     }
 
-    /// A condition.
     pub fn condition(&mut self, expr: &'a ast::Expr) -> Expr {
         let value = self.value(expr);
         self.boolean(value, "a condition")
     }
 
-    /// A value that must be boolean.
+    /// Checks that `value` is a `boolean`. `what` describes it in the error message.
     pub fn boolean(&mut self, value: Expr, what: &str) -> Expr {
         if matches!(value.ty, Type::Boolean | Type::Poison) {
             return value;
@@ -98,7 +98,7 @@ impl<'a> Lower<'_, 'a> {
         let help = match value.ty {
             ty if ty.is_number() => "compare it: `… != 0`",
             Type::Class(_) => "compare it: `… != null`",
-            _ => "compare it with something",
+            _ => "use a comparison",
         };
         self.report(Diagnostic::new(types::NOT_BOOLEAN, value.span, message).help(help));
         poison(value.span)
@@ -127,7 +127,7 @@ impl<'a> Lower<'_, 'a> {
             let number = -i128::from(*number);
             let ty = integer_type(number);
             if ty == Type::UnsignedLong {
-                let message = "the number does not fit any integer type";
+                let message = "this number is out of range for every integer type";
                 self.report(Diagnostic::new(types::OUT_OF_RANGE, span, message));
                 return poison(span);
             }
@@ -143,7 +143,7 @@ impl<'a> Lower<'_, 'a> {
         self.unary_of(op, value, span)
     }
 
-    /// `op operand` of an operand that is no literal.
+    /// Applies a unary operator to an operand that is already lowered and is not a numeric literal.
     pub fn unary_of(&mut self, op: ast::UnaryOp, value: Expr, span: Span) -> Expr {
         let ty = value.ty;
         if ty == Type::Poison {
@@ -164,7 +164,7 @@ impl<'a> Lower<'_, 'a> {
             }
             ast::UnaryOp::Complement if ty.is_integer() => UnaryOp::Complement,
             _ => {
-                let message = format!("`{}` does not work on `{}`", op.symbol(), self.show(ty));
+                let message = format!("`{}` cannot be applied to `{}`", op.symbol(), self.show(ty));
                 let mut diagnostic = Diagnostic::new(types::BAD_OPERANDS, span, message);
                 if ty == Type::Char {
                     diagnostic.code = types::CHAR_ARITHMETIC;
@@ -189,7 +189,7 @@ impl<'a> Lower<'_, 'a> {
         let value = self.value(operand);
         let ty = value.ty;
         if ty != Type::Poison && !ty.is_number() {
-            let message = format!("`++` and `--` do not work on `{}`", self.show(ty));
+            let message = format!("`++` and `--` cannot be applied to `{}`", self.show(ty));
             let code = if ty == Type::Char {
                 types::CHAR_ARITHMETIC
             } else {
@@ -230,7 +230,7 @@ impl<'a> Lower<'_, 'a> {
         typed(kind, ty, span)
     }
 
-    /// Two values as values of one type: what `?:` and comparisons need.
+    /// Converts two values to a common type, as `?:` and comparisons require.
     pub fn unify(&mut self, a: Expr, b: Expr, span: Span) -> Option<(Expr, Expr)> {
         if a.ty == Type::Poison || b.ty == Type::Poison {
             return None;
@@ -252,7 +252,7 @@ impl<'a> Lower<'_, 'a> {
             return Some((a, b));
         }
         let message = format!(
-            "`{}` and `{}` have nothing in common",
+            "`{}` and `{}` have no common type",
             self.show(a.ty),
             self.show(b.ty)
         );
@@ -260,7 +260,7 @@ impl<'a> Lower<'_, 'a> {
         None
     }
 
-    /// A cast that is written in the source.
+    /// Lowers an explicit cast.
     pub fn cast(&mut self, value: Expr, to: Type, span: Span) -> Expr {
         let from = value.ty;
         if from == Type::Poison || to == Type::Poison {
@@ -311,10 +311,13 @@ impl<'a> Lower<'_, 'a> {
             ty => {
                 self.value(index);
                 if ty != Type::Poison {
-                    let message = format!("`{}` has no elements to take", self.show(ty));
+                    let message = format!("`{}` cannot be indexed", self.show(ty));
                     let help = match ty {
-                        Type::Set(_) | Type::Bag(_) => "go through it: `for (T x : c)`",
-                        _ => "lists, arrays, strings, maps and groups of objects have",
+                        Type::Set(_) | Type::Bag(_) => "iterate over it instead: `for (T x : c)`",
+                        _ => {
+                            "only lists, arrays, strings, maps and groups of objects can be \
+                              indexed"
+                        }
                     };
                     self.report(
                         Diagnostic::new(types::NOT_INDEXABLE, object.span, message).help(help),
@@ -337,7 +340,8 @@ impl<'a> Lower<'_, 'a> {
     }
 }
 
-/// The type of a literal: `int`, `long` if it needs to be, and `unsigned long` beyond that.
+/// Returns the type of an integer literal: the first of `int`, `long` and `unsigned long` that can
+/// represent it.
 fn integer_type(number: i128) -> Type {
     [Type::Int, Type::Long]
         .into_iter()

@@ -1,52 +1,50 @@
-//! What a body does by itself: the raw material of effects.
+//! Facts about the direct actions of a body, from which its effects are computed.
 
 use cmsl_parser::Span;
 
 use crate::ir::{CallTarget, ClassId, Effects, GlobalId, LocalId};
 
-/// Whose state is meant.
+/// The object that a write or call applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Receiver {
-    /// That of `this`.
     This,
-    /// That of an object that a local names; while the body is lowered only.
+    /// The object that a local refers to. Occurs only while the body is being lowered.
     Local(LocalId),
-    /// That of an object that the body made itself.
+    /// An object that the body itself created.
     Fresh,
-    /// That of any other object.
+    /// Any other object.
     Other,
-    /// There is none: a function.
+    /// No object: a function call, or a write to a global variable.
     Nobody,
 }
 
-/// A change of state.
+/// A write to an attribute or a global variable.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Write {
     pub receiver: Receiver,
     pub span: Span,
 }
 
-/// A call.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Call {
     pub target: CallTarget,
     pub receiver: Receiver,
-    /// It may be a command to a server. That of a constructor then surely is one.
+    /// Whether the call may go to a server. For a constructor, `true` means that it certainly does.
     pub may_be_remote: bool,
-    /// It is an `invoke`: nobody waits for it here.
+    /// Whether the call is an `invoke`, which does not wait for the reply.
     pub is_invoke: bool,
     pub span: Span,
 }
 
-/// What does not come out the same by itself when several replicas run one method.
+/// An operation whose outcome can differ between replicas that run the same method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Varying {
     Now,
     Random,
     MyHost,
-    /// Which of several replies comes first.
+    /// The order in which replies arrive.
     ReplyOrder,
-    /// Whether a reply comes in time.
+    /// Whether a reply arrives before the timeout.
     Timeout,
     Output,
 }
@@ -56,31 +54,32 @@ pub(crate) enum Varying {
 pub(crate) struct Replicated {
     pub class: ClassId,
     pub span: Span,
-    /// Where it says `protocol logical`.
+    /// The span of `protocol logical`, if present.
     pub logical: Option<Span>,
 }
 
-/// Code of a class that stands in no body.
+/// Code that belongs to a class but is outside any body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ClassPart {
     InitialValues,
     Invariants,
 }
 
-/// What a body does by itself.
+/// The direct actions of a body, excluding those of its callees.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Facts {
-    /// All effects but changes of state and those of calls.
+    /// All direct effects except writes, which are listed in `writes`.
     pub effects: Effects,
     pub writes: Vec<Write>,
     pub calls: Vec<Call>,
-    /// Variables outside classes that are touched.
+    /// Uses of global variables. Constants are excluded.
     pub globals: Vec<(GlobalId, Span)>,
     pub varying: Vec<(Varying, Span)>,
 }
 
 impl Facts {
-    /// Decides for locals whether they name objects that the body made.
+    /// Replaces every `Receiver::Local` with `Fresh` if the local only ever refers to objects
+    /// created by the body, and with `Other` otherwise.
     pub fn settle(&mut self, fresh: &[bool]) {
         let settle = |receiver: &mut Receiver| {
             if let Receiver::Local(id) = *receiver {

@@ -1,4 +1,5 @@
-//! Values outside bodies: of enumerations, constants, variables, attributes, and lengths of arrays.
+//! Lowers expressions outside bodies: enumeration values, array lengths, and the initial values of
+//! globals and attributes.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use crate::ir::{Body, ClassId, EnumId, Expr, FieldId, GlobalId, Literal, Type};
 use crate::resolve::{Checker, GlobalState, Scope};
 
 impl<'a> Checker<'a> {
-    /// An expression outside a body, converted to a type.
+    /// Lowers an expression outside a body, and converts it to `ty`.
     fn loose_value(
         &mut self,
         value: &'a ast::Expr,
@@ -22,7 +23,7 @@ impl<'a> Checker<'a> {
         self.value_of_member(value, ty, scope, note, None)
     }
 
-    /// The same for an attribute of a class.
+    /// Like `loose_value`. `class` is set if the expression is the initial value of an attribute.
     fn value_of_member(
         &mut self,
         value: &'a ast::Expr,
@@ -43,7 +44,8 @@ impl<'a> Checker<'a> {
         (value, body, facts)
     }
 
-    /// Computes the numbers of enumerations that give some.
+    /// Computes the numeric value of every variant. A variant without an explicit value gets the
+    /// previous value plus one.
     pub fn lower_enums(&mut self) {
         for index in 0..self.enum_sources.len() {
             let Some(&(item, scope)) = self.enum_sources.get(index) else {
@@ -53,17 +55,17 @@ impl<'a> Checker<'a> {
             let mut seen: BTreeMap<i64, Span> = BTreeMap::new();
             for (position, value) in item.values.iter().enumerate() {
                 if let Some(expr) = &value.value {
-                    let note = "the number of an enumeration's value";
+                    let note = "the number of an enumeration value";
                     let (number, ..) = self.loose_value(expr, Type::Long, scope, note);
                     if let Some(Literal::Integer(number)) = self.constant(&number, note) {
                         next = i64::try_from(number).unwrap_or(next);
                     }
                 }
                 if let Some(&first) = seen.get(&next) {
-                    let message = format!("the number {next} is taken");
+                    let message = format!("the number {next} is used twice in this enumeration");
                     self.report(
                         Diagnostic::new(names::DUPLICATE_NAME, value.name.span, message)
-                            .label(first, "by this value"),
+                            .label(first, "first used here"),
                     );
                 }
                 seen.entry(next).or_insert(value.name.span);
@@ -76,7 +78,8 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Lowers a constant or variable if that has not happened yet.
+    /// Lowers a global constant or variable, unless it is already lowered. Reports cyclic
+    /// dependencies.
     pub fn ensure_global(&mut self, id: GlobalId) {
         let Some(source) = self.global_sources.get_mut(id.index()) else {
             return;
@@ -85,7 +88,7 @@ impl<'a> Checker<'a> {
             GlobalState::Done => return,
             GlobalState::Lowering => {
                 let name = &source.declarator.name;
-                let message = format!("the value of `{name}` needs itself");
+                let message = format!("the value of `{name}` depends on itself");
                 let diagnostic = Diagnostic::new(types::NOT_CONSTANT, name.span, message);
                 source.state = GlobalState::Done;
                 self.report(diagnostic);
@@ -93,7 +96,7 @@ impl<'a> Checker<'a> {
             }
             GlobalState::Waiting if self.globals_open >= ast::NESTING_MAX => {
                 let name = &source.declarator.name;
-                let message = "constants need one another too deeply";
+                let message = "the chain of dependencies between constants is too long";
                 let diagnostic = Diagnostic::new(types::NOT_CONSTANT, name.span, message)
                     .help("write the value of one of them as a literal");
                 source.state = GlobalState::Done;
@@ -144,7 +147,7 @@ impl<'a> Checker<'a> {
                         && facts.writes.is_empty()
                         && facts.calls.is_empty();
                     if known.is_none() && !pure && init.ty != Type::Poison {
-                        let message = "a constant is made of literals, constants and operators";
+                        let message = "a constant can only use literals, constants and operators";
                         let span = init.span;
                         self.report(Diagnostic::new(types::NOT_CONSTANT, span, message));
                     }
@@ -172,7 +175,7 @@ impl<'a> Checker<'a> {
         };
         let length = u64::try_from(number).ok();
         if length.is_none() {
-            let message = "the length of an array is negative";
+            let message = "the length of an array cannot be negative";
             self.report(Diagnostic::new(types::BAD_LENGTH, size.span, message));
         }
         length
@@ -200,7 +203,8 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// What attributes and invariants do is done by constructors.
+    /// Records the facts about a class's initial values or invariants. Constructors evaluate this
+    /// code, so the facts are also added to the first constructor.
     pub fn add_class_facts(&mut self, class: crate::ir::ClassId, part: ClassPart, facts: Facts) {
         let of_part = self.class_facts.entry((class, part)).or_default();
         of_part.calls.extend(&facts.calls);

@@ -1,4 +1,4 @@
-//! Loops, `break` and `continue`.
+//! Lowers loops, `break` and `continue`.
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
@@ -8,7 +8,8 @@ use crate::check::types;
 use crate::ir::{Conversion, Label, StmtKind, Type};
 
 impl<'a> Lower<'_, 'a> {
-    /// Runs something inside a loop or switch; says whether a `break` leaves it.
+    /// Calls `run` inside a new loop or `switch`. Returns the label, the result of `run`, and
+    /// whether a `break` targets the label.
     pub fn inside<T>(
         &mut self,
         is_loop: bool,
@@ -95,7 +96,7 @@ impl<'a> Lower<'_, 'a> {
             _ => None,
         };
         if element.is_none() {
-            let message = format!("`{}` cannot be gone through", self.show(collection.ty));
+            let message = format!("cannot iterate over `{}`", self.show(collection.ty));
             self.report(Diagnostic::new(
                 types::NOT_ITERABLE,
                 collection.span,
@@ -131,7 +132,7 @@ impl<'a> Lower<'_, 'a> {
             return Some(Conversion::Upcast);
         }
         let (expected, found) = (self.show(to), self.show(from));
-        let message = format!("the elements are `{found}`, not `{expected}`");
+        let message = format!("the elements have type `{found}`, not `{expected}`");
         self.report(
             Diagnostic::new(types::MISMATCH, span, message).help(format!("write `{found}`")),
         );
@@ -147,7 +148,7 @@ impl<'a> Lower<'_, 'a> {
         for bound in [&bounds.0, &bounds.1] {
             if bound.ty != Type::Poison && !bound.ty.is_integer() {
                 let found = self.show(bound.ty);
-                let message = format!("a bound of `for every` is an integer, not `{found}`");
+                let message = format!("a bound of `for every` must be an integer, not `{found}`");
                 let diagnostic = Diagnostic::new(types::MISMATCH, bound.span, message);
                 self.checker.report(diagnostic);
                 ty = Type::Poison;
@@ -187,7 +188,7 @@ impl<'a> Lower<'_, 'a> {
             jump.broken = true;
             return Some(StmtKind::Break(jump.label));
         }
-        let message = "`break` stands in no loop or switch";
+        let message = "`break` outside of a loop or switch";
         self.report(Diagnostic::new(types::STRAY_JUMP, span, message));
         None
     }
@@ -197,7 +198,7 @@ impl<'a> Lower<'_, 'a> {
             jump.continued = true;
             return Some(StmtKind::Continue(jump.label));
         }
-        let message = "`continue` stands in no loop";
+        let message = "`continue` outside of a loop";
         self.report(Diagnostic::new(types::STRAY_JUMP, span, message));
         None
     }

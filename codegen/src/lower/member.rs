@@ -1,4 +1,4 @@
-//! Members of objects and values.
+//! Lowers member access on objects and values.
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
@@ -8,7 +8,7 @@ use crate::check::{names, servers, types};
 use crate::ir::{ClassId, ClassKind, Expr, ExprKind, Type};
 
 impl<'a> Lower<'_, 'a> {
-    /// What stands before `->` or `.`.
+    /// Lowers the expression to the left of `->` or `.`.
     pub fn object(&mut self, object: &'a ast::Expr) -> Expr {
         self.value(object)
     }
@@ -40,7 +40,7 @@ impl<'a> Lower<'_, 'a> {
                     let message = "the result type of this future is not known yet";
                     self.report(
                         Diagnostic::new(types::UNKNOWN_FUTURE, span, message)
-                            .help("write it where the future is declared: `future<T>`"),
+                            .help("specify it where the future is declared: `future<T>`"),
                     );
                     return poison(span);
                 }
@@ -72,7 +72,7 @@ impl<'a> Lower<'_, 'a> {
                 let called = candidates.contains(&name.as_str());
                 let unknown = names::unknown_member(&owner, name.as_str(), name.span, candidates);
                 self.report(if called {
-                    unknown.help("it is a method: write `()` behind it")
+                    unknown.help("this is a method: add `()` to call it")
                 } else {
                     unknown
                 });
@@ -95,8 +95,7 @@ impl<'a> Lower<'_, 'a> {
             let candidates = self.checker.member_names(class);
             let unknown = if method {
                 let message = format!("`{name}` is a method of `{owner}`, not an attribute");
-                Diagnostic::new(names::WRONG_KIND, name.span, message)
-                    .help("call it: write `()` behind it")
+                Diagnostic::new(names::WRONG_KIND, name.span, message).help("add `()` to call it")
             } else {
                 names::unknown_member(&owner, name.as_str(), name.span, candidates)
             };
@@ -113,7 +112,7 @@ impl<'a> Lower<'_, 'a> {
             let message = format!("`{name}` is an attribute of the server class `{owner}`");
             self.report(
                 Diagnostic::new(servers::REMOTE_ATTRIBUTE, name.span, message)
-                    .note("reached from outside the server")
+                    .note("accessed from outside the server")
                     .label(declared, "declared here")
                     .help(format!(
                         "declare a method in `{owner}` that returns or changes it"
@@ -124,7 +123,8 @@ impl<'a> Lower<'_, 'a> {
         self.field_of(object, field, name)
     }
 
-    /// Checks that `->` and `.` are used for what they are for.
+    /// Checks that the operator in the source (`access`) is the one that the type requires
+    /// (`right`).
     pub fn check_access(
         &mut self,
         object: &Expr,
@@ -141,7 +141,7 @@ impl<'a> Lower<'_, 'a> {
         };
         let what = self.show(object.ty);
         let span = object.span.to(name.span);
-        let message = format!("members of `{what}` are reached with `{correct}`, not `{wrong}`");
+        let message = format!("members of `{what}` are accessed with `{correct}`, not `{wrong}`");
         self.report(
             Diagnostic::new(types::WRONG_ACCESS, span, message)
                 .help(format!("write `{correct}{name}`")),

@@ -1,4 +1,4 @@
-//! Names as values: variables, attributes, constants, values of enumerations.
+//! Lowers names used as values: variables, attributes, constants and enumeration variants.
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
@@ -8,7 +8,7 @@ use crate::index::Entity;
 use crate::ir::{ClassId, Expr, ExprKind, FieldId, GlobalId, Literal, LocalId, Type};
 use crate::resolve::{Found, Symbol};
 
-/// How many of the enumerations are named that have a value of one name.
+/// Maximum number of enumerations suggested for an ambiguous variant name.
 const OWNERS_SHOWN: usize = 8;
 
 impl<'a> Lower<'_, 'a> {
@@ -17,22 +17,22 @@ impl<'a> Lower<'_, 'a> {
         match self.class {
             Some(class) if self.has_this => typed(ExprKind::This, Type::Class(class), span),
             _ => {
-                let message = "there is no `this` here";
+                let message = "`this` is not available here";
                 self.report(
                     Diagnostic::new(classes::NO_THIS, span, message)
-                        .help("`this` exists in methods, constructors and invariants"),
+                        .help("`this` is only available in methods, constructors and invariants"),
                 );
                 poison(span)
             }
         }
     }
 
-    /// A variable that is visible here.
+    /// Looks up a local variable in the current scope.
     pub fn local(&self, name: &str) -> Option<LocalId> {
         self.visible.find(name)
     }
 
-    /// A name as a value.
+    /// Lowers a path used as a value.
     pub fn path(&mut self, path: &'a ast::Path, span: Span) -> Expr {
         if let Some(name) = path.single() {
             if let Some(id) = self.local(name.as_str()) {
@@ -44,11 +44,7 @@ impl<'a> Lower<'_, 'a> {
                     return self.field_of(this, field, name);
                 }
                 if !self.checker.find_methods(class, name.as_str()).is_empty() {
-                    return self.not_a_value(
-                        path,
-                        "a method",
-                        Some("call it: write `()` behind it"),
-                    );
+                    return self.not_a_value(path, "a method", Some("add `()` to call it"));
                 }
             }
         } else if let Found::Symbol(Symbol::Class(class)) =
@@ -109,7 +105,7 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// An attribute of an object, which its class or a base declares.
+    /// Lowers an access to a resolved attribute of `object`, and checks its visibility.
     pub fn field_of(&mut self, object: Expr, field: FieldId, name: &ast::Name) -> Expr {
         if object.ty == Type::Poison {
             return object;
@@ -148,7 +144,10 @@ impl<'a> Lower<'_, 'a> {
                     .map(|(item, _)| format!("`{}::{}`", item.name, path.name))
                     .take(most)
                     .collect();
-                let message = format!("`{path}` is a value of several enumerations");
+                let message = format!(
+                    "`{path}` is ambiguous: several enumerations have a value \
+                                       with this name"
+                );
                 self.report(
                     Diagnostic::new(names::AMBIGUOUS_NAME, span, message)
                         .help(format!("write {}", owners.join(" or "))),
@@ -156,11 +155,11 @@ impl<'a> Lower<'_, 'a> {
                 poison(span)
             }
             Symbol::Functions(_) => {
-                self.not_a_value(path, "a function", Some("call it: write `()` behind it"))
+                self.not_a_value(path, "a function", Some("add `()` to call it"))
             }
             Symbol::Class(_) => {
                 let help =
-                    format!("make an object of it, `{path} x = new {path} (…);`, and use `x`");
+                    format!("create an object with `{path} x = new {path} (…);`, and use `x`");
                 self.not_a_value(path, "a class", Some(&help))
             }
             Symbol::Enum(_) | Symbol::Typedef(_) => {
@@ -168,7 +167,8 @@ impl<'a> Lower<'_, 'a> {
                     Symbol::Enum(_) => "an enumeration",
                     _ => "a type",
                 };
-                // `(num) -5` is a difference, for the grammar does not know what is a type.
+                // The parser cannot distinguish types from values, so it reads `(num) -5` as a
+                // subtraction.
                 let help = format!("to convert a value, put it in parentheses: `({path}) (…)`");
                 self.not_a_value(path, what, Some(&help))
             }
@@ -194,7 +194,8 @@ impl<'a> Lower<'_, 'a> {
         poison(path.span)
     }
 
-    /// Reports a member in the initial value of another one.
+    /// Reports an error and returns true if `path` names a class member and occurs in the initial
+    /// value of an attribute.
     pub fn uses_member(&mut self, path: &ast::Path) -> bool {
         let (Some(class), Some(name)) = (self.initialised, path.single()) else {
             return false;
@@ -208,9 +209,9 @@ impl<'a> Lower<'_, 'a> {
         let Some(declared) = field.or(method) else {
             return false;
         };
-        let message = format!("`{name}` is a member, and initial values use none");
+        let message = format!("cannot use member `{name}` in the initial value of an attribute");
         let mut diagnostic = Diagnostic::new(classes::NO_THIS, name.span, message)
-            .help("assign it in a constructor, where the object exists");
+            .help("assign the attribute in a constructor instead");
         if declared != Span::default() {
             diagnostic = diagnostic.label(declared, "declared here");
         }
@@ -218,8 +219,8 @@ impl<'a> Lower<'_, 'a> {
         true
     }
 
-    /// Reports a name that nothing declares, once a body: what is not declared is often used
-    /// several times.
+    /// Reports an undeclared name. Such a name is often used repeatedly, so it is reported only
+    /// once per body.
     fn unknown_value(&mut self, path: &ast::Path) {
         let name = path.to_string();
         if !self.unknown.insert(name.clone()) {

@@ -1,4 +1,4 @@
-//! Operators with two operands.
+//! Lowers binary operators.
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
@@ -7,7 +7,7 @@ use super::{Lower, poison, typed};
 use crate::check::types;
 use crate::ir::{BinaryOp, Comparison, Expr, ExprKind, Link, LinkOp, Type};
 
-/// What an operator is for.
+/// The category of a binary operator.
 enum Operator {
     Compute(BinaryOp),
     Compare(Comparison),
@@ -39,8 +39,8 @@ fn operator(op: ast::BinaryOp) -> Operator {
 }
 
 impl<'a> Lower<'_, 'a> {
-    /// `a op b op c …`: chains lean to the left and may be long, so they are walked, not descended
-    /// into.
+    /// Lowers `a op b op c …`. Chains are left-associative and can be long, so this iterates
+    /// instead of recursing.
     pub fn chain(&mut self, expr: &'a ast::Expr) -> Expr {
         let mut links = Vec::new();
         let mut first = expr;
@@ -65,7 +65,7 @@ impl<'a> Lower<'_, 'a> {
         value
     }
 
-    /// The same of a chain that is flat because it is long; so is what becomes of it.
+    /// Like `chain`, for a chain so long that the parser stored it flat. The result is flat too.
     pub fn long_chain(&mut self, expr: &'a ast::Expr) -> Expr {
         let ast::ExprKind::Chain { first, links } = &expr.kind else {
             return self.chain(expr);
@@ -132,7 +132,7 @@ impl<'a> Lower<'_, 'a> {
         };
         let equality = matches!(comparison, Comparison::Equal | Comparison::NotEqual);
         if !equality && !is_ordered(left.ty) {
-            let message = format!("values of `{}` have no order", self.show(left.ty));
+            let message = format!("values of type `{}` cannot be ordered", self.show(left.ty));
             self.report(
                 Diagnostic::new(types::BAD_OPERANDS, span, message).note(format!(
                     "`{}` needs numbers, chars, strings or enums",
@@ -145,7 +145,8 @@ impl<'a> Lower<'_, 'a> {
         typed(kind, Type::Boolean, span)
     }
 
-    /// An operator that computes, on operands that are not poisoned.
+    /// Lowers an arithmetic, bitwise or shift operator. Neither operand may have type
+    /// `Type::Poison`.
     pub fn compute(
         &mut self,
         op: BinaryOp,
@@ -197,13 +198,14 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// Two numbers as numbers of the smallest type that holds both.
+    /// Converts two numbers to the smallest type that can represent both.
     pub fn meet_numbers(&mut self, left: Expr, right: Expr, span: Span) -> Option<(Expr, Expr)> {
         let (a, b) = (left.ty, right.ty);
         if let Some(ty) = meet(a, b) {
             return Some((self.convert(left, ty, ""), self.convert(right, ty, "")));
         }
-        // A constant may be a number of the other's type although its own type's numbers are not.
+        // The types have no common type, but a constant operand may still fit the type of the other
+        // operand.
         if self.fit(&right, a).is_some() {
             let right = self.convert(right, a, "");
             return Some((left, right));
@@ -213,7 +215,7 @@ impl<'a> Lower<'_, 'a> {
             return Some((left, right));
         }
         let (a, b) = (self.show(a), self.show(b));
-        let message = format!("no type holds all values of both `{a}` and `{b}`");
+        let message = format!("no type can represent all values of both `{a}` and `{b}`");
         self.report(
             Diagnostic::new(types::NO_COMMON_TYPE, span, message)
                 .help(format!("cast one of them: `({b}) …` or `({a}) …`")),
@@ -230,14 +232,14 @@ impl<'a> Lower<'_, 'a> {
         span: Span,
     ) -> Expr {
         let (a, b) = (self.show(left.ty), self.show(right.ty));
-        let message = format!("`{symbol}` does not work on `{a}` and `{b}`");
+        let message = format!("`{symbol}` cannot be applied to `{a}` and `{b}`");
         let mut diagnostic = Diagnostic::new(types::BAD_OPERANDS, op_span, message)
             .label(left.span, format!("`{a}`"))
             .label(right.span, format!("`{b}`"));
         let either = |ty: Type| left.ty == ty || right.ty == ty;
         if either(Type::String) && symbol.starts_with('+') {
             diagnostic = diagnostic
-                .help("`+` joins strings and converts nothing: write `format (\"{}\", …)`");
+                .help("`+` does not convert its operands to strings: write `format (\"{}\", …)`");
         } else if either(Type::Char) {
             diagnostic.code = types::CHAR_ARITHMETIC;
             diagnostic = diagnostic.help("a char needs a cast for arithmetic: `(int) …`");
@@ -247,8 +249,8 @@ impl<'a> Lower<'_, 'a> {
     }
 }
 
-/// An operation on a chain as a longer chain, unless the type changes, which it seldom does on the
-/// way.
+/// Flattens a binary operation by appending it to the chain in its left operand. The rare operation
+/// that changes the type stays nested.
 pub(super) fn flat(expr: Expr) -> Expr {
     let Expr { kind, ty, span } = expr;
     let (op, left, operand) = match kind {
@@ -270,7 +272,7 @@ pub(super) fn flat(expr: Expr) -> Expr {
     typed(kind, ty, span)
 }
 
-/// Whether `<` works on values of a type.
+/// Whether the type supports `<`.
 pub(super) fn is_ordered(ty: Type) -> bool {
     ty.is_number()
         || matches!(
@@ -285,7 +287,7 @@ pub(super) fn is_ordered(ty: Type) -> bool {
         )
 }
 
-/// The type of an operator on dates and times.
+/// Returns the result type of an operator on dates, times and intervals, if it is defined.
 fn date_arithmetic(op: BinaryOp, a: Type, b: Type) -> Option<Type> {
     match (op, a, b) {
         (BinaryOp::Subtract, Type::Timestamp, Type::Timestamp)
@@ -303,7 +305,7 @@ fn date_arithmetic(op: BinaryOp, a: Type, b: Type) -> Option<Type> {
     }
 }
 
-/// The operator of `op=`.
+/// Returns the operator that `op=` applies.
 pub(super) fn compute_op(op: ast::BinaryOp) -> Option<BinaryOp> {
     match operator(op) {
         Operator::Compute(op) => Some(op),

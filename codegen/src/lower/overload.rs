@@ -1,4 +1,5 @@
-//! Overload resolution: by number and type of arguments, exact before widening, a tie is an error.
+//! Overload resolution by the number and types of the arguments. An exact match is preferred to a
+//! widening conversion, and a tie is an error.
 
 use cmsl_parser::{Diagnostic, Span};
 
@@ -8,8 +9,8 @@ use crate::check::types;
 use crate::ir::{CallTarget, Expr, Type};
 
 impl Lower<'_, '_> {
-    /// The candidate that a call means, with the arguments converted to its parameters. If there is
-    /// one candidate only it is taken, and what does not fit is reported argument by argument.
+    /// Selects an overload and converts the arguments to its parameter types. A sole candidate is
+    /// always selected, so that mismatches are reported for the individual arguments.
     pub fn choose(
         &mut self,
         name: &str,
@@ -76,7 +77,7 @@ impl Lower<'_, '_> {
                 .all(|(_, other)| fits.iter().zip(other).all(|(a, b)| a <= b))
         });
         match best {
-            // Candidates that fit equally well in each argument are a tie.
+            // The call is ambiguous if another candidate matches every argument equally well.
             Some((target, fits)) => {
                 let twins = fitting.iter().filter(|(_, other)| other == fits).count();
                 if twins == 1 {
@@ -92,11 +93,11 @@ impl Lower<'_, '_> {
             None => {}
         }
         if !poisoned {
-            let message = format!("the call fits several functions `{name}` equally well");
+            let message = format!("the call to `{name}` is ambiguous");
             let mut diagnostic = Diagnostic::new(types::OVERLOAD_TIE, span, message)
-                .help("cast an argument to say which one is meant");
+                .help("cast an argument to select one overload");
             for (target, _) in &fitting {
-                diagnostic = diagnostic.label(self.declared_at(*target), "this one fits");
+                diagnostic = diagnostic.label(self.declared_at(*target), "matching overload");
             }
             self.report(diagnostic);
         }
@@ -117,7 +118,7 @@ impl Lower<'_, '_> {
                 .join(", ")
         };
         let found = list(self, &mut arguments.iter().map(|argument| argument.ty));
-        let message = format!("no `{name}` takes ({found})");
+        let message = format!("no overload of `{name}` takes ({found})");
         let mut diagnostic = Diagnostic::new(types::NO_OVERLOAD, span, message);
         for &target in candidates {
             let declared = self.declared_at(target);

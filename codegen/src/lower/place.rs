@@ -1,4 +1,4 @@
-//! Places: what stands left of an assignment, or is changed by a method.
+//! Lowers places: the targets of assignments and of mutating methods.
 
 use cmsl_parser::Diagnostic;
 
@@ -7,7 +7,8 @@ use crate::check::types;
 use crate::ir::{Expr, ExprKind, Literal, LocalId, Place, PlaceRoot, PlaceStep, StepKind, Type};
 
 impl Lower<'_, '_> {
-    /// The place that an expression reads, for changing it; reports if it is none.
+    /// Converts an expression to a place and records the write. Reports an error if the expression
+    /// is not assignable.
     pub fn place(&mut self, expr: Expr) -> Option<Place> {
         if expr.ty == Type::Poison {
             return None;
@@ -28,7 +29,7 @@ impl Lower<'_, '_> {
         })
     }
 
-    /// Takes an expression apart from its end to its variable.
+    /// Walks from an expression down to its root variable, collecting the steps in reverse order.
     fn unwind(&mut self, expr: Expr, steps: &mut Vec<PlaceStep>) -> Option<(PlaceRoot, Type)> {
         let (ty, span) = (expr.ty, expr.span);
         let (inner, kind) = match expr.kind {
@@ -42,7 +43,7 @@ impl Lower<'_, '_> {
             ExprKind::Global(id) => {
                 let global = self.checker.program.global(id);
                 if global.is_const {
-                    let message = format!("`{}` is constant", global.name);
+                    let message = format!("cannot modify constant `{}`", global.name);
                     let declared = global.span;
                     self.report(
                         Diagnostic::new(types::NOT_ASSIGNABLE, span, message)
@@ -59,7 +60,7 @@ impl Lower<'_, '_> {
             ExprKind::Index(object, index) => match object.ty {
                 Type::List(_) | Type::Array(_) => (object, StepKind::Index(*index)),
                 Type::Class(_) => {
-                    let message = "one object of a group cannot be replaced";
+                    let message = "cannot assign to an element of a group of objects";
                     self.report(
                         Diagnostic::new(types::GROUP_ELEMENT, span, message)
                             .help("declare an array variable, `C x[n];`, or use a `list<C>`"),
@@ -67,19 +68,19 @@ impl Lower<'_, '_> {
                     return None;
                 }
                 _ => {
-                    let message = "the chars of a string cannot be changed";
+                    let message = "cannot modify the characters of a string";
                     self.report(
                         Diagnostic::new(types::NOT_ASSIGNABLE, span, message)
-                            .help("strings are values: make a new one with `+` or `substring`"),
+                            .help("build a new string with `+` or `substring` instead"),
                     );
                     return None;
                 }
             },
             _ => {
-                let message = "this is no variable, and cannot be changed";
+                let message = "cannot modify this expression, because it is not a variable";
                 self.report(
                     Diagnostic::new(types::NOT_ASSIGNABLE, span, message)
-                        .help("put it into a variable first"),
+                        .help("store it in a variable first"),
                 );
                 return None;
             }
@@ -92,7 +93,7 @@ impl Lower<'_, '_> {
         let Some(local) = self.locals.get(id.index()) else {
             return;
         };
-        let message = format!("`{}` is constant", local.name);
+        let message = format!("cannot modify constant `{}`", local.name);
         let declared = local.span;
         self.report(
             Diagnostic::new(types::NOT_ASSIGNABLE, span, message)
@@ -122,7 +123,8 @@ impl Lower<'_, '_> {
         }
     }
 
-    /// A local stays one that names new objects only while nothing else is assigned to it.
+    /// Records an assignment to a local. The local stops being fresh if the value is anything other
+    /// than `new` or `null`.
     pub fn note_assigned(&mut self, local: LocalId, value: Option<&Expr>) {
         let is_new = match value.map(|value| &value.kind) {
             None => true,
@@ -136,7 +138,7 @@ impl Lower<'_, '_> {
     }
 }
 
-/// Whose state an object's is.
+/// Classifies the object that a write or call applies to.
 pub(super) fn receiver(object: &Expr) -> Receiver {
     match &object.kind {
         ExprKind::This => Receiver::This,

@@ -1,4 +1,5 @@
-//! Statements. Each lowering says whether the end of the statement can be reached.
+//! Lowers statements. The `bool` that most functions here return is true if control can reach the
+//! end of the statement.
 
 use std::collections::BTreeSet;
 
@@ -12,16 +13,16 @@ use crate::ir::{
     StepKind, Stmt, StmtKind, Type,
 };
 
-/// The most arms of an `if` that stand in each other.
+/// Maximum number of arms in an `if … else if` chain that is lowered to nested `if` statements.
 const ARMS_NESTED_MAX: usize = 64;
 
 impl<'a> Lower<'_, 'a> {
-    /// `{ … }`: a scope of its own.
+    /// Lowers `{ … }` in a new scope.
     pub fn block(&mut self, block: &'a ast::Block) -> (Block, bool) {
         self.scoped(|lower| lower.statements(&block.statements, block.span))
     }
 
-    /// The statement under an `if` or loop, as a block.
+    /// Lowers the body of an `if` or a loop to a block.
     pub fn body(&mut self, stmt: &'a ast::Stmt) -> (Block, bool) {
         match &stmt.kind {
             ast::StmtKind::Block(block) => self.block(block),
@@ -29,7 +30,7 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// Statements in the scope that is open.
+    /// Lowers statements in the current scope.
     pub fn statements(&mut self, statements: &'a [ast::Stmt], span: Span) -> (Block, bool) {
         let mut out = Vec::with_capacity(statements.len());
         let mut reachable = true;
@@ -38,7 +39,7 @@ impl<'a> Lower<'_, 'a> {
             let counts = !matches!(stmt.kind, ast::StmtKind::Empty | ast::StmtKind::Error);
             if !reachable && !reported && counts {
                 reported = true;
-                let message = "this is never reached";
+                let message = "unreachable statement";
                 self.report(Diagnostic::new(types::UNREACHABLE, stmt.span, message));
             }
             reachable &= self.stmt(stmt, &mut out);
@@ -50,7 +51,8 @@ impl<'a> Lower<'_, 'a> {
         (block, reachable)
     }
 
-    /// A statement; true if what follows it can be reached.
+    /// Lowers a statement and appends the result to `out`. Returns whether the next statement is
+    /// reachable.
     pub fn stmt(&mut self, stmt: &'a ast::Stmt, out: &mut Vec<Stmt>) -> bool {
         let span = stmt.span;
         let (kind, reachable) = match &stmt.kind {
@@ -113,7 +115,7 @@ impl<'a> Lower<'_, 'a> {
     fn variables(&mut self, variables: &'a ast::Variables, out: &mut Vec<Stmt>) {
         let base = self.checker.value_type(&variables.ty, self.scope);
         for (position, declarator) in variables.declarators.iter().enumerate() {
-            // Each plain `future` learns its own result.
+            // The result type of each plain `future` variable is inferred separately.
             let mut ty = match (position, base) {
                 (0, _) => base,
                 (_, Type::Future(_)) => self.checker.value_type(&variables.ty, self.scope),
@@ -158,7 +160,7 @@ impl<'a> Lower<'_, 'a> {
     fn array_length(&mut self, size: &'a ast::Expr) -> Expr {
         let length = self.expect(size, Type::Long, "the length of an array");
         if let Ok(Some(Literal::Integer(..0))) = self.checker.evaluate(&length) {
-            let message = "the length of an array is negative";
+            let message = "the length of an array cannot be negative";
             self.report(Diagnostic::new(types::BAD_LENGTH, length.span, message));
         }
         length
@@ -176,11 +178,11 @@ impl<'a> Lower<'_, 'a> {
         }
         let value = self.expr(expr);
         match &value.kind {
-            // What stands for a wrong expression.
+            // A placeholder for an error that has already been reported.
             ExprKind::Literal(Literal::Null) if value.ty != Type::Null => {}
             _ if value.ty == Type::Poison => {}
             ExprKind::Invoke { .. } => {
-                let message = "the future of this invoke is not used";
+                let message = "the future returned by this invoke is not used";
                 self.report(
                     Diagnostic::new(servers::UNUSED_INVOKE, value.span, message)
                         .help("assign it and `accept` it, or call the method without `invoke`"),
@@ -217,7 +219,7 @@ impl<'a> Lower<'_, 'a> {
         let reading = target.clone();
         let place = self.place(target);
         let Some(op) = op.map(compute_op) else {
-            let value = self.expect(value, ty, "the value assigned");
+            let value = self.expect(value, ty, "the assigned value");
             let mut place = place?;
             if let (PlaceRoot::Local(id), true) = (&place.root, place.steps.is_empty()) {
                 self.note_assigned(*id, Some(&value));
@@ -254,7 +256,7 @@ impl<'a> Lower<'_, 'a> {
         })
     }
 
-    /// The value of `op=` as what the place's type needs.
+    /// Checks the right-hand side of `op=`, and converts it to the type that the target requires.
     fn operand(
         &mut self,
         op: BinaryOp,
@@ -325,8 +327,8 @@ impl<'a> Lower<'_, 'a> {
         Some((kind, reachable))
     }
 
-    /// So many arms that they cannot stand in each other: a loop of one round, which each arm
-    /// leaves at its end.
+    /// Lowers an `if … else if` chain that is too long to nest. It becomes a loop that runs once,
+    /// in which every arm ends with `break`.
     fn many_arms(
         &mut self,
         arms: &'a [ast::IfArm],
@@ -385,24 +387,27 @@ impl<'a> Lower<'_, 'a> {
             (Some(Type::Void), None) => None,
             (Some(Type::Void), Some(value)) => {
                 let value = self.expr(value);
-                let message = "the function returns nothing";
+                let message = "this function does not return a value";
                 self.report(
                     Diagnostic::new(types::WRONG_RETURN, value.span, message)
-                        .help("write `return;`, or give the function a result"),
+                        .help("write `return;`, or declare a return type for the function"),
                 );
                 None
             }
-            (Some(result), Some(value)) => Some(self.expect(value, result, "the result")),
+            (Some(result), Some(value)) => Some(self.expect(value, result, "the return value")),
             (Some(result), None) => {
-                let message = format!("the function returns `{}`", self.show(result));
+                let message = format!(
+                    "this function must return a value of type `{}`",
+                    self.show(result)
+                );
                 self.report(
                     Diagnostic::new(types::WRONG_RETURN, span, message)
-                        .help("write the value behind `return`"),
+                        .help("add a value after `return`"),
                 );
                 Some(poison(span))
             }
             (None, _) => {
-                let message = "there is no function to return from";
+                let message = "`return` outside of a function";
                 self.report(Diagnostic::new(types::WRONG_RETURN, span, message));
                 None
             }
@@ -424,7 +429,7 @@ impl<'a> Lower<'_, 'a> {
                 class.is_some_and(|id| program.ancestry(id).any(|id| taken.contains(&id)));
             taken.insert(class.unwrap_or(ClassId(0)));
             if shadowed {
-                let message = "an earlier `catch` takes this already";
+                let message = "an earlier `catch` already handles this exception";
                 self.report(Diagnostic::new(types::UNREACHABLE, catch.span, message));
             }
             self.catches += 1;
@@ -455,10 +460,10 @@ impl<'a> Lower<'_, 'a> {
             Type::Class(class) if self.checker.program.class(class).is_exception => Some(class),
             Type::Poison => None,
             other => {
-                let message = format!("`{}` is no exception", self.show(other));
+                let message = format!("`{}` is not an exception class", self.show(other));
                 self.report(
                     Diagnostic::new(types::NOT_AN_EXCEPTION, ty.span, message)
-                        .help("what is caught derives from `exception`"),
+                        .help("only `exception` and classes derived from it can be caught"),
                 );
                 None
             }
@@ -468,10 +473,10 @@ impl<'a> Lower<'_, 'a> {
     fn throw(&mut self, value: Option<&'a ast::Expr>, span: Span) -> StmtKind {
         let Some(value) = value else {
             if self.catches == 0 {
-                let message = "there is no exception here to throw on";
+                let message = "there is no exception to rethrow here";
                 self.report(
                     Diagnostic::new(types::STRAY_JUMP, span, message)
-                        .help("`throw;` stands in a `catch`"),
+                        .help("`throw;` is only allowed inside a `catch` block"),
                 );
             }
             return StmtKind::Rethrow;

@@ -1,4 +1,4 @@
-//! `switch`.
+//! Lowers `switch` statements.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +15,10 @@ impl<'a> Lower<'_, 'a> {
         let fits = ty.is_integer()
             || matches!(ty, Type::Char | Type::Enum(_) | Type::String | Type::Poison);
         if !fits {
-            let message = format!("`switch` does not look at `{}`", self.show(ty));
+            let message = format!("cannot `switch` on a value of type `{}`", self.show(ty));
             self.report(
                 Diagnostic::new(types::BAD_SWITCH, value.span, message)
-                    .help("integers, chars, enums and strings can be switched on"),
+                    .help("the value must be an integer, char, enum or string"),
             );
         }
         let subject = if fits { ty } else { Type::Poison };
@@ -28,7 +28,8 @@ impl<'a> Lower<'_, 'a> {
         for case in &mut cases {
             strip_break(case, label);
         }
-        // Of what is not known, all may be named.
+        // If the value's type is erroneous, assume that the cases are exhaustive, to avoid
+        // follow-on errors.
         let exhaustive = has_default || ty == Type::Poison || self.covers_all(&cases, ty);
         let reachable = broken || ends_open || !exhaustive;
         let kind = StmtKind::Switch {
@@ -39,7 +40,8 @@ impl<'a> Lower<'_, 'a> {
         (kind, reachable)
     }
 
-    /// The arms; whether control runs out of the last one, and whether there is a default.
+    /// Lowers the arms. Also returns whether control can reach the end of the last arm, and whether
+    /// there is a `default`.
     fn sections(
         &mut self,
         sections: &'a [ast::SwitchSection],
@@ -62,7 +64,7 @@ impl<'a> Lower<'_, 'a> {
                             let message = "`default` occurs twice";
                             self.report(
                                 Diagnostic::new(types::BAD_SWITCH, label.span, message)
-                                    .label(first, "first here"),
+                                    .label(first, "first used here"),
                             );
                         }
                         default = Some(label.span);
@@ -105,7 +107,7 @@ impl<'a> Lower<'_, 'a> {
             let message = "this case occurs twice";
             self.report(
                 Diagnostic::new(types::BAD_SWITCH, value.span, message)
-                    .label(first, "first here")
+                    .label(first, "first used here")
                     .help("remove one of them"),
             );
             return None;
@@ -123,7 +125,7 @@ impl<'a> Lower<'_, 'a> {
     }
 }
 
-/// The `break` that ends an arm is what an arm does anyway.
+/// Removes the trailing `break` of an arm, which is implicit in the IR.
 fn strip_break(case: &mut SwitchCase, label: Label) {
     let ends = matches!(
         case.body.statements.last().map(|stmt| &stmt.kind),

@@ -1,4 +1,4 @@
-//! `print`, `println` and `format`.
+//! Lowers `print`, `println` and `format`.
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
@@ -8,7 +8,7 @@ use crate::check::types;
 use crate::ir::{Expr, ExprKind, Template, TemplatePiece, Type};
 
 impl<'a> Lower<'_, 'a> {
-    /// A call of one of the three; none if the name is another one.
+    /// Lowers a call to `print`, `println` or `format`. Returns `None` for any other name.
     pub fn template(&mut self, name: &str, arguments: &'a [ast::Expr], span: Span) -> Option<Expr> {
         let (template, ty) = match name {
             "print" => (Template::Print, Type::Void),
@@ -38,7 +38,7 @@ impl<'a> Lower<'_, 'a> {
             if template == Template::Println {
                 return Some((Vec::new(), Vec::new()));
             }
-            let message = format!("`{name}` takes a template");
+            let message = format!("`{name}` requires a template");
             self.report(
                 Diagnostic::new(types::BAD_TEMPLATE, span, message)
                     .help(format!("write `{name} (\"{{}}\", …)`")),
@@ -63,7 +63,7 @@ impl<'a> Lower<'_, 'a> {
             Err(problem) => {
                 self.report(
                     Diagnostic::new(types::BAD_TEMPLATE, first.span, problem)
-                        .help("`{}` stands for an argument, `{{` and `}}` for braces"),
+                        .help("use `{}` for an argument, and `{{` and `}}` for literal braces"),
                 );
                 return None;
             }
@@ -89,18 +89,18 @@ impl<'a> Lower<'_, 'a> {
         if is_printable(value.ty) {
             return value;
         }
-        let message = format!("`{}` has no text", self.show(value.ty));
+        let message = format!("`{}` cannot be formatted as a string", self.show(value.ty));
         let help = match value.ty {
             Type::Future(_) => "print its `->result`",
-            Type::Class(_) => "print its attributes or what its methods return",
-            _ => "print what it is made of",
+            Type::Class(_) => "print its attributes or the results of its methods",
+            _ => "print its elements individually",
         };
         self.report(Diagnostic::new(types::NOT_PRINTABLE, value.span, message).help(help));
         poison(value.span)
     }
 }
 
-/// A template taken apart.
+/// Parses a template (format string).
 fn pieces(text: &str) -> Result<Vec<TemplatePiece>, &'static str> {
     let mut pieces = Vec::new();
     let mut plain = String::new();
@@ -119,7 +119,7 @@ fn pieces(text: &str) -> Result<Vec<TemplatePiece>, &'static str> {
             },
             '}' => match chars.next() {
                 Some('}') => plain.push('}'),
-                _ => return Err("a `}` in the template stands alone"),
+                _ => return Err("unmatched `}` in the template"),
             },
             c => plain.push(c),
         }

@@ -1,14 +1,14 @@
-//! The variables that are visible at a place, and the quick way to one of them by its name.
+//! The local variables currently in scope, with fast lookup by name.
 
 use std::collections::BTreeMap;
 
 use crate::ir::LocalId;
 
-/// Visible variables, the innermost last.
+/// A stack of the variables in scope, with the innermost last.
 #[derive(Default)]
 pub(super) struct Visible<'a> {
     order: Vec<(&'a str, LocalId)>,
-    /// For each name, its places in `order`.
+    /// For each name, its indexes in `order`.
     places: BTreeMap<&'a str, Vec<usize>>,
 }
 
@@ -22,7 +22,7 @@ impl<'a> Visible<'a> {
         self.order.push((name, id));
     }
 
-    /// Forgets all but the outermost ones.
+    /// Removes all but the outermost `length` variables.
     pub fn truncate(&mut self, length: usize) {
         while self.order.len() > length {
             if let Some((name, _)) = self.order.pop()
@@ -33,12 +33,12 @@ impl<'a> Visible<'a> {
         }
     }
 
-    /// The innermost variable of a name.
+    /// Returns the innermost variable called `name`.
     pub fn find(&self, name: &str) -> Option<LocalId> {
         self.find_since(0, name)
     }
 
-    /// The same, of those from a place on.
+    /// Like `find`, but only considers variables at index `start` or later.
     pub fn find_since(&self, start: usize, name: &str) -> Option<LocalId> {
         let &place = self.places.get(name)?.last()?;
         let &(_, id) = self.order.get(place).filter(|_| place >= start)?;
