@@ -1,10 +1,10 @@
-//! What makes programs faster and changes no meaning: `for every` loops that call servers send all
-//! calls before they wait for the first reply.
+//! Optimisations that preserve semantics. `for every` loops that call servers are pipelined: they
+//! send their calls without waiting for the replies.
 //!
-//! The iterations of such a loop must be independent. That is proved from what a loop reads, writes
-//! and calls; what keeps a loop sequential is remembered in [`Program::loops`], for whoever asks.
-//! Commands of one client reach a server in the order in which they were sent, so iterations that
-//! call the same server are no obstacle.
+//! The iterations of such a loop must be independent, which is proved from the loop's reads, writes
+//! and calls. If a loop has to stay sequential, the reason is recorded in [`Program::loops`] for
+//! reports. A server receives the commands of one client in the order in which they were sent, so
+//! several iterations may call the same server.
 
 mod access;
 mod conflict;
@@ -50,15 +50,16 @@ pub(crate) fn optimise(program: &mut Program) {
     program.loops.sort_by_key(|item| item.span);
 }
 
-/// One body while its loops are rewritten.
+/// The state for rewriting the loops of one body.
 struct Rewriting<'p> {
     program: &'p mut Program,
-    /// The class whose method it is.
+    /// The class that the body belongs to, if any.
     this: Option<ClassId>,
     locals: Vec<Local>,
-    /// How many of them the source has; the others may share names.
+    /// The number of locals declared in the source. Generated locals avoid their names, but may
+    /// share names with one another.
     written: usize,
-    /// How many labels there are.
+    /// The next unused label.
     labels: u32,
 }
 
@@ -78,7 +79,7 @@ fn has_server_loop(block: &Block) -> bool {
     found
 }
 
-/// The methods that a loop's body may call on servers, each place once.
+/// Returns the method of every call site in the loop body that may call a server.
 fn server_calls(stmt: &Stmt) -> Vec<MethodId> {
     let mut calls = Vec::new();
     stmt.blocks(&mut |block| {
@@ -91,7 +92,7 @@ fn server_calls(stmt: &Stmt) -> Vec<MethodId> {
     calls
 }
 
-/// The method, if the expression may be a command to a server.
+/// Returns the called method if `expr` is a call that may go to a server.
 fn server_call(expr: &Expr) -> Option<MethodId> {
     match expr.kind {
         ExprKind::CallMethod {
@@ -104,8 +105,8 @@ fn server_call(expr: &Expr) -> Option<MethodId> {
 }
 
 impl Rewriting<'_> {
-    /// Inner loops first: a loop that was rewritten waits for replies, which an outer loop takes
-    /// into account.
+    /// Rewrites the loops in a block, innermost first. A rewritten loop waits for replies, which
+    /// the analysis of the enclosing loop has to take into account.
     fn block(&mut self, block: &mut Block) {
         for stmt in &mut block.statements {
             stmt.blocks_mut(&mut |inner| self.block(inner));
@@ -138,7 +139,7 @@ impl Rewriting<'_> {
     }
 }
 
-/// The first label that no loop or `switch` has.
+/// Returns a label number above those of all loops and `switch` statements in the block.
 fn labels(block: &Block) -> u32 {
     let mut next = 0;
     block.each_stmt(&mut |stmt| match &stmt.kind {

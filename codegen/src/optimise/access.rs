@@ -1,4 +1,4 @@
-//! What code reads, changes and calls, as far as it matters to the iterations of a loop.
+//! Collects the reads, writes and calls that can create dependencies between loop iterations.
 
 use std::collections::BTreeSet;
 
@@ -14,31 +14,32 @@ use crate::ir::{
 pub(super) enum Variable {
     Local(LocalId),
     Global(GlobalId),
-    /// That of any object: two objects may be one.
+    /// An attribute of any object. Objects are not distinguished, because references may alias.
     Field(FieldId),
 }
 
-/// One use of a variable.
+/// A read or write of a variable.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Access {
     pub variable: Variable,
-    /// Only the element at the loop's index is meant, which no other iteration means.
+    /// Whether only the element at the loop index is accessed, so that each iteration accesses a
+    /// different element.
     pub is_own: bool,
     pub span: Span,
 }
 
-/// What some code does.
+/// The direct reads, writes and calls of a piece of code.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Accesses {
     pub reads: Vec<Access>,
     pub writes: Vec<Access>,
-    /// Functions, methods and constructors that run here.
+    /// Local calls. Calls that may go to a server are excluded.
     pub calls: Vec<(CallTarget, Span)>,
-    /// Variables that it declares.
+    /// The locals that the code declares.
     pub declared: BTreeSet<LocalId>,
 }
 
-/// Collects accesses for a loop with this index.
+/// Collects the accesses in a loop whose index variable is `index`.
 pub(super) struct Collector<'p> {
     pub program: &'p Program,
     pub index: LocalId,
@@ -91,7 +92,7 @@ impl<'p> Collector<'p> {
         }
     }
 
-    /// The statement itself and all in its blocks.
+    /// Collects the accesses of a statement, including its nested blocks.
     pub fn stmt(&mut self, stmt: &Stmt) {
         self.one(stmt);
         stmt.blocks(&mut |block| block.each_stmt(&mut |stmt| self.one(stmt)));
@@ -131,7 +132,8 @@ impl<'p> Collector<'p> {
         stmt.expressions(&mut |expr| self.expr(expr));
     }
 
-    /// A place that changes.
+    /// Records a write to `place`, and also a read if `reads` is set. `own_key` means that the
+    /// write sets the map entry whose key is the loop index.
     fn place(&mut self, place: &Place, own_key: bool, reads: bool) {
         let own_element = place.steps.first().is_some_and(|step| match &step.kind {
             StepKind::Index(index) | StepKind::Key(index) => self.is_index(index),
@@ -166,7 +168,8 @@ impl<'p> Collector<'p> {
         place.expressions(&mut |expr| self.expr(expr));
     }
 
-    /// A variable as a whole, or, with `is_own`, its element at the loop's index.
+    /// Returns an access to the whole variable that `expr` names or, if `is_own` is set, to its
+    /// element at the loop index.
     fn whole(&self, expr: &Expr, is_own: bool) -> Option<Access> {
         let (variable, may_be_own) = match &expr.kind {
             ExprKind::Local(id) => (Variable::Local(*id), true),
@@ -193,14 +196,15 @@ impl<'p> Collector<'p> {
     }
 }
 
-/// The state that code may touch, itself and through all that it calls.
+/// The global variables and attributes that code may access, directly or through calls.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Touched {
     pub reads: BTreeSet<Variable>,
     pub writes: BTreeSet<Variable>,
 }
 
-/// Follows calls, those of overriding methods included.
+/// Collects the accesses of `targets` and of everything that they call locally, including
+/// overriding methods.
 pub(super) fn touched(program: &Program, targets: impl IntoIterator<Item = CallTarget>) -> Touched {
     let mut touched = Touched::default();
     let mut seen: BTreeSet<CallTarget> = BTreeSet::new();
@@ -217,8 +221,8 @@ pub(super) fn touched(program: &Program, targets: impl IntoIterator<Item = CallT
         {
             stack.push(CallTarget::Constructor(*base));
         }
-        // No variable of another body has this number, so that nothing counts as an element of its
-        // own.
+        // Use an index that matches no local, so that no access in a callee counts as an access to
+        // the iteration's own element.
         let mut collector = Collector::new(program, LocalId(u32::MAX));
         for stmt in &program.body_of(target).block.statements {
             collector.stmt(stmt);

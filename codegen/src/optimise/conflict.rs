@@ -1,5 +1,5 @@
-//! Whether the code of a loop that stays behind and the calls that move to the front notice each
-//! other.
+//! Detects data dependencies between the calls that are hoisted out of a loop and the code that
+//! remains in it.
 
 use std::collections::BTreeSet;
 
@@ -7,14 +7,15 @@ use super::access::{Access, Accesses, Touched, Variable, touched};
 use super::independent::obstacle;
 use crate::ir::{CallTarget, ClassId, ClassKind, Expr, FieldId, MethodId, Obstacle, Program, Type};
 
-/// The code that stays, before and after the call.
+/// The accesses of the code that remains in the loop, before and after the call.
 pub(super) struct Stays {
     pub before: Accesses,
     pub after: Accesses,
 }
 
 impl Stays {
-    /// Compares it with what moves and with what the servers do.
+    /// Checks the remaining code for conflicts with the hoisted code (`moved`) and with the server
+    /// method.
     pub fn against(
         &self,
         program: &Program,
@@ -92,12 +93,13 @@ fn meet(writes: &BTreeSet<Variable>, other: &Touched) -> bool {
         .any(|variable| other.reads.contains(variable) || other.writes.contains(variable))
 }
 
-/// The attributes of objects that are copied when the call is sent.
+/// Returns the attributes that sending the call reads, because it copies the objects reachable from
+/// the arguments.
 fn sent_fields(program: &Program, sent: &[&Expr]) -> BTreeSet<FieldId> {
     let mut classes: Vec<ClassId> = Vec::new();
     let mut seen: BTreeSet<ClassId> = BTreeSet::new();
     let mut fields = BTreeSet::new();
-    // The object itself is a server: what it holds is its own.
+    // Skip the receiver: it is a server, so its state is not copied.
     for argument in sent.iter().skip(1) {
         classes_in(program, argument.ty, &mut classes);
     }
@@ -117,7 +119,7 @@ fn sent_fields(program: &Program, sent: &[&Expr]) -> BTreeSet<FieldId> {
     fields
 }
 
-/// The classes of the references in a value of the type.
+/// Appends the classes of the references contained in a value of type `ty`.
 fn classes_in(program: &Program, mut ty: Type, found: &mut Vec<ClassId>) {
     loop {
         if let Some(Type::Class(key)) = program.types.key(ty) {

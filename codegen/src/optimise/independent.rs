@@ -1,9 +1,9 @@
-//! Whether the iterations of a loop depend on one another.
+//! Decides whether the iterations of a loop are independent.
 //!
-//! The call of a server, its object and arguments, and the variables that are declared for them,
-//! move to the front: into a loop that sends all calls. Everything else of an iteration stays
-//! behind, in a loop that takes the replies in order. So the two sorts of code must not notice each
-//! other, and the code that stays must not decide whether there is a next iteration.
+//! The server call, its receiver and arguments, and the declarations that they need are hoisted
+//! into a first loop that sends all calls. The rest of each iteration remains in a second loop that
+//! processes the replies in order. This is only valid if neither part can observe the effects of
+//! the other, and if the remaining code cannot exit the loop early.
 
 use std::collections::BTreeSet;
 
@@ -17,13 +17,13 @@ use crate::ir::{
     Stmt, StmtKind, Template, Type,
 };
 
-/// How a loop is taken apart.
+/// A plan for splitting a loop.
 pub(super) struct Plan {
-    /// Which statement of the body has the call.
+    /// The index of the statement in the loop body that contains the call.
     pub position: usize,
-    /// Which statements before it declare what the call needs.
+    /// The indexes of the earlier declarations that the call depends on.
     pub needed: Vec<usize>,
-    /// What the call gives.
+    /// The return type of the call.
     pub result: Type,
 }
 
@@ -34,7 +34,8 @@ pub(super) fn obstacle(span: Span, message: impl Into<String>) -> Obstacle {
     }
 }
 
-/// The plan for a `for every` loop that calls servers.
+/// Returns the plan for splitting a `for every` loop that calls servers, or the obstacle that
+/// prevents it.
 pub(super) fn examine(
     program: &Program,
     this: Option<ClassId>,
@@ -99,7 +100,8 @@ pub(super) fn examine(
     })
 }
 
-/// The statement that has the only call of a server.
+/// Returns the index of the statement that contains the server call. Fails unless there is exactly
+/// one such call.
 fn only_call(statements: &[Stmt]) -> Result<usize, Obstacle> {
     let mut places: Vec<(usize, Span)> = Vec::new();
     for (number, stmt) in statements.iter().enumerate() {
@@ -119,11 +121,10 @@ fn only_call(statements: &[Stmt]) -> Result<usize, Obstacle> {
     }
 }
 
-/// The call, if each iteration makes it.
+/// Returns the server call in `stmt`. Fails unless the statement makes it unconditionally.
 fn reach_call(stmt: &Stmt) -> Result<&Expr, Obstacle> {
     let mut found: Option<Result<&Expr, Span>> = None;
-    // The closure may outlive the borrow of one operand only, so the expressions are taken one by
-    // one.
+    // Use a loop here: a reference passed to a visitor closure cannot outlive the closure call.
     for expr in direct(stmt) {
         found = found.or_else(|| reach(expr));
     }
@@ -144,7 +145,7 @@ fn reach_call(stmt: &Stmt) -> Result<&Expr, Obstacle> {
     }
 }
 
-/// The expressions that a statement evaluates once, before anything in its blocks.
+/// Returns the expressions that a statement evaluates exactly once, before any nested block.
 fn direct(stmt: &Stmt) -> Vec<&Expr> {
     match &stmt.kind {
         StmtKind::Expr(value)
@@ -169,7 +170,8 @@ fn direct(stmt: &Stmt) -> Vec<&Expr> {
     }
 }
 
-/// The call in an expression; its place if it is made under a condition.
+/// Finds the server call in an expression. Returns its span as an error if the call is not known to
+/// be unconditional.
 fn reach(expr: &Expr) -> Option<Result<&Expr, Span>> {
     if server_call(expr).is_some() {
         return Some(Ok(expr));
@@ -199,7 +201,7 @@ fn reach(expr: &Expr) -> Option<Result<&Expr, Span>> {
     }
 }
 
-/// What the method that is called may not do.
+/// Checks that the effects of the server method allow the calls to be pipelined.
 fn callee(
     program: &Program,
     this: Option<ClassId>,
@@ -229,7 +231,8 @@ fn callee(
     Ok(())
 }
 
-/// What no statement of the loop may do.
+/// Checks that a statement does not exit the loop, skip the call, or use servers in any other way.
+/// `is_before` means that the statement precedes the call.
 fn stays(program: &Program, stmt: &Stmt, label: Label, is_before: bool) -> Result<(), Obstacle> {
     let mut found = None;
     let mut inside: BTreeSet<Label> = BTreeSet::from([label]);
@@ -269,7 +272,7 @@ fn stays(program: &Program, stmt: &Stmt, label: Label, is_before: bool) -> Resul
     found.map_or(Ok(()), Err)
 }
 
-/// Where a statement itself uses servers otherwise than by the call.
+/// Finds any use of servers other than a direct call in the statement's own expressions.
 fn touches_servers(program: &Program, stmt: &Stmt) -> Option<Obstacle> {
     let mut found = None;
     stmt.expressions(&mut |expr| {
@@ -294,7 +297,7 @@ fn uses_servers(effects: Effects) -> bool {
     effects.calls_servers || effects.manages_servers
 }
 
-/// What runs here, if it is no command.
+/// Returns the target of a call that runs locally, as opposed to on a server.
 fn local_call(expr: &Expr) -> Option<CallTarget> {
     match &expr.kind {
         ExprKind::Call(id, _) => Some(CallTarget::Function(*id)),
@@ -306,7 +309,8 @@ fn local_call(expr: &Expr) -> Option<CallTarget> {
     }
 }
 
-/// The declarations before the call that it uses, directly or through others.
+/// Returns the indexes of the declarations before the call that it depends on, directly or
+/// transitively.
 fn needed(statements: &[Stmt], position: usize, sent: &[&Expr]) -> Vec<usize> {
     let mut used: BTreeSet<LocalId> = BTreeSet::new();
     let note = |expr: &Expr, used: &mut BTreeSet<LocalId>| {
@@ -334,7 +338,7 @@ fn needed(statements: &[Stmt], position: usize, sent: &[&Expr]) -> Vec<usize> {
     needed
 }
 
-/// What the code that moves may not do.
+/// Checks that the hoisted code has no side effects and declares no arrays.
 fn moves(
     program: &Program,
     moved: &Accesses,
@@ -389,7 +393,7 @@ fn moves(
     }
 }
 
-/// The statement of the call, without what moves.
+/// Collects the accesses of the statement that contains the call, excluding the call itself.
 fn without_call(stmt: &Stmt, rest: &mut Collector<'_>) {
     let mut stmt = stmt.clone();
     stmt.expressions_mut(&mut blank_call);

@@ -1,7 +1,7 @@
-//! The loop that sends the calls, and what is known of their replies.
+//! Builds the loop that sends the calls, and the expressions that read their replies.
 //!
-//! It never has more than [`IN_FLIGHT_MAX`] calls without a reply: from then on it waits for the
-//! oldest one before it sends the next.
+//! At most [`IN_FLIGHT_MAX`] calls are outstanding. At that limit, the loop waits for the oldest
+//! reply before it sends the next call.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,10 @@ use crate::ir::{
     Place, PlaceRoot, Stmt, StmtKind, Type,
 };
 
-/// How many calls a loop sends before it waits for a reply.
+/// Maximum number of outstanding calls of one loop.
 const IN_FLIGHT_MAX: i128 = 64;
 
-/// Whether a loop makes so few calls that all can be in flight.
+/// Whether the bounds are literals that allow all calls to be in flight at once.
 pub(super) fn are_few(low: &Expr, high: &Expr) -> bool {
     let number = |bound: &Expr| match bound.kind {
         ExprKind::Literal(Literal::Integer(number)) => Some(number),
@@ -28,14 +28,14 @@ pub(super) fn are_few(low: &Expr, high: &Expr) -> bool {
     }
 }
 
-/// The variable with the futures.
+/// The generated list that holds the futures.
 pub(super) struct Replies {
     pub local: LocalId,
     pub list: Type,
     pub future: Type,
-    /// Which of them belongs to the loop's index.
+    /// The list index of the future for the current iteration.
     pub position: Expr,
-    /// There are so few that no call needs to wait.
+    /// Whether all calls can be in flight at once, so that the sending loop never has to wait.
     pub are_few: bool,
 }
 
@@ -51,7 +51,7 @@ impl Replies {
         }
     }
 
-    /// `replies[position]->result`, in the place of the call.
+    /// Builds `replies[position]->result`, which replaces the call.
     pub fn result(&self, call: &Expr) -> Expr {
         let reply = self.at(self.position.clone());
         Expr {
@@ -130,7 +130,8 @@ impl Replies {
 }
 
 impl Rewriting<'_> {
-    /// The loop that sends the calls, with variables of its own.
+    /// Builds the loop that sends the calls. It gets its own label and its own copies of the
+    /// locals.
     pub fn sending(&mut self, stmt: &Stmt, plan: &Plan, replies: &Replies, call: Expr) -> Stmt {
         let mut first = stmt.clone();
         let StmtKind::ForEvery {
@@ -170,7 +171,8 @@ impl Rewriting<'_> {
         first
     }
 
-    /// A copy of a variable for the first loop, which changes none.
+    /// Duplicates a local for the sending loop. The copy is immutable, because that loop never
+    /// assigns to it.
     fn copy(&mut self, local: LocalId, is_used: bool) -> LocalId {
         let id = LocalId::at(self.locals.len());
         if let Some(local) = self.locals.get(local.index()).cloned() {

@@ -1,4 +1,4 @@
-//! Taking a loop apart: one that sends all calls, and one that takes their replies in order.
+//! Splits a loop into one that sends all calls and one that processes the replies in order.
 //!
 //! ```text
 //! for every i, 0 <= i < n, total += s[i]->count ();
@@ -23,7 +23,7 @@ use crate::ir::{
 };
 
 impl Rewriting<'_> {
-    /// Rewrites a loop as its plan says.
+    /// Rewrites a loop according to `plan`.
     pub fn split(&mut self, stmt: &mut Stmt, plan: &Plan) {
         let span = stmt.span;
         let mut out = Vec::new();
@@ -79,7 +79,8 @@ impl Rewriting<'_> {
         });
     }
 
-    /// A bound that is evaluated once: itself if that makes no difference, else a variable.
+    /// Returns an expression for a bound that both loops can use. Unless the bound is constant or
+    /// immutable, it is evaluated once into a new variable.
     fn once(&mut self, out: &mut Vec<Stmt>, name: &str, bound: &Expr) -> Expr {
         if self.is_fixed(bound) {
             return bound.clone();
@@ -124,7 +125,8 @@ impl Rewriting<'_> {
         id
     }
 
-    /// Which reply belongs to the index, a `long`: the distance from the first one.
+    /// Builds the index into the reply list, a `long`: the offset of the loop index from its first
+    /// value.
     fn position_of(&mut self, index: LocalId, low: &Expr, exclusive: bool, span: Span) -> Expr {
         let mut ty = Type::Long;
         if let Some(index) = self.locals.get_mut(index.index()) {
@@ -135,7 +137,8 @@ impl Rewriting<'_> {
             if expr.ty == Type::Long {
                 return expr;
             }
-            // The numbers of replies are small; only an `unsigned long` could begin beyond them.
+            // Every integer type widens to `long` except `unsigned long`, which needs a checked
+            // cast.
             let conversion = match expr.ty {
                 Type::UnsignedLong => Conversion::Cast,
                 _ => Conversion::Widen,
@@ -183,7 +186,7 @@ pub(super) fn read(local: LocalId, ty: Type, span: Span) -> Expr {
     Expr { kind, ty, span }
 }
 
-/// Puts something else in the place of the call.
+/// Replaces the server call in `expr` with the result of `instead`.
 fn take_call(expr: &mut Expr, instead: &mut dyn FnMut(Expr) -> Expr) {
     if server_call(expr).is_some() {
         let blank = read(LocalId(0), expr.ty, expr.span);
@@ -213,7 +216,7 @@ pub(super) fn uses(statements: &[Stmt], local: LocalId) -> bool {
     found
 }
 
-/// Takes out of the second loop what only the call used.
+/// Removes the declarations that only the call used from the second loop.
 fn keep_used(stmt: &mut Stmt, plan: &Plan) {
     let StmtKind::ForEvery { body: block, .. } = &mut stmt.kind else {
         return;
