@@ -363,10 +363,7 @@ impl<'a> Lower<'_, 'a> {
             let message = format!("only {count} host{plural} listed for {replicas} replicas");
             self.report(
                 Diagnostic::new(servers::FEW_HOSTS, place, message)
-                    .note(
-                        "each replica needs its own host; the remaining hosts are chosen \
-                           automatically",
-                    )
+                    .note("each replica needs its own host; the rest are chosen automatically")
                     .help(format!("list {replicas} hosts, or remove `hosts`")),
             );
         }

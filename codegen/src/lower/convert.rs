@@ -180,10 +180,8 @@ impl<'a> Lower<'_, 'a> {
             (Type::Enum(_), _) if to.is_integer() => types::mismatch(span, &expected, &found, note)
                 .help(format!("add a cast: `({expected}) …`")),
             (_, Type::String) if from != Type::Null => {
-                types::mismatch(span, &expected, &found, note).help(
-                    "values are not converted to strings implicitly: write `format (\"{}\", \
-                           …)`",
-                )
+                types::mismatch(span, &expected, &found, note)
+                    .help("strings need an explicit conversion: write `format (\"{}\", …)`")
             }
             (_, Type::Interval) if from.is_number() => {
                 let written = self.checker.text(span);
