@@ -1,7 +1,6 @@
-//! What can be written after `cmsl`: every subcommand, its flags, and the help that teaches them.
+//! The command line: subcommands, flags and their help texts.
 //!
-//! Only the shape of the words is checked here; that files exist or that a host is known is the
-//! business of the command.
+//! Only syntax is checked here. Each command checks for itself that the files and hosts exist.
 
 use crate::project::HOSTS_MAX;
 use crate::schedule::Act;
@@ -11,25 +10,24 @@ use std::path::PathBuf;
 
 const OVERVIEW: &str = "\
 Examples:
-  cmsl new hello && cd hello && cmsl run .     a first program, on four hosts
-  cmsl check counter.cmsl                      what is wrong with it?
-  cmsl explain E0201                           and what does that mean?
-  cmsl run counter.cmsl --kill leader@2        the same program while its leading host dies
-  cmsl build counter.cmsl --release            one executable, to start by hand
+  cmsl new hello && cd hello && cmsl run .     create a program and run it on four hosts
+  cmsl check counter.cmsl                      check it for errors
+  cmsl explain E0201                           explain an error code
+  cmsl run counter.cmsl --kill leader@2        run it and kill the leader's host after 2 s
+  cmsl build counter.cmsl --release            build a standalone executable
 
 Exit status:
-  0    success; warnings alone are success
-  1    the program text has errors
-  2    wrong usage
-  101  an exception that the program did not catch
-  125  what failed before the program started, or around it
-  any other value is that of the program";
+  0    success, possibly with warnings
+  1    the source code has errors
+  2    invalid usage
+  101  the program did not catch an exception
+  125  a failure outside the program, such as in the build or the cluster
+  any other value is the program's own exit status";
 
 /// Turn an ordinary class into a fault-tolerant distributed service.
 #[derive(Debug, Parser)]
 #[command(name = "cmsl", version, after_help = OVERVIEW, max_term_width = 100)]
 pub struct Arguments {
-    /// What to do.
     #[command(subcommand)]
     pub command: Command,
 }
@@ -37,280 +35,280 @@ pub struct Arguments {
 /// The subcommands, one file each under `commands/`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Make a folder with a first program in it.
+    /// Create a new project with a sample program.
     New(New),
-    /// Say what is wrong with programs, without building them.
+    /// Check programs for errors without building them.
     Check(Check),
-    /// Write programs in the one style.
+    /// Format source files in the standard style.
     Fmt(Fmt),
-    /// Write the Rust that a program is compiled to.
+    /// Write the Rust code that a program compiles to.
     Emit(Emit),
     /// Build a program into one executable.
     Build(Build),
-    /// Run a program on a cluster of its own on this machine.
+    /// Run a program on a private cluster on this machine.
     Run(Run),
-    /// Run the hosts of a program on several machines, over ssh; again, with a new version.
+    /// Install or upgrade a program on several machines, over ssh.
     Deploy(Deploy),
-    /// Run a program in the simulator: virtual time, network and disks, from one seed.
+    /// Run a program in the deterministic simulator, with virtual time, network and disks.
     Sim(Sim),
-    /// Turn objects of a class into fault-tolerant servers, in the source.
+    /// Edit the source code to turn objects of a class into fault-tolerant servers.
     Replicate(Replicate),
     /// Show the hosts, servers and replicas of a running cluster.
     Status(Status),
     /// Explain a diagnostic code.
     Explain(Explain),
-    /// Serve an editor: diagnostics, hover, completion and the like, on stdin and stdout.
+    /// Run the language server for editors, on stdin and stdout.
     Lsp(Lsp),
-    /// Empty the cache.
+    /// Empty the build cache.
     Clean,
-    /// Print the completions of a shell.
+    /// Print the completion script for a shell.
     Completions(Completions),
 }
 
-/// `cmsl new`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  cmsl new auction            makes ./auction with cmsl.toml, src/main.cmsl and a test
+  cmsl new auction            create ./auction with cmsl.toml, src/main.cmsl and a test
   cd auction && cmsl run .")]
 pub struct New {
-    /// The folder to make; its last part names the program.
+    /// The folder to create; its last component becomes the program's name.
     #[arg(value_name = "NAME", value_hint = ValueHint::DirPath)]
     pub path: PathBuf,
 }
 
-/// `cmsl check`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   cmsl check counter.cmsl
-  cmsl check .                the program of the cmsl.toml in this folder
-  cmsl check *.cmsl           exit status 1 if any of them has an error
-  cmsl check . --effects      what each method may do
-  cmsl check . --explain-parallel             which loops call their servers all at once?
-  cmsl check . --message-format json          one object a line, as rustc writes them
-  cmsl check . --against schema.json          would hosts take the data of an earlier build?")]
+  cmsl check .                check the project in this folder
+  cmsl check *.cmsl           exit with status 1 if any file has an error
+  cmsl check . --effects      list the effects of each method
+  cmsl check . --explain-parallel             show which loops call servers in parallel
+  cmsl check . --message-format json          print one JSON object per line, as rustc does
+  cmsl check . --against schema.json          check compatibility with an earlier build's data")]
 pub struct Check {
-    /// Files, or folders with a cmsl.toml.
+    /// Source files, or folders with a cmsl.toml.
     #[arg(value_name = "FILE", required = true, value_hint = ValueHint::AnyPath)]
     pub files: Vec<PathBuf>,
-    /// Print what each function and method may do: which state, servers, time, randomness it uses.
+    /// Print the effects of each function and method: its use of state, servers, time and
+    /// randomness.
     #[arg(long)]
     pub effects: bool,
-    /// Print for each `for every` loop that calls servers whether its calls are sent together, or
-    /// why not.
+    /// For each `for every` loop that calls servers, print whether the calls are sent in parallel,
+    /// and if not, why.
     #[arg(long)]
     pub explain_parallel: bool,
-    /// Compare with the `schema.json` that `cmsl build` wrote beside the program whose data is to
-    /// be kept.
+    /// Check compatibility with the data of an earlier build, given the `schema.json` that `cmsl
+    /// build` wrote next to that executable.
     #[arg(long, value_name = "SCHEMA", value_hint = ValueHint::FilePath)]
     pub against: Option<PathBuf>,
-    /// Text on stderr for people, or JSON on stdout for programs.
+    /// The output format of diagnostics.
     #[arg(long, value_name = "FORMAT", default_value = "human")]
     pub message_format: MessageFormat,
 }
 
-/// How diagnostics are written.
+/// The output format of diagnostics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum MessageFormat {
     /// Text on stderr, with the source line and the span underlined.
     Human,
-    /// One JSON object a line on stdout, with the field names of rustc.
+    /// One JSON object per line on stdout, with rustc's field names.
     Json,
 }
 
-/// `cmsl fmt`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  cmsl fmt counter.cmsl       formats a file
-  cmsl fmt .                  formats every .cmsl file in the folder and below
-  cmsl fmt --check .          names the files that are not formatted; status 1 if there are any
-  cmsl fmt - < counter.cmsl   from stdin to stdout")]
+  cmsl fmt counter.cmsl       format a file
+  cmsl fmt .                  format every .cmsl file in the folder and below
+  cmsl fmt --check .          list unformatted files; exit with status 1 if there are any
+  cmsl fmt - < counter.cmsl   format stdin to stdout")]
 pub struct Fmt {
-    /// Files and folders; `-` is stdin.
+    /// Files and folders to format; `-` is stdin.
     #[arg(value_name = "FILE", required = true, value_hint = ValueHint::AnyPath)]
     pub files: Vec<PathBuf>,
-    /// Change nothing; name the files that are not formatted.
+    /// List the files that are not formatted, without changing them.
     #[arg(long)]
     pub check: bool,
 }
 
-/// `cmsl emit`.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("target").required(true).args(["out", "stdout"])))]
 #[command(after_help = "\
 Examples:
-  cmsl emit counter.cmsl --stdout             read the generated Rust
-  cmsl emit counter.cmsl --out counter-rs     a crate that cargo builds")]
+  cmsl emit counter.cmsl --stdout             print the generated Rust
+  cmsl emit counter.cmsl --out counter-rs     write a crate that cargo can build")]
 pub struct Emit {
-    /// A file, or a folder with a cmsl.toml.
+    /// A source file, or a folder with a cmsl.toml.
     #[arg(value_name = "FILE", value_hint = ValueHint::AnyPath)]
     pub file: PathBuf,
     /// Write the whole crate into this folder.
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub out: Option<PathBuf>,
-    /// Print the Rust instead.
+    /// Print the Rust code to stdout instead.
     #[arg(long)]
     pub stdout: bool,
 }
 
-/// `cmsl build`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The executable is the whole system:
-  ./counter                   runs main (CMSL_CLUSTER=ADDR,ADDR names the cluster to use)
+The executable contains both the client and the host:
+  ./counter                   runs main (CMSL_CLUSTER=ADDR,ADDR selects the cluster)
   ./counter kernel --name host1 --listen ADDR --peers host1=ADDR,host2=ADDR --data DIR
-                              runs the kernel of one host, with the replicas inside
+                              runs one host and its replicas
 
 Examples:
-  cmsl build counter.cmsl                     writes ./counter
-  cmsl build . --release -o /srv/auction      fully optimised")]
+  cmsl build counter.cmsl                     write ./counter
+  cmsl build . --release -o /srv/auction      build with full optimisation")]
 pub struct Build {
-    /// A file, or a folder with a cmsl.toml.
+    /// A source file, or a folder with a cmsl.toml.
     #[arg(value_name = "FILE", value_hint = ValueHint::AnyPath)]
     pub file: PathBuf,
-    /// Optimise fully.
+    /// Build with full optimisation.
     #[arg(long)]
     pub release: bool,
-    /// Where to put the executable (default: the program's name, in this folder).
+    /// The path of the executable (default: the program's name, in the current folder).
     #[arg(short, long, value_name = "BIN", value_hint = ValueHint::FilePath)]
     pub output: Option<PathBuf>,
 }
 
-/// `cmsl run`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The program's output alone goes to stdout; everything else goes to stderr. Ctrl-C ends the program
-and its hosts in order, a second one at once. The exit status is the program's.
+Only the program's output goes to stdout; everything else goes to stderr. Ctrl-C shuts the program
+and its hosts down gracefully, and a second Ctrl-C kills them. The exit status is the program's.
 
 Examples:
   cmsl run counter.cmsl
-  cmsl run counter.cmsl -- 1000 fast          the program's arguments
-  cmsl run . --hosts 5 --data ./state         five hosts, and their data stays in ./state
+  cmsl run counter.cmsl -- 1000 fast          pass arguments to the program
+  cmsl run . --hosts 5 --data ./state         use five hosts and keep their data in ./state
   cmsl run . --kill leader@3 --restart leader@6
-                              the host that leads dies 3 s after the start of main (SIGKILL),
-                              and comes back 3 s later")]
+                              kill the leader's host 3 s after main starts (SIGKILL),
+                              and restart it 3 s later")]
 pub struct Run {
-    /// A file, a folder with a cmsl.toml, or an executable that `cmsl build` made.
+    /// A source file, a folder with a cmsl.toml, or an executable from `cmsl build`.
     #[arg(value_name = "FILE", value_hint = ValueHint::AnyPath)]
     pub file: PathBuf,
-    /// How many hosts (default: what cmsl.toml says, else 4).
+    /// The number of hosts (default: `hosts` in cmsl.toml, or 4).
     #[arg(long, value_name = "N")]
     #[arg(value_parser = hosts)]
     pub hosts: Option<u16>,
-    /// Keep logs and data in this folder; what an earlier run left there is taken up again.
+    /// Store logs and data in this folder, and resume from the data of an earlier run.
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub data: Option<PathBuf>,
-    /// The program that wrote the data, if release 0.1.0 did and this one was edited since.
+    /// The program that wrote the data. Needed only if the data is from release 0.1.0 and the
+    /// program has been edited since.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::AnyPath, requires = "data")]
     pub written_by: Option<PathBuf>,
-    /// In place of running main: list the data that a later version of the program has added, and
-    /// that going back to this one drops.
+    /// Instead of running main, list the data that a later version of the program added and that a
+    /// rollback to this version would drop.
     #[arg(long, requires = "data", conflicts_with_all = ["kill", "restart", "arguments"])]
     pub rollback: bool,
-    /// With --rollback: drop that data.
+    /// With --rollback: drop the listed data.
     #[arg(long, requires = "rollback")]
     pub yes: bool,
-    /// Keep the logs and data of this run, and say where they are.
+    /// Keep the logs and data of this run, and print their location.
     #[arg(long)]
     pub keep: bool,
-    /// Optimise the program fully.
+    /// Build with full optimisation.
     #[arg(long)]
     pub release: bool,
-    /// Kill (SIGKILL) a host, or the `leader` of the first replicated server, SECONDS after the
-    /// start of main.
+    /// Kill (SIGKILL) a host, or the `leader` of the first replicated server, SECONDS after main
+    /// starts.
     #[arg(long, value_name = "WHO@SECONDS")]
     pub kill: Vec<Act>,
-    /// Start a killed host again; `leader` is the host that was last killed as leader.
+    /// Restart a killed host; `leader` is the host that was last killed as leader.
     #[arg(long, value_name = "WHO@SECONDS")]
     pub restart: Vec<Act>,
-    /// The program's arguments.
+    /// Arguments for the program.
     #[arg(last = true, value_name = "ARGS")]
     pub arguments: Vec<String>,
 }
 
-/// `cmsl sim`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  cmsl sim .                  one run, with faults that the program's tolerances promise to survive
+  cmsl sim .                  run once, with faults within the program's tolerances
   cmsl sim . --seed 7 --hosts 5 --for 1h
-  cmsl sim . --faults none    the program alone
-  cmsl sim . --outside 127.0.0.1:30005=feed.bin      what Rust code hears that connects there
-  cmsl sim . --beyond         more fails than that, so that servers may stop; what they answered must hold
-  cmsl sim --replay sim-7.faults             what a run that found something wrote: the same again
-  cmsl sim --replay sim-7.faults --step      command by command, with the state of each replica
+  cmsl sim . --faults none    run without faults
+  cmsl sim . --outside 127.0.0.1:30005=feed.bin      serve feed.bin at this address
+  cmsl sim . --beyond         exceed the tolerances: servers may stop, but must stay correct
+  cmsl sim --replay sim-7.faults             repeat a run that found a violation
+  cmsl sim --replay sim-7.faults --step      step through it and inspect the replicas
 
-The same seed gives the same run. Exit status 0 if nothing was found, 1 if a replica went astray, or
-main did not end well; with --beyond it may also not end, or by an uncaught resource_exhausted,
-server_failed, outcome_unknown or timeout_expired.")]
+The same seed produces the same run. The exit status is 0 if no violation was found, and 1 if a
+replica diverged or main did not finish successfully. With --beyond, main is also allowed to run out
+of time, or to fail with an uncaught resource_exhausted, server_failed, outcome_unknown or
+timeout_expired.")]
 pub struct Sim {
-    /// A file, or a folder with a cmsl.toml.
+    /// A source file, or a folder with a cmsl.toml.
     #[arg(value_name = "FILE", required_unless_present = "replay", value_hint = ValueHint::AnyPath)]
     pub file: Option<PathBuf>,
-    /// What all that happens follows from (default: 1).
+    /// The random seed, which determines the whole run (default: 1).
     #[arg(long, value_name = "N")]
     pub seed: Option<u64>,
-    /// How many hosts (default: what cmsl.toml says, else 4).
+    /// The number of hosts (default: `hosts` in cmsl.toml, or 4).
     #[arg(long, value_name = "N")]
     #[arg(value_parser = hosts)]
     pub hosts: Option<u16>,
-    /// What may fail (default: all).
+    /// The faults to inject (default: all).
     #[arg(long, value_name = "all|none", value_parser = ["all", "none"], conflicts_with = "replay")]
     pub faults: Option<String>,
-    /// Let more fail than the tolerances promise to survive: then the program may stop, but not be
-    /// wrong.
+    /// Inject more faults than the declared tolerances cover. The program may then stop, but must
+    /// not return wrong results.
     #[arg(long)]
     pub beyond: bool,
-    /// What fails as this file says; its head says the program, the seed and so on where the
-    /// command does not.
+    /// Inject the faults listed in this file. Its header supplies the program, the seed and any
+    /// other option that the command line omits.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub replay: Option<PathBuf>,
-    /// Walk the run command by command, and show the state of each replica.
+    /// Step through the run one command at a time, and show the state of each replica.
     #[arg(long)]
     pub step: bool,
-    /// Draw the last seconds of the run into this file, as SVG.
+    /// Write an SVG diagram of the last seconds of the run to this file.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub picture: Option<PathBuf>,
-    /// What Rust code hears that connects to this address: the bytes of a file, then the end. May
-    /// be given for several addresses.
+    /// Simulate an external address: Rust code that connects to it reads the contents of FILE, then
+    /// end of file. May be repeated for several addresses.
     #[arg(long, value_name = "ADDRESS=FILE", value_parser = recording)]
     pub outside: Vec<Recording>,
-    /// Main may take so long, in virtual time: 90s, 10m, 1h (the default).
+    /// The time limit for main, in virtual time: 90s, 10m, 1h (the default).
     #[arg(long = "for", value_name = "TIME", value_parser = seconds)]
     pub at_most: Option<u64>,
-    /// The program's arguments.
+    /// Arguments for the program.
     #[arg(last = true, value_name = "ARGS")]
     pub arguments: Vec<String>,
 }
 
-/// What stands for an address outside a simulation.
+/// A file that replaces an external network address in a simulation.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Recording {
     /// `HOST:PORT`.
     pub address: String,
-    /// What is heard there.
+    /// The bytes that a connection to the address receives.
     pub file: PathBuf,
 }
 
-/// `HOST:PORT=FILE`.
+/// Parses `HOST:PORT=FILE`.
 pub fn recording(text: &str) -> Result<Recording, String> {
     let parts = text.split_once('=').filter(|(address, file)| {
         let port = address.rsplit_once(':').map(|(_, port)| port);
         !file.is_empty() && port.is_some_and(|port| port.parse::<u16>().is_ok())
     });
-    let (address, file) = parts
-        .ok_or_else(|| format!("\"{text}\" names no recording; write 127.0.0.1:30005=FILE"))?;
+    let (address, file) = parts.ok_or_else(|| {
+        format!(
+            "\"{text}\" is not of the form ADDRESS=FILE; write \
+                                127.0.0.1:30005=FILE"
+        )
+    })?;
     Ok(Recording {
         address: address.to_owned(),
         file: PathBuf::from(file),
     })
 }
 
-/// `90s`, `10m`, `1h`.
+/// Parses a duration such as `90s`, `10m` or `1h` into seconds.
 pub fn seconds(text: &str) -> Result<u64, String> {
-    let wrong = || format!("\"{text}\" is no time; write 90s, 10m or 1h");
+    let wrong = || format!("\"{text}\" is not a duration; write 90s, 10m or 1h");
     let units = [("s", 1), ("m", 60), ("h", 3600)];
     let (number, unit) = units
         .iter()
@@ -320,71 +318,76 @@ pub fn seconds(text: &str) -> Result<u64, String> {
     number.checked_mul(unit).ok_or_else(wrong)
 }
 
-/// `cmsl replicate`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each `new CLASS` becomes `server CLASS tolerance (…) model …`; layout and comments stay. An ordinary
-class becomes a server class. Nothing is changed unless the program is right before and after.
+Each `new CLASS` becomes `server CLASS tolerance (…) model …`; layout and comments are preserved.
+An ordinary class becomes a server class. No file is changed unless the program compiles both before
+and after the edit.
 
 Examples:
   cmsl replicate counter.cmsl --class counter --tolerance 1
   cmsl replicate . --class store --tolerance 2 --host a --host b --name main-store
-  cmsl replicate counter.cmsl --class counter --tolerance 1 --line 12         that creation only")]
+  cmsl replicate counter.cmsl --class counter --tolerance 1 --line 12         change only line 12")]
 pub struct Replicate {
-    /// A file, or a folder with a cmsl.toml.
+    /// A source file, or a folder with a cmsl.toml.
     #[arg(value_name = "FILE", value_hint = ValueHint::AnyPath)]
     pub file: PathBuf,
-    /// The class, with its modules where its name alone is not enough.
+    /// The class to replicate; qualify it with its module if the name is ambiguous.
     #[arg(long, value_name = "CLASS")]
     pub class: String,
-    /// How many replica failures to survive.
+    /// The number of replica failures to survive.
     #[arg(long, value_name = "T")]
     pub tolerance: u32,
-    /// How failed replicas behave: correct, crash or byzantine.
+    /// The failure model of the replicas: correct, crash or byzantine.
     #[arg(long, value_name = "MODEL", default_value = "crash")]
     #[arg(value_parser = ["correct", "crash", "byzantine"])]
     pub model: String,
-    /// How many replicas, if more than the tolerance needs.
+    /// The number of replicas, if more than the tolerance requires.
     #[arg(long, value_name = "N")]
     pub replicas: Option<u32>,
-    /// The name or address of a preferred host; earlier ones first.
+    /// The name or address of a preferred host. May be repeated, in order of preference.
     #[arg(long = "host", value_name = "HOST")]
     pub hosts: Vec<String>,
-    /// The name under which `find` finds the server.
+    /// The name of the server, by which `find` looks it up.
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
-    /// How replicas are kept in step: executive (2t + 1 replicas, the default) or logical (t + 1).
+    /// The replication protocol: executive (2t + 1 replicas, the default) or logical (t + 1).
     #[arg(long, value_name = "PROTOCOL")]
     pub protocol: Option<String>,
-    /// Keep the servers of an array on different hosts.
+    /// Place the servers of an array on different hosts.
     #[arg(long)]
     pub disjoint: bool,
-    /// Change the creations on this line of the file only.
+    /// Change only the `new` expressions on this line of the file.
     #[arg(long, value_name = "LINE")]
     pub line: Option<u32>,
 }
 
-/// `cmsl deploy`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each machine gets the program, a user for it, and a service of systemd. The first one founds the
-cluster, and the others join. What is there already stays: the same command upgrades the hosts one
-after the other, starts those that are down, and replaces one that has lost its disk. It stops at
-the first host that does not serve.
+Installs the program, a system user and a systemd service on each machine. The first machine
+bootstraps the cluster and the others join it. Running the command again keeps the existing data: it
+upgrades the hosts one at a time, starts those that are down, and replaces any that has lost its
+disk. It stops at the first host that does not become ready.
 
-The machines need ssh, systemd, and a user that may act as root. What hosts and programs say to each
-other is not encrypted: only a network that you trust may reach the port.
+The machines need ssh, systemd, and a login as root or with passwordless sudo.
+
+With --to, connections between machines are encrypted, and the hosts accept only keys that the
+cluster has admitted. A program on another machine, or of another user, needs the key file that
+--client writes. Data on disk is not encrypted.
+
+With --write kubernetes, the hosts have no keys and their connections are not encrypted. Anyone who
+can reach the port can change the data, so use a trusted network.
 
 Examples:
   cmsl deploy auction.cmsl --to root@h1,root@h2,root@h3
-  cmsl deploy ./auction --to h1,h2,h3         what `cmsl build` has written
-  cmsl deploy . --to h1,h2,h3 --dry-run       says what would be done
+  cmsl deploy ./auction --to h1,h2,h3         deploy an executable from `cmsl build`
+  cmsl deploy . --to h1,h2,h3 --dry-run       print the steps without executing them
   cmsl deploy . --write kubernetes --image registry/auction:1 | kubectl apply -f -")]
 pub struct Deploy {
-    /// A file, a folder with a cmsl.toml, or an executable that `cmsl build` has written.
+    /// A source file, a folder with a cmsl.toml, or an executable from `cmsl build`.
     #[arg(value_name = "FILE", value_hint = ValueHint::AnyPath)]
     pub file: PathBuf,
-    /// The machines as ssh knows them, with commas between.
+    /// The machines, as a comma-separated list of ssh destinations.
     #[arg(
         long,
         value_name = "[USER@]HOST",
@@ -392,49 +395,47 @@ pub struct Deploy {
         value_delimiter = ','
     )]
     pub to: Vec<String>,
-    /// Reach no machine, but print what this system needs to run the hosts.
+    /// Print the configuration for this orchestrator instead of connecting to machines.
     #[arg(long, value_name = "SYSTEM", conflicts_with_all = ["to", "ssh", "dry_run"], requires = "image")]
     pub write: Option<System>,
-    /// The container image with the program as its entry point.
+    /// The container image, which must have the program as its entry point.
     #[arg(long, value_name = "IMAGE", requires = "write")]
     pub image: Option<String>,
-    /// The number of hosts there (default: what the program's servers need, and at least 3).
+    /// With --write: the number of hosts (default: as many as the program's servers need, at least
+    /// 3).
     #[arg(long, value_name = "N", requires = "write", value_parser = clap::value_parser!(u16).range(1..=i64::from(HOSTS_MAX)))]
     pub hosts: Option<u16>,
-    /// The port of the hosts, the same on each machine.
+    /// The port that the hosts listen on, the same on every machine.
     #[arg(long, value_name = "PORT", default_value_t = 4000, value_parser = clap::value_parser!(u16).range(1..))]
     pub port: u16,
-    /// Where each host shows its figures to Prometheus: a port for its own machine, or
-    /// ADDRESS:PORT.
+    /// Serve Prometheus metrics on each host: PORT for local access only, or ADDRESS:PORT.
     #[arg(long, value_name = "PORT", conflicts_with = "write")]
     pub metrics: Option<String>,
-    /// How to reach machines, with arguments if need be.
+    /// The command that connects to a machine, with any arguments.
     #[arg(long, value_name = "COMMAND", default_value = "ssh")]
     pub ssh: String,
-    /// Write what programs on this machine need to reach the hosts, unless the file is there: they
-    /// have CMSL_CLUSTER=FILE.
+    /// Write a key file for client programs on this machine, unless the file exists. Run them with
+    /// CMSL_CLUSTER=FILE.
     #[arg(long, value_name = "FILE", conflicts_with = "write", value_hint = ValueHint::FilePath)]
     pub client: Option<PathBuf>,
-    /// Keep `main` running, too, on one of the machines at a time; or write `service = true` into
-    /// the cmsl.toml.
+    /// Also keep `main` running, on one machine at a time. Same as `service = true` in cmsl.toml.
     #[arg(long, conflicts_with = "write")]
     pub service: bool,
-    /// Look at the machines and say each step, but change nothing.
+    /// Inspect the machines and print each step, but change nothing.
     #[arg(long)]
     pub dry_run: bool,
-    /// The arguments of `main` as a service.
+    /// Arguments for `main` when it runs as a service.
     #[arg(last = true, value_name = "ARGS")]
     pub arguments: Vec<String>,
 }
 
-/// What runs services for those who have it already.
+/// An orchestrator for which `--write` generates configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum System {
-    /// Manifests as YAML.
+    /// Kubernetes manifests, as YAML.
     Kubernetes,
 }
 
-/// `cmsl status`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 `cmsl run` prints the address of its cluster when it starts.
@@ -443,57 +444,54 @@ Examples:
   cmsl status --cluster 127.0.0.1:40001
   cmsl status --cluster 127.0.0.1:40001 --json | jq .servers")]
 pub struct Status {
-    /// The address of any host of the cluster; several with commas between. Or the file of a
-    /// program on another machine.
+    /// The address of any host of the cluster, several addresses separated by commas, or a client
+    /// key file.
     #[arg(long, value_name = "ADDR", required = true)]
     pub cluster: Vec<String>,
-    /// Print one JSON object.
+    /// Print the status as one JSON object.
     #[arg(long)]
     pub json: bool,
 }
 
-/// `cmsl explain`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   cmsl explain E0201
-  cmsl explain                lists all codes")]
+  cmsl explain                list all codes")]
 pub struct Explain {
     /// The code of a diagnostic, as printed between the brackets of `error[E0201]`.
     #[arg(value_name = "CODE")]
     pub code: Option<String>,
 }
 
-/// `cmsl lsp`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Editors start it themselves; it speaks the Language Server Protocol on stdin and stdout.
+Editors start this command themselves. It uses the Language Server Protocol on stdin and stdout.
 
 Examples:
-  cmsl lsp                    what `editors/vscode` starts
-  cmsl lsp --stdio            the same: the flag that some editors always pass")]
+  cmsl lsp                    as started by `editors/vscode`
+  cmsl lsp --stdio            the same, for editors that always pass this flag")]
 pub struct Lsp {
-    /// Accepted and ignored: there is no other way to speak.
+    /// Accepted and ignored: stdio is the only transport.
     #[arg(long)]
     pub stdio: bool,
 }
 
-/// `cmsl completions`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   cmsl completions bash > ~/.local/share/bash-completion/completions/cmsl
   cmsl completions zsh  > ~/.zfunc/_cmsl")]
 pub struct Completions {
-    /// The shell.
+    /// The shell to generate completions for.
     #[arg(value_name = "SHELL")]
     pub shell: Shell,
 }
 
-/// The number of hosts of a run.
+/// Parses the value of `--hosts`.
 fn hosts(text: &str) -> Result<u16, String> {
     let number = text.parse().ok();
     number
         .filter(|number| (1..=HOSTS_MAX).contains(number))
-        .ok_or_else(|| format!("it is a number from 1 to {HOSTS_MAX}"))
+        .ok_or_else(|| format!("expected a number from 1 to {HOSTS_MAX}"))
 }
