@@ -1,9 +1,9 @@
-//! Packs the runtime's sources and the lock file into the `cmsl` executable.
+//! Embeds the runtime's sources and the lock file in the `cmsl` executable.
 //!
-//! An installed `cmsl` needs no clone: it writes what is packed here into its cache, and generated
-//! programs are built against that. The folder `packed` links to what is packed, so that it is in
-//! this package wherever cargo takes it from. The runtime's manifest inherits from the workspace;
-//! the packed one stands alone. Nothing here uses the network.
+//! An installed `cmsl` therefore needs no checkout: it unpacks these files into its cache and
+//! builds generated programs against them. The folder `packed` holds symlinks to the files, which
+//! makes them part of this package wherever cargo obtains it. The runtime's manifest inherits from
+//! the workspace, so it is rewritten to be self-contained. Nothing here uses the network.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -69,7 +69,8 @@ fn collect(folder: &Path, sources: &mut Vec<PathBuf>) -> Result<(), Box<dyn Erro
     Ok(())
 }
 
-/// The runtime's manifest with what it inherits written out, and without tests, benches and lints.
+/// Returns the runtime's manifest with inherited values resolved, and without tests, benches and
+/// lints.
 fn stand_alone(manifest: &Table, root: &Table) -> Result<String, Box<dyn Error>> {
     let workspace = table(root, "workspace")?;
     let package = inherit(

@@ -1,12 +1,11 @@
-//! How soon `cmsl lsp` answers: the real process, a program of 10,000 lines, an edit before each
-//! request.
+//! Measures the response time of a real `cmsl lsp` process on a program of 10,000 lines, with an
+//! edit before each request.
 //!
 //! `cargo bench -p cmsl --bench editor -- [--json] [--rounds N]`
 //!
-//! Each round types a character behind some word of the program, be it in a body or a declaration,
-//! or takes it back, and asks at once, as an editor does: for completion, hover, a definition or
-//! the references. The figures are the time from the edit to the answer, and from the edit to the
-//! diagnostics of that text.
+//! Each round appends a character to a word in a body or declaration, or removes it again. Like an
+//! editor, it then immediately requests completion, hover, a definition or references. The results
+//! are the times from the edit to the response and from the edit to the new diagnostics.
 
 #[path = "../../codegen/benches/front_end/corpus.rs"]
 mod corpus;
@@ -26,14 +25,14 @@ struct Editor {
     messages: Receiver<(Instant, Value)>,
     text: String,
     version: u64,
-    /// When the diagnostics of the present text came.
+    /// The arrival time of the diagnostics for the current version.
     said: Option<Instant>,
 }
 
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
     if !words.iter().any(|word| word == "--bench") {
-        eprintln!("the figure is measured by: cargo bench -p cmsl --bench editor");
+        eprintln!("run this benchmark with: cargo bench -p cmsl --bench editor");
         return ExitCode::SUCCESS;
     }
     let rounds = words.iter().skip_while(|word| *word != "--rounds").nth(1);
@@ -74,7 +73,7 @@ fn measure(rounds: usize, json: bool) -> Option<()> {
     }
     println!("{LINES} lines, {rounds} edits, each with a request");
     answers.push(("diagnostics", checks));
-    answers.push(("every answer", all));
+    answers.push(("all responses", all));
     for (what, mut times) in answers {
         let (p50, p99, most) = figures(&mut times)?;
         println!("{what:>18}  p50 {p50:>7.2} ms  p99 {p99:>7.2} ms  max {most:>7.2} ms");
@@ -82,7 +81,7 @@ fn measure(rounds: usize, json: bool) -> Option<()> {
     Some(())
 }
 
-/// Median, 99th percentile and maximum in milliseconds.
+/// Returns the median, 99th percentile and maximum, in milliseconds.
 fn figures(times: &mut [Duration]) -> Option<(f64, f64, f64)> {
     times.sort();
     let at = |percent: usize| {
@@ -136,14 +135,14 @@ impl Editor {
         self.send(&json!({ "jsonrpc": "2.0", "method": method, "params": params }))
     }
 
-    /// The end of some word, another one in each pair of rounds.
+    /// Returns the line and column of the end of a word, a different one for each pair of rounds.
     fn place(&self, round: usize) -> Option<(usize, usize)> {
         let lines: Vec<&str> = self.text.lines().collect();
         let mut line = (round / 2).wrapping_mul(7_919) % lines.len();
         loop {
             let text = lines.get(line)?;
             let start = text.find(|c: char| c.is_ascii_alphabetic());
-            // Not in comments and strings, where nothing would happen.
+            // Skip comments and strings, where an edit has no effect.
             if let Some(start) = start.filter(|_| !text.contains(['/', '"'])) {
                 let rest = text.get(start..)?;
                 let length = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
@@ -153,7 +152,7 @@ impl Editor {
         }
     }
 
-    /// Makes the word longer that ends at a place, or takes that back.
+    /// Inserts `text` at the position or, if `text` is empty, deletes the character there.
     fn type_at(&mut self, (line, column): (usize, usize), text: &str) -> Option<()> {
         self.version += 1;
         self.said = None;
@@ -185,7 +184,7 @@ impl Editor {
         }
     }
 
-    /// When the diagnostics of the present text came.
+    /// Waits for the diagnostics of the current version and returns their arrival time.
     fn checked(&mut self) -> Option<Instant> {
         while self.said.is_none() {
             self.next()?;

@@ -1,11 +1,12 @@
-//! What a large state costs: calls while a snapshot of it is taken, and a start of all its hosts.
+//! Measures the cost of a large state: call latency during a snapshot, and the time to restart all
+//! hosts.
 //!
 //! `cargo bench -p cmsl --bench state -- [--objects N] [--bytes N]`
 //!
-//! Three hosts on this machine keep so many objects, with a text of so many bytes each. Calls
-//! change one after the other: as usual, while a backup makes a host take a snapshot, and as usual
-//! again. Then all hosts are killed and started, and the time to the first answer is compared with
-//! the time that reading their files takes.
+//! Three local hosts store `--objects` objects, each with a string of `--bytes` bytes. Each call
+//! modifies one object. Latency is measured before, during and after a backup, which forces a host
+//! to take a snapshot. Then all hosts are killed and restarted, and the time to the first reply is
+//! compared with the time that it takes to read their files.
 
 use std::error::Error;
 use std::fs;
@@ -16,11 +17,11 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 const HOSTS: usize = 3;
-/// So long calls are measured without a snapshot.
+/// Duration of each measurement without a snapshot.
 const USUAL_SECONDS: &str = "10";
-/// So long at a time while there is one.
+/// Duration of each measurement during the snapshot. It is repeated until the backup finishes.
 const BUSY_SECONDS: &str = "3";
-/// What the hosts were told is written by then.
+/// Time allowed for the hosts to finish writing the initial data.
 const SETTLES: Duration = Duration::from_secs(15);
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
@@ -28,7 +29,7 @@ type Outcome<T> = Result<T, Box<dyn Error>>;
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
     if !words.iter().any(|word| word == "--bench") {
-        eprintln!("the figures are measured by: cargo bench -p cmsl --bench state");
+        eprintln!("run this benchmark with: cargo bench -p cmsl --bench state");
         return ExitCode::SUCCESS;
     }
     let after = |name: &str, usual: &str| {
@@ -62,7 +63,7 @@ fn measure(objects: &str, bytes: &str) -> Outcome<()> {
     usual.push(touch(&hosts, USUAL_SECONDS)?);
     let (usual, busy) = (slowest_of_100(&usual)?, slowest_of_100(&busy)?);
     println!(
-        "of 100 calls, the slowest takes {usual} us, and {busy} us during a snapshot: {:.1} times",
+        "p99 latency is {usual} us normally and {busy} us during a snapshot: {:.1} times",
         busy as f64 / usual as f64
     );
 
@@ -75,23 +76,27 @@ fn measure(objects: &str, bytes: &str) -> Outcome<()> {
     hosts.main(&["size"])?;
     let starting = begun.elapsed();
     println!(
-        "all hosts answer {starting:.1?} after their start; reading their {} MiB takes {reading:.1?}: {:.1} times",
+        "first reply {starting:.1?} after restarting all hosts; reading their {} MiB takes \
+         {reading:.1?}: {:.1} times",
         read >> 20,
         starting.as_secs_f64() / reading.as_secs_f64()
     );
     Ok(())
 }
 
-/// The 99th percentile of what `touch` printed.
+/// Returns the 99th percentile of the latencies that `touch` printed.
 fn slowest_of_100(printed: &[String]) -> Outcome<u64> {
     let lines = printed.iter().flat_map(|text| text.lines());
     let mut times: Vec<u64> = lines.map(str::parse).collect::<Result<_, _>>()?;
     times.sort_unstable();
     let place = times.len() * 99 / 100;
-    times.get(place).copied().ok_or("nothing was called".into())
+    times
+        .get(place)
+        .copied()
+        .ok_or("no calls were measured".into())
 }
 
-/// Reads all files in a folder; gives how many bytes they have.
+/// Reads all files below `folder` and returns their total size in bytes.
 fn read_all(folder: &Path) -> Outcome<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(folder)? {
@@ -105,7 +110,7 @@ fn read_all(folder: &Path) -> Outcome<u64> {
     Ok(bytes)
 }
 
-/// The compiled program, and its hosts while they run.
+/// The compiled program and its running hosts.
 struct Hosts {
     program: PathBuf,
     addresses: Vec<String>,
@@ -164,7 +169,7 @@ impl Hosts {
         Ok(())
     }
 
-    /// Runs `main` of the program; gives what it prints.
+    /// Runs the program's `main` and returns its stdout.
     fn main(&self, arguments: &[&str]) -> Outcome<String> {
         let output = Command::new(&self.program)
             .args(arguments)

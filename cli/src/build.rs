@@ -1,9 +1,9 @@
-//! From a project to an executable: generated, compared with what was built last, built if need be.
+//! Builds the executable of a project, or reuses the cached one.
 //!
-//! The front end runs every time, for it is quick; cargo runs only when what it would build has
-//! changed. So an unchanged program starts at once. Where sources went in that `cmsl` did not
-//! write, those of the user's own crates, cargo alone knows whether they changed, and is asked
-//! every time: that takes a tenth of a second.
+//! The compiler's front end is fast and runs every time. Cargo runs only if the generated crate has
+//! changed, so an unchanged program starts immediately. The exception is a program that includes
+//! sources which `cmsl` did not write, such as the user's own crates. Only cargo can detect changes
+//! to those, so it runs every time, which takes about a tenth of a second.
 
 use crate::cache::{self, Cache};
 use crate::cargo::{self, Job, Platform, Profile};
@@ -13,7 +13,7 @@ use crate::project::Project;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The executable of a project that the front end has compiled, built if it is not there yet.
+/// Returns the path of the project's executable, building it first if it is missing or stale.
 pub fn executable(
     generated: &Generated,
     project: &Project,
@@ -23,7 +23,7 @@ pub fn executable(
     executable_for(None, generated, project, cache, profile)
 }
 
-/// The same for machines with another processor.
+/// Like [`executable`], but cross-compiles if `platform` is given.
 pub fn executable_for(
     platform: Option<Platform>,
     generated: &Generated,
@@ -35,7 +35,7 @@ pub fn executable_for(
     let built = folder.join(platform.map_or("", Platform::target));
     let built = built.join(profile.name());
     let executable = built.join(&project.name);
-    // No program's name begins with a dot.
+    // Cannot collide with the executable: program names never begin with a dot.
     let stamp = built.join(".fingerprint");
     let fingerprint = fingerprint(generated);
     let is_current = || {
@@ -45,7 +45,7 @@ pub fn executable_for(
         return Ok(executable);
     }
     let _lock = cache.build_lock()?;
-    // Another command may have built it while this one waited.
+    // Another `cmsl` process may have built it while we waited for the lock.
     if is_current() {
         return Ok(executable);
     }
@@ -71,23 +71,23 @@ pub fn executable_for(
     Ok(executable)
 }
 
-/// A second name for a file, or a copy where the file system has no second names.
+/// Hard-links `from` to `to`, or copies it if a link cannot be created.
 pub fn install(from: &Path, to: &Path) -> Result<(), Failure> {
     if let Some(parent) = to.parent() {
-        fs::create_dir_all(parent).map_err(|why| Failure::file("make", parent, &why))?;
+        fs::create_dir_all(parent).map_err(|why| Failure::file("create", parent, &why))?;
     }
-    // What is there may be about to start: it is replaced in one step.
+    // Replace `to` atomically: another process may be about to execute it.
     let beside = to.with_extension("new");
     let _ = fs::remove_file(&beside);
     let placed = fs::hard_link(from, &beside)
         .or_else(|_| fs::copy(from, &beside).map(drop))
         .and_then(|()| fs::rename(&beside, to));
-    // It is still there after a failure, and where both were names of one file already.
+    // The temporary name remains after a failure, and if `to` already was a link to the same file.
     let _ = fs::remove_file(&beside);
     placed.map_err(|why| Failure::file("write", to, &why))
 }
 
-/// What cargo would see: every file of the crate, and the environment that changes its work.
+/// Hashes cargo's inputs: the generated files and the environment variables that affect a build.
 fn fingerprint(generated: &Generated) -> String {
     let mut hasher = blake3::Hasher::new();
     let mut add = |bytes: &[u8]| {
@@ -107,7 +107,7 @@ fn fingerprint(generated: &Generated) -> String {
     hasher.finalize().to_hex().to_string()
 }
 
-/// What an earlier version of the program had must not stay in the crate.
+/// Removes the files that an earlier version of the program left in the crate.
 fn remove_stale(krate: &Path, generated: &Generated) -> Result<(), Failure> {
     let is_wanted = |name: &str| {
         let mut links = generated.user_files.iter();
@@ -120,7 +120,7 @@ fn remove_stale(krate: &Path, generated: &Generated) -> Result<(), Failure> {
         for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {
             let path = entry.path();
             let name = path.strip_prefix(krate).unwrap_or(&path).to_string_lossy();
-            // A link to a folder is none: what is in there is the user's.
+            // `file_type` does not follow symlinks, so we never descend into the user's folders.
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                 folders.push(path);
             } else if !is_wanted(&name) {
@@ -146,14 +146,14 @@ mod tests {
     }
 
     #[test]
-    fn a_fingerprint_tells_names_from_texts() {
+    fn fingerprint_separates_names_from_contents() {
         let one = fingerprint(&generated(&[("ab", "c")]));
         assert_eq!(one, fingerprint(&generated(&[("ab", "c")])));
         assert_ne!(one, fingerprint(&generated(&[("a", "bc")])));
     }
 
     #[test]
-    fn an_executable_is_replaced_by_another_and_by_itself() {
+    fn install_replaces_a_different_or_identical_file() {
         let folder = tempfile::tempdir().unwrap();
         let file = |name: &str| folder.path().join(name);
         for (from, text) in [("a", "1"), ("b", "2"), ("b", "2")] {
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_earlier_version_had_is_removed_and_what_links_lead_to_stays() {
+    fn stale_files_are_removed_but_link_targets_are_kept() {
         let folder = tempfile::tempdir().unwrap();
         let (krate, data) = (folder.path().join("crate"), folder.path().join("data"));
         fs::create_dir(&data).unwrap();

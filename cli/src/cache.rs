@@ -1,14 +1,15 @@
-//! The folder where `cmsl` keeps what it can make again: the runtime's sources, generated crates,
-//! what cargo built, and the folders of runs.
+//! The cache folder, which holds the runtime's sources, generated crates, cargo's build output and
+//! the temporary folders of runs.
 //!
-//! Every command that uses it holds a shared lock; `cmsl clean` needs an exclusive one. Only the
-//! folders named here are ever removed, so that a wrong `CMSL_HOME` costs nobody his files.
+//! Every command that uses the cache holds a shared lock on it; `cmsl clean` needs an exclusive
+//! one. Only the subfolders named here are ever removed, so a wrong `CMSL_HOME` cannot destroy the
+//! user's files.
 
 use crate::failure::Failure;
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 
-/// The environment variable that says where the cache is.
+/// The environment variable that overrides the location of the cache.
 pub const HOME_VARIABLE: &str = "CMSL_HOME";
 
 const RUNTIMES: &str = "runtime";
@@ -18,11 +19,11 @@ const RUNS: &str = "runs";
 const FOLDERS: [&str; 4] = [RUNTIMES, PROGRAMS, TARGET, RUNS];
 
 mod packed {
-    //! What `build.rs` packed: the runtime's sources and the lock file of the workspace.
+    //! Files embedded by `build.rs`: the runtime's sources and the workspace's lock file.
     include!(concat!(env!("OUT_DIR"), "/packed.rs"));
 }
 
-/// The cache, in use.
+/// An open cache. Holds the shared lock until dropped.
 #[derive(Debug)]
 pub struct Cache {
     root: PathBuf,
@@ -30,13 +31,13 @@ pub struct Cache {
 }
 
 impl Cache {
-    /// Opens the cache, making it if it is not there, and holds it for use.
+    /// Opens the cache, creating it if necessary, and takes the shared lock.
     pub fn open() -> Result<Self, Failure> {
         let root = locate()?;
         let cannot = |why: &std::io::Error| {
             Failure::world_with_help(
                 format!("cannot use the cache {}: {why}", root.display()),
-                format!("set {HOME_VARIABLE} to a folder that can be written"),
+                format!("set {HOME_VARIABLE} to a writable folder"),
             )
         };
         fs::create_dir_all(&root).map_err(|why| cannot(&why))?;
@@ -44,23 +45,23 @@ impl Cache {
         lock.lock_shared().map_err(|why| cannot(&why))?;
         let tag = root.join("CACHEDIR.TAG");
         if !tag.exists() {
-            // Backup programs know this signature and leave the folder out.
+            // Backup programs recognise this signature and skip the folder.
             let signature = "Signature: 8a477f597d28d172789f06886806bc55\n";
             fs::write(&tag, signature).map_err(|why| cannot(&why))?;
         }
         Ok(Self { root, lock })
     }
 
-    /// Removes what the cache holds; fails when another command uses it.
+    /// Empties the cache and returns its path. Fails if another command is using it.
     pub fn empty() -> Result<PathBuf, Failure> {
         let cache = Self::open()?;
         let busy = || {
             Failure::world_with_help(
                 format!("the cache {} is in use", cache.root.display()),
-                "end the other `cmsl` commands first",
+                "stop the other `cmsl` commands first",
             )
         };
-        // The shared lock is given up for the exclusive one, which two `clean`s cannot both get.
+        // Release the shared lock first, or two concurrent `clean`s would exclude each other.
         cache
             .lock
             .unlock()
@@ -83,12 +84,12 @@ impl Cache {
         Ok(cache.root)
     }
 
-    /// The folder that cargo builds all generated programs in.
+    /// Returns cargo's target folder, which all generated programs share.
     pub fn target(&self) -> PathBuf {
         self.root.join(TARGET)
     }
 
-    /// Whether a file is one that `cmsl` wrote itself, and no link to another.
+    /// Whether `file`, with symlinks resolved, is inside the cache and was thus written by `cmsl`.
     pub fn holds(&self, file: &Path) -> bool {
         let real = fs::canonicalize(file)
             .ok()
@@ -96,32 +97,33 @@ impl Cache {
         real.is_some_and(|(file, root)| file.starts_with(root))
     }
 
-    /// The folder of one program.
+    /// Returns the folder for a program's generated crate and executables.
     pub fn program(&self, name: &str, source: &Path) -> PathBuf {
         self.root
             .join(PROGRAMS)
             .join(format!("{name}-{}", identity(source)))
     }
 
-    /// A folder of its own for a run.
+    /// Creates a fresh folder for a run.
     pub fn new_run(&self, name: &str) -> Result<PathBuf, Failure> {
         let runs = self.root.join(RUNS);
-        fs::create_dir_all(&runs).map_err(|why| Failure::file("make", &runs, &why))?;
+        fs::create_dir_all(&runs).map_err(|why| Failure::file("create", &runs, &why))?;
         let mut count = 0_u32;
         loop {
             let folder = runs.join(format!("{name}-{}-{count}", std::process::id()));
             match fs::create_dir(&folder) {
                 Ok(()) => return Ok(folder),
-                // A run of an earlier process of the same id was kept.
+                // Left over from an earlier process with the same pid.
                 Err(why) if why.kind() == std::io::ErrorKind::AlreadyExists && count < 1000 => {
                     count += 1;
                 }
-                Err(why) => return Err(Failure::file("make", &folder, &why)),
+                Err(why) => return Err(Failure::file("create", &folder, &why)),
             }
         }
     }
 
-    /// The runtime's crate, unpacked; by version and content, so that two versions never mix.
+    /// Unpacks the runtime crate if necessary and returns its folder. The folder's name includes
+    /// the version and a content hash, so different runtimes never share files.
     pub fn runtime(&self) -> Result<PathBuf, Failure> {
         let folder = self.root.join(RUNTIMES).join(runtime_name());
         if folder.exists() {
@@ -137,15 +139,16 @@ impl Cache {
         match fs::rename(&beside, &folder) {
             Ok(()) => Ok(folder),
             Err(_) if folder.exists() => {
-                // Another process was faster; its folder holds the same.
+                // Another process won the race and unpacked the same files.
                 let _ = fs::remove_dir_all(&beside);
                 Ok(folder)
             }
-            Err(why) => Err(Failure::file("make", &folder, &why)),
+            Err(why) => Err(Failure::file("create", &folder, &why)),
         }
     }
 
-    /// Waits until no other command builds in the shared target folder.
+    /// Takes the exclusive lock on the shared target folder, calling `on_wait` repeatedly while
+    /// another process holds it. Dropping the returned file releases the lock.
     pub fn build_lock(&self) -> Result<File, Failure> {
         let path = self.root.join("build.lock");
         let cannot = |why: std::io::Error| Failure::file("lock", &path, &why);
@@ -162,7 +165,7 @@ impl Cache {
     }
 }
 
-/// The versions of all crates that a generated program may link.
+/// Returns the `Cargo.lock` that pins the dependencies of generated programs.
 pub fn packed_lock() -> &'static str {
     packed::LOCK
 }
@@ -170,7 +173,7 @@ pub fn packed_lock() -> &'static str {
 fn runtime_name() -> String {
     let mut hasher = blake3::Hasher::new();
     for (name, text) in packed::FILES {
-        // The lengths keep a name and the text after it apart.
+        // Length prefixes make the boundary between name and contents unambiguous.
         hasher
             .update(&(name.len() as u64).to_le_bytes())
             .update(name.as_bytes());
@@ -185,7 +188,7 @@ fn runtime_name() -> String {
     )
 }
 
-/// What tells a program from others of its name: where its source stands.
+/// Returns a hash of the source path, which distinguishes programs with the same name.
 pub fn identity(source: &Path) -> String {
     let place = source.as_os_str().as_encoded_bytes();
     short(&blake3::hash(place).to_hex()).to_owned()
@@ -210,8 +213,8 @@ fn locate() -> Result<PathBuf, Failure> {
     match set("HOME") {
         Some(home) => Ok(PathBuf::from(home).join(".cache").join("cmsl")),
         None => Err(Failure::world_with_help(
-            "there is no place for the cache: HOME is not set",
-            format!("set {HOME_VARIABLE} to a folder that can be written"),
+            "cannot locate the cache: HOME is not set",
+            format!("set {HOME_VARIABLE} to a writable folder"),
         )),
     }
 }
@@ -224,15 +227,14 @@ fn lock_file(path: &Path) -> std::io::Result<File> {
         .open(path)
 }
 
-/// Writes a file and the folders above it.
+/// Writes a file, creating its parent folders.
 pub fn write(path: &Path, text: &str) -> Result<(), Failure> {
     if let Some(parent) = path.parent() {
-        fs::create_dir_all(parent).map_err(|why| Failure::file("make", parent, &why))?;
+        fs::create_dir_all(parent).map_err(|why| Failure::file("create", parent, &why))?;
     }
     fs::write(path, text).map_err(|why| Failure::file("write", path, &why))
 }
 
-/// Writes a file unless there is one.
 pub fn write_if_absent(path: &Path, text: &str) -> Result<(), Failure> {
     if path.exists() {
         Ok(())

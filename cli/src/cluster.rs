@@ -1,7 +1,8 @@
-//! A cluster on this machine for one run: kernel processes on loopback addresses, then main.
+//! The local cluster of `cmsl run`: one kernel process per host on a loopback address, plus main.
 //!
-//! Whatever happens, nothing stays behind: kernels end when the pipe to this process closes, main
-//! when its lifeline does, and a cluster that is dropped kills what still runs.
+//! No process outlives the run, however it ends. Kernels exit when their pipe to this process
+//! closes, main exits when its lifeline closes, and dropping a `Cluster` kills the remaining
+//! kernels.
 
 mod addresses;
 mod control;
@@ -23,49 +24,47 @@ use std::process::Command;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
-/// The file of a data folder that says where its hosts listen.
+/// The file in the run's folder that records the addresses of the hosts.
 const ADDRESSES: &str = "addresses";
-/// The file there that tells them which program wrote what the first release left.
+/// The file in the run's folder with the schema of the program that wrote release 0.1.0 data.
 const WRITTEN_BY: &str = "written-by.json";
-/// How long the hosts may take until they answer.
+/// Time limit for the hosts to become ready.
 const READY_WITHIN: Duration = Duration::from_secs(20);
-/// How long between two looks at whether they do.
 const READY_POLL: Duration = Duration::from_millis(10);
-/// How long between two looks at whether the kernels have ended.
+/// Polling interval while waiting for the kernels to exit.
 const END_POLL: Duration = Duration::from_millis(2);
-/// How long kernels may take to end in order.
+/// Time limit for a graceful shutdown of the kernels.
 const END_WITHIN: Duration = Duration::from_secs(5);
-/// The same if a later run may use their data: methods that call other servers then finish first.
+/// The limit if a later run may reuse the data. It is longer so that methods that call other
+/// servers can finish.
 const END_WITH_DATA_WITHIN: Duration = Duration::from_secs(30);
 
-/// What a cluster is made of.
+/// The options for starting a cluster.
 #[derive(Debug)]
 pub struct Setup<'a> {
-    /// The executable of the program.
     pub executable: &'a Path,
     /// The names of the hosts.
     pub hosts: &'a [String],
-    /// The folder for logs and data that the user named.
+    /// The folder given with `--data`.
     pub data: Option<Folder>,
-    /// What the program stored that wrote the data of the first release; none if it was this one.
+    /// The schema of the program that wrote release 0.1.0 data, if that was a different program.
     pub written_by: Option<Schema>,
-    /// Keep the logs and data of the run.
+    /// Whether to keep the logs and data after the run.
     pub keep: bool,
-    /// Where the folder of a run is made otherwise.
+    /// Provides a temporary folder if `data` is `None`.
     pub cache: &'a Cache,
     /// The program's name.
     pub name: &'a str,
 }
 
-/// The folder that the user named for logs and data; what an earlier run left there must be of
-/// these hosts.
+/// Opens the folder given with `--data`. Fails if it holds the data of a different set of hosts.
 pub fn open_data(path: &Path, hosts: &[String]) -> Result<Folder, Failure> {
     let folder = Folder::of_user(path)?;
     addresses::check(&folder.path().join(ADDRESSES), hosts)?;
     Ok(folder)
 }
 
-/// The kernels of a run.
+/// The kernel processes of a run.
 #[derive(Debug)]
 pub struct Cluster {
     executable: PathBuf,
@@ -75,7 +74,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts the kernels and waits until all of them answer.
+    /// Starts the kernels and waits until all of them are ready.
     pub fn start(setup: Setup<'_>) -> Result<Self, Failure> {
         let end_within = match setup.data {
             Some(_) => END_WITH_DATA_WITHIN,
@@ -85,7 +84,7 @@ impl Cluster {
             Some(folder) => folder,
             None => Folder::of_run(setup.cache.new_run(setup.name)?, setup.keep),
         };
-        // A build of the same program must not change what a restarted host runs.
+        // Use a private link, so that a concurrent build cannot change what a restarted host runs.
         let executable = folder.path().join("program");
         build::install(setup.executable, &executable)?;
         let addresses = addresses::choose(&folder.path().join(ADDRESSES), setup.hosts)?;
@@ -108,7 +107,7 @@ impl Cluster {
             if told.filter(|is_first| *is_first).count() == 0 {
                 let shown = folder.path().display();
                 say::warning(format!(
-                    "`--written-by` is ignored: {shown} has no data of release 0.1.0"
+                    "`--written-by` is ignored: {shown} has no data from release 0.1.0"
                 ));
             }
         }
@@ -127,7 +126,7 @@ impl Cluster {
         started.map(|()| cluster)
     }
 
-    /// Runs `kernel rollback` with this flag, and ends the cluster. Returns the exit status.
+    /// Runs `kernel rollback` with `flag`, shuts the cluster down and returns the exit status.
     pub fn roll_back(mut self, flag: Option<&str>) -> Result<u8, Failure> {
         let status = Command::new(&self.executable)
             .args(["kernel", "rollback", "--cluster", &self.address_list()])
@@ -158,7 +157,7 @@ impl Cluster {
             }
             if Instant::now() >= deadline {
                 return Err(Failure::world(format!(
-                    "the hosts did not come up within {} s",
+                    "the hosts did not become ready within {} s",
                     READY_WITHIN.as_secs()
                 )));
             }
@@ -170,7 +169,7 @@ impl Cluster {
         self.hosts.iter().map(Host::address).collect()
     }
 
-    /// The addresses as the program and `cmsl status` take them.
+    /// Returns the addresses in the format of `CMSL_CLUSTER` and `cmsl status --cluster`.
     fn address_list(&self) -> String {
         let addresses: Vec<String> = self.addresses().iter().map(ToString::to_string).collect();
         addresses.join(",")
@@ -180,7 +179,8 @@ impl Cluster {
         self.hosts.iter_mut().find(|host| host.name() == name)
     }
 
-    /// Ends the kernels in order: their pipes close, and they get some time, unless a signal comes.
+    /// Shuts the kernels down by closing their pipes. Kills those that are still running at the
+    /// time limit, or when a signal arrives.
     fn end(&mut self, signals: Option<&Receiver<i32>>) {
         for host in &mut self.hosts {
             host.ask_to_end();
@@ -197,13 +197,13 @@ impl Cluster {
         for host in self.hosts.iter_mut().filter(|host| host.is_running()) {
             say::note(
                 "killed",
-                format!("{}, which did not end in time", host.name()),
+                format!("{}, which did not exit in time", host.name()),
             );
             host.kill();
         }
     }
 
-    /// Ends the kernels at once.
+    /// Kills the kernels immediately.
     fn kill(&mut self) {
         for host in &mut self.hosts {
             host.kill();

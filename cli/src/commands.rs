@@ -1,4 +1,4 @@
-//! One module a subcommand, and the way from the command line to them.
+//! Dispatches the command line to the subcommands, each of which has its own module.
 
 mod build;
 mod check;
@@ -21,9 +21,9 @@ use crate::say::print;
 use clap::Parser as _;
 use std::process::ExitCode;
 
-/// Runs the command that the process was started with.
+/// Parses the arguments of the process, runs the subcommand and returns its exit status.
 ///
-/// Wrong words on the command line end here with clap's message and status 2.
+/// On invalid arguments, clap prints a message and exits the process with status 2.
 pub fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let outcome = match &arguments.command {

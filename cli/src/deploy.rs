@@ -1,8 +1,8 @@
-//! Putting a program on several machines, over ssh: a first time, and again with a new version.
+//! Installs or upgrades a program on several machines, over ssh.
 //!
-//! What is to be done follows from what is found on the machines, so a deployment that was
-//! interrupted is begun again by the same command. Machines are changed one after the other, and
-//! the next one only when the one before serves.
+//! The steps are derived from the state found on the machines, so running the same command again
+//! resumes an interrupted deployment. Machines are changed one at a time, and each host must be
+//! ready before the next is touched.
 
 mod health;
 mod kubernetes;
@@ -23,15 +23,15 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 pub use unit::Service;
 
-/// How long a host may take until it serves. One that copies much data takes long.
+/// Time limit for a host to become ready or safe to stop. Copying a large state is slow.
 const PATIENCE: Duration = Duration::from_secs(600);
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
-/// A host that was started again so often will not serve.
+/// Number of restarts by systemd after which a host is considered unable to start.
 const RESTARTS_MAX: u32 = 3;
-/// So much of a hash tells versions apart.
+/// Length of the hash prefix that identifies a version.
 const VERSION_CHARACTERS: usize = 16;
 
-/// What to put where.
+/// A service and the machines to run it on.
 #[derive(Debug)]
 pub struct Deployment {
     service: Service,
@@ -39,51 +39,51 @@ pub struct Deployment {
     machines: Vec<Machine>,
 }
 
-/// The program for a machine.
+/// The program, built for one architecture.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Build {
     executable: PathBuf,
-    /// Of the executable and of what it is started with.
+    /// Hash of the executable and its command-line options.
     version: String,
 }
 
-/// One of the machines, as it was found.
+/// A target machine and its state before the deployment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Machine {
     remote: Remote,
-    /// Where the others reach it.
+    /// The address at which the other machines reach it.
     address: String,
-    /// What the host there is called.
+    /// The name of its host in the cluster.
     host: String,
-    /// What is to run there.
+    /// The build to install.
     build: Build,
-    /// The version that runs there, if any does.
+    /// The installed version, if any.
     version: Option<String>,
-    /// Whether there is a data folder of a host.
+    /// Whether a host's data folder exists.
     has_data: bool,
-    /// Whether a host with data was started there before.
+    /// Whether the unit file shows that a host completed its setup here, and so once had data.
     had_data: bool,
-    /// Whether one runs that starts by itself with the machine.
+    /// Whether a host that completed its setup is running.
     is_running: bool,
 }
 
-/// What is to be done on a machine.
+/// One action on one machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
-    /// Copy the program there.
+    /// Copy the program to the machine.
     Copy,
-    /// Begin a cluster.
+    /// Bootstrap a new cluster.
     Found,
-    /// Become a host of the cluster of that machine.
+    /// Join the cluster through the machine with this index.
     Join(usize),
-    /// Start the new version in place of the one that runs.
+    /// Restart the running host with the new version.
     Upgrade,
-    /// Start the host, which does not run.
+    /// Start a stopped host.
     Start,
 }
 
 impl Deployment {
-    /// Looks at the machines. `build` gives the program for those on which `uname -m` says this.
+    /// Inspects the machines. `build` returns the executable for a `uname -m` architecture.
     pub fn find(
         service: Service,
         build: impl Fn(&str) -> Result<PathBuf, Failure>,
@@ -106,7 +106,7 @@ impl Deployment {
                 |other: &&Machine| other.address == machine.address || other.host == machine.host;
             if let Some(other) = machines.iter().find(same) {
                 return Err(Failure::Usage(format!(
-                    "{} and {destination} are one machine, or have one name",
+                    "{} and {destination} have the same address or host name",
                     other.remote.name()
                 )));
             }
@@ -119,19 +119,19 @@ impl Deployment {
         })
     }
 
-    /// A machine whose data is gone, if there is none elsewhere: a new cluster would hide the loss.
+    /// Returns a machine that lost its data, if none has any. Bootstrapping would hide the loss.
     fn lost(&self) -> Option<&Machine> {
         let mut machines = self.machines.iter();
         let has_data = machines.clone().any(|machine| machine.has_data);
         machines.find(|machine| machine.had_data && !has_data)
     }
 
-    /// What is to be done, in this order.
+    /// Returns the steps in order, each with the index of its machine.
     fn steps(&self) -> Vec<(usize, Step)> {
         let machines = || self.machines.iter().enumerate();
         let copies = machines().filter(|(_, machine)| !machine.is_current());
         let mut steps: Vec<_> = copies.map(|(at, _)| (at, Step::Copy)).collect();
-        // Hosts that are there may be needed by those that join.
+        // Start existing hosts first: joining may need them.
         for (at, machine) in machines().filter(|(_, machine)| machine.has_data) {
             if !machine.is_running {
                 steps.push((at, Step::Start));
@@ -152,15 +152,15 @@ impl Deployment {
         steps
     }
 
-    /// Says what would be done, or does it.
+    /// Prints each step, and executes it unless `is_dry`.
     pub fn carry_out(&self, is_dry: bool) -> Result<(), Failure> {
         if let Some(machine) = self.lost() {
             let (name, data) = (machine.remote.name(), self.service.data());
             return Err(Failure::world_with_help(
-                format!("{name} had a host, and no machine has data in {data} any more"),
+                format!("{name} ran a host before, but no machine has data in {data} now"),
                 format!(
-                    "mount the disks, or name the machines that have the data too; to begin again \
-                     without it, remove {} on each machine",
+                    "mount the disks, or add the machines that have the data to --to; to start \
+                     over without the data, remove {} on each machine",
                     self.service.unit_file()
                 ),
             ));
@@ -176,12 +176,12 @@ impl Deployment {
             }
         }
         if steps.is_empty() {
-            say::note("unchanged", "every machine runs this version");
+            say::note("unchanged", "every machine already runs this version");
         }
         Ok(())
     }
 
-    /// Where the hosts are reached, for `CMSL_CLUSTER`.
+    /// Returns the addresses of the hosts, in the format of `CMSL_CLUSTER`.
     pub fn cluster(&self) -> String {
         let machines = self.machines.iter();
         let addresses: Vec<String> = machines.map(|machine| self.listens(machine)).collect();
@@ -200,13 +200,13 @@ impl Deployment {
         let program = self.service.executable(&machine.build.version);
         match step {
             Step::Copy => format!("copy the program to {program}"),
-            Step::Found => "found the cluster".to_owned(),
+            Step::Found => "bootstrap the cluster".to_owned(),
             Step::Join(by) => {
                 let by = self.machines.get(by).map_or("?", |by| by.remote.name());
                 format!("join the cluster of {by}")
             }
             Step::Upgrade => "restart the host with the new version".to_owned(),
-            Step::Start => "start the host, which does not run".to_owned(),
+            Step::Start => "start the stopped host".to_owned(),
         }
     }
 
@@ -257,7 +257,7 @@ impl Deployment {
             "set -eu
              mkdir -p \"$(dirname {program})\"
              cat > {program}.new
-             test \"$(wc -c < {program}.new)\" -eq {length} || {{ echo 'not all of the program arrived' >&2; exit 1; }}
+             test \"$(wc -c < {program}.new)\" -eq {length} || {{ echo 'the upload is incomplete' >&2; exit 1; }}
              chmod 755 {program}.new
              {program}.new kernel --help > /dev/null
              mv {program}.new {program}"
@@ -266,7 +266,7 @@ impl Deployment {
         Ok(())
     }
 
-    /// Starts the host by systemd, with these arguments and this version.
+    /// Activates the new version, writes the unit with these `kernel` arguments and restarts it.
     fn install(&self, machine: &Machine, arguments: &str) -> Result<(), Failure> {
         let service = &self.service;
         let (name, data, programs) = (service.name(), service.data(), service.programs());
@@ -278,7 +278,7 @@ impl Deployment {
              mkdir -p {data}
              chown {owner}: {data}
              chmod 700 {data}
-             # This version and the one before are kept.
+             # Keep only this version and the previous one.
              before=$(readlink {programs}/current || true)
              ln -sfn {version} {programs}/current
              for one in $(ls {programs}); do
@@ -301,7 +301,7 @@ impl Deployment {
         format!("cat > {file}.new && mv {file}.new {file}")
     }
 
-    /// From its next start on, the host is one that has its data.
+    /// Rewrites the unit to use `kernel run`, so that later starts use the existing data folder.
     fn settle(&self, machine: &Machine) -> Result<(), Failure> {
         let script = format!("{} && systemctl daemon-reload", self.write_unit());
         let unit = self.service.unit("run");
@@ -316,10 +316,10 @@ impl Deployment {
         if health.is_alive(host) {
             return Err(Failure::world_with_help(
                 format!(
-                    "{} has no data, and the cluster has a host {host} that answers",
+                    "{} has no data, but the cluster already has a live host named {host}",
                     machine.remote.name()
                 ),
-                "call the machine by another name",
+                "refer to the machine by another name",
             ));
         }
         let replaces = if health.knows(host) {
@@ -349,7 +349,7 @@ impl Deployment {
         Ok(())
     }
 
-    /// Lets in programs that have this file, which is made here.
+    /// Admits a client to the cluster and writes its key to `file`.
     pub fn let_in(&self, file: &Path) -> Result<(), Failure> {
         let Some(machine) = self.machines.first() else {
             return Ok(());
@@ -357,8 +357,8 @@ impl Deployment {
         let name = file.file_stem().unwrap_or_default().to_string_lossy();
         if !is_name(&name) {
             return Err(Failure::Usage(format!(
-                "`{}`: the name of the file, which the cluster knows the program by, may have letters, \
-                 digits, `-` and `_`",
+                "`{}`: the file name becomes the client's name in the cluster, so it may contain \
+                 only letters, digits, `-` and `_`",
                 file.display()
             )));
         }
@@ -378,9 +378,9 @@ impl Deployment {
         written.map_err(|why| Failure::file("write", file, &why))
     }
 
-    /// What the cluster says, asked on one of its machines.
+    /// Queries the status of the cluster from `machine`.
     fn health(&self, machine: &Machine) -> Result<Health, Failure> {
-        // The version that runs may be one that does not start.
+        // Use the new executable: the installed one may be broken.
         let (program, data) = (
             self.service.executable(&machine.build.version),
             self.service.data(),
@@ -391,11 +391,11 @@ impl Deployment {
         Health::read(&status).map_err(|why| machine.remote.failed(&why))
     }
 
-    /// Whether all servers go on without this host.
+    /// Waits until every server can stay available without this machine's host.
     fn may_stop(&self, machine: &Machine) -> Result<(), Failure> {
         let deadline = Instant::now() + PATIENCE;
         loop {
-            // Without an answer from any machine there is nothing to keep up.
+            // If no machine responds, there is no availability to preserve.
             let mut answers = self.machines.iter().filter_map(|one| self.health(one).ok());
             let Some(why) = answers
                 .next()
@@ -405,15 +405,15 @@ impl Deployment {
             };
             if Instant::now() > deadline {
                 return Err(Failure::world_with_help(
-                    format!("{} stays as it is: {why}", machine.remote.name()),
-                    "start the others first",
+                    format!("{} was not upgraded: {why}", machine.remote.name()),
+                    "start the other hosts first",
                 ));
             }
             std::thread::sleep(LOOK_AGAIN);
         }
     }
 
-    /// Until the host serves.
+    /// Waits until the host is ready.
     fn wait(&self, machine: &Machine) -> Result<(), Failure> {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -434,15 +434,15 @@ impl Deployment {
                     .filter(|log| !log.is_empty())
                     .unwrap_or(&why);
                 return Err(Failure::world_with_help(
-                    format!("the host on {host} does not serve; it says:\n{why}"),
-                    "the machines after it stay as they are; the same command goes on from here",
+                    format!("the host on {host} did not become ready; it reports:\n{why}"),
+                    "the remaining hosts were not changed; run the same command again to resume",
                 ));
             }
             std::thread::sleep(LOOK_AGAIN);
         }
     }
 
-    /// Whether its process lives longer than it takes to find out that it cannot.
+    /// Whether the host may still come up, that is, systemd has not restarted it too often.
     fn is_trying(&self, machine: &Machine) -> bool {
         let show = format!(
             "systemctl show --property NRestarts --value {}",
@@ -462,7 +462,7 @@ impl Build {
         let bytes = bytes.map_err(|why| Failure::file("read", &executable, &why))?;
         let mut hasher = blake3::Hasher::new();
         hasher.update(&bytes);
-        // Other options are another version, too.
+        // A change of options also requires a restart.
         hasher.update(service.options().as_bytes());
         let hash = hasher.finalize().to_hex();
         Ok(Self {
@@ -473,12 +473,12 @@ impl Build {
 }
 
 impl Machine {
-    /// Whether what is to run there does, or did before it stopped.
+    /// Whether the new version is already installed. The host may be running or stopped.
     fn is_current(&self) -> bool {
         self.version.as_ref() == Some(&self.build.version)
     }
 
-    /// Asks a machine what it is and what runs there.
+    /// Queries a machine for its architecture and the state of the service.
     fn find(
         mut remote: Remote,
         service: &Service,
@@ -504,7 +504,7 @@ impl Machine {
         let architecture = next();
         let build = build(architecture)?;
         if next() != "systemd" {
-            return Err(remote.failed("there is no systemd to run the service"));
+            return Err(remote.failed("systemd is required to run the service, but was not found"));
         }
         let version = Some(next()).filter(|version| !version.is_empty());
         let version = version.map(str::to_owned);
@@ -524,7 +524,7 @@ impl Machine {
     }
 }
 
-/// What a host is called: as the user calls its machine.
+/// Derives the name of a host from the ssh destination of its machine.
 fn host_name(remote: &Remote, address: &str) -> String {
     let name = remote.name();
     let name = name.rsplit_once('@').map_or(name, |(_, name)| name);
@@ -540,7 +540,7 @@ fn host_name(remote: &Remote, address: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Machines as they may be found: with the version that runs, if any, and whether it does.
+    /// Builds a deployment from `(installed version, has data, is running)` for each machine.
     fn found(machines: &[(Option<&str>, bool, bool)]) -> Deployment {
         let machine =
             |(at, (version, has_data, is_running)): (usize, &(Option<&str>, bool, bool))| Machine {
@@ -564,7 +564,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_to_be_done_follows_from_what_is_there() {
+    fn steps_are_derived_from_the_state_of_the_machines() {
         use Step::{Copy, Found, Join, Start, Upgrade};
         let (empty, old, new) = (
             (None, false, false),
@@ -577,17 +577,17 @@ mod tests {
         let upgraded = [(0, Upgrade), (1, Upgrade), (2, Upgrade)];
         assert_eq!(found(&[old; 3]).steps(), [all, upgraded].concat());
         assert_eq!(found(&[new; 3]).steps(), []);
-        // One was upgraded, one is down, and one is new or has lost its disk.
+        // One machine is upgraded, one is down, and one is new or has lost its disk.
         let stopped = (Some("new"), true, false);
         let steps = [(2, Copy), (1, Start), (2, Join(0))];
         assert_eq!(found(&[new, stopped, empty]).steps(), steps);
-        // The copying was interrupted.
+        // The deployment was interrupted after the copy.
         let copied = (Some("new"), false, false);
         assert_eq!(found(&[copied, new]).steps(), [(0, Join(1))]);
     }
 
     #[test]
-    fn no_cluster_is_founded_where_all_data_is_gone() {
+    fn no_cluster_is_bootstrapped_after_all_data_is_lost() {
         let (gone, there) = ((Some("new"), false, true), (Some("new"), true, true));
         assert!(found(&[gone, gone]).lost().is_some());
         assert!(found(&[gone, there]).lost().is_none());

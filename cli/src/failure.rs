@@ -1,47 +1,47 @@
-//! Why a command ends without success, and with which exit status.
+//! The error type of all commands, and its mapping to exit statuses.
 
 use std::fmt;
 use std::path::Path;
 use std::process::ExitCode;
 
-/// The program text has errors.
+/// Exit status when the source code has errors.
 pub const STATUS_TEXT: u8 = 1;
-/// Wrong usage, as clap has it too.
+/// Exit status for invalid usage, the same as clap's.
 pub const STATUS_USAGE: u8 = 2;
-/// What failed before main started, or around it.
+/// Exit status for a failure outside the program, such as in the build or the cluster.
 pub const STATUS_AROUND: u8 = 125;
 
-/// What to do when the disk is full.
+/// Advice for a full disk.
 pub const MAKE_ROOM: &str =
-    "make room: `cmsl clean` empties the cache, and CMSL_HOME can name a folder on another disk";
+    "free some disk space: `cmsl clean` empties the cache, and CMSL_HOME moves it to another disk";
 
-/// What went wrong, by whose doing.
+/// The reason why a command failed, classified by cause.
 #[derive(Debug)]
 pub enum Failure {
-    /// The words on the command line make no sense together, or name what does not exist.
+    /// The arguments are inconsistent or refer to something that does not exist.
     Usage(String),
-    /// Reported already; with the status of a command that is about the program text itself.
+    /// The errors have already been printed. Holds the exit status for [`Failure::status`].
     Reported(u8),
-    /// The program has an error that has no place in a source file; not reported yet.
+    /// An error in the program that has no source location and has not been printed yet.
     TextMessage(String),
-    /// The world did not do its part: a file, a process, the network.
+    /// A failure of the environment: a file, a process or the network.
     World {
-        /// What failed.
+        /// The error message.
         what: String,
-        /// What the user can do about it.
+        /// Advice for the user.
         help: Option<String>,
     },
-    /// Our own fault: the compiler wrote what rustc does not take.
+    /// A bug in `cmsl`, such as generated code that rustc rejects.
     Internal(String),
 }
 
 impl Failure {
-    /// The program's errors, after they were reported.
+    /// Returns the failure for source errors that have already been printed.
     pub fn text() -> Self {
         Self::Reported(STATUS_TEXT)
     }
 
-    /// A failure of the world without advice.
+    /// Returns an environment failure without advice.
     pub fn world(what: impl Into<String>) -> Self {
         Self::World {
             what: what.into(),
@@ -49,7 +49,7 @@ impl Failure {
         }
     }
 
-    /// A failure of the world that says what to do.
+    /// Returns an environment failure with advice.
     pub fn world_with_help(what: impl Into<String>, help: impl Into<String>) -> Self {
         Self::World {
             what: what.into(),
@@ -57,7 +57,7 @@ impl Failure {
         }
     }
 
-    /// A file operation that failed; `doing` is such as "read".
+    /// Returns the failure of a file operation. `doing` is a verb such as "read".
     pub fn file(doing: &str, path: &Path, why: &std::io::Error) -> Self {
         let what = format!("cannot {doing} {}: {why}", path.display());
         match why.kind() {
@@ -68,7 +68,7 @@ impl Failure {
         }
     }
 
-    /// The exit status of a command that is about the program text itself.
+    /// Returns the exit status for commands that do not run the program.
     pub fn status(&self) -> u8 {
         match self {
             Self::Reported(status) => *status,
@@ -78,7 +78,8 @@ impl Failure {
         }
     }
 
-    /// The exit status of `cmsl run`, where 1 may be the program's own.
+    /// Returns the exit status for `cmsl run` and `cmsl sim`. It is never 1, which could be
+    /// mistaken for the program's own status.
     pub fn status_of_run(&self) -> u8 {
         match self {
             Self::Usage(_) => STATUS_USAGE,
@@ -88,7 +89,7 @@ impl Failure {
         }
     }
 
-    /// Says it on stderr, unless that was done.
+    /// Prints the failure to stderr, unless it has already been reported.
     pub fn report(&self) {
         let text = self.to_string();
         match self {
@@ -119,7 +120,6 @@ impl fmt::Display for Failure {
 
 impl std::error::Error for Failure {}
 
-/// How a command ended: its exit status.
 pub fn exit(status: u8) -> ExitCode {
     ExitCode::from(status)
 }

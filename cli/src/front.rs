@@ -1,4 +1,4 @@
-//! The way through the compiler: from a project to diagnostics, or to the files of a crate.
+//! Drives the compiler: turns a project into diagnostics or into the files of a crate.
 
 mod beside;
 mod catalogue;
@@ -27,23 +27,24 @@ use std::path::{Path, PathBuf};
 /// A generated crate.
 #[derive(Debug)]
 pub struct Generated {
-    /// Its files: path relative to the crate, and text.
+    /// The contents of its files, by path relative to the crate.
     pub files: BTreeMap<String, String>,
-    /// The user's own files, with where they come from: the Rust among `files`, and what the crate
-    /// has links to.
+    /// The user's files, as pairs of the path in the crate and the original path. Includes both the
+    /// Rust files copied into `files` and the files that are symlinked.
     pub user_files: Vec<(String, PathBuf)>,
-    /// What the printed files were made from.
+    /// The program that the files were generated from.
     pub origin: Option<Box<Origin>>,
 }
 
-/// Whether printed lines hold a use of the Rust code, in parts that rustc may show alone.
+/// Whether generated `lines` use the user's Rust code. Matches fragments, because rustc may quote
+/// only part of a statement.
 fn is_use(lines: &str) -> bool {
     ["embedded(", "external.", "argument_", "ExternResult"]
         .iter()
         .any(|part| lines.contains(part))
 }
 
-/// What a crate was printed from.
+/// The program and sources that a crate was generated from, with the source map.
 #[derive(Debug)]
 pub struct Origin {
     program: Program,
@@ -52,19 +53,18 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// The program.
     pub fn program(&self) -> &Program {
         &self.program
     }
 
-    /// A place in its sources, as the user knows it.
+    /// Formats a source location for messages.
     pub fn place(&self, span: Span) -> String {
         let source = self.sources.source(span.file);
         format!("{}:{}", source.name(), self.sources.position(span))
     }
 
-    /// What rustc has against a line of the printed program that uses Rust code of the user's: said
-    /// of the declaration that occurs in `texts`, the lines that rustc shows.
+    /// Renders a rustc error at `line` of the generated code as a diagnostic for the `extern`
+    /// declaration that `texts`, the lines quoted by rustc, refer to.
     pub fn blame(&self, line: u32, texts: &str, message: &str) -> Option<String> {
         let mut diagnostic = cmsl_codegen::embedding_mismatch(&self.program, texts, message)?;
         if let Some(span) = self.map.at(line).filter(|_| is_use(texts)) {
@@ -75,11 +75,12 @@ impl Origin {
 }
 
 impl Generated {
-    /// Writes the files; those that are already so are left alone, for cargo looks at their times.
+    /// Writes the crate to `folder`. Unchanged files are not rewritten, because cargo compares
+    /// modification times.
     pub fn write(&self, folder: &Path) -> Result<(), Failure> {
         for (name, text) in &self.files {
             let path = folder.join(name);
-            // Whoever writes to a link, writes to what is the user's.
+            // Writing through a symlink would overwrite the user's file.
             if path.is_symlink() {
                 std::fs::remove_file(&path).map_err(|why| Failure::file("replace", &path, &why))?;
             }
@@ -89,7 +90,7 @@ impl Generated {
             crate::cache::write(&path, text)?;
         }
         for (name, original) in &self.user_files {
-            // A folder that the crate itself is written into would be in itself.
+            // Linking to a folder that contains the crate would create a cycle.
             if !self.files.contains_key(name) && !folder.starts_with(original) {
                 beside::link(&folder.join(name), original)?;
             }
@@ -98,8 +99,8 @@ impl Generated {
     }
 }
 
-/// Reports the program's diagnostics, and what it would mean for the data of a deployed one; fails
-/// if there is an error among them.
+/// Reports the program's diagnostics, including incompatibilities with the `deployed` schema. Fails
+/// if any is an error.
 pub fn check(
     project: &Project,
     deployed: Option<&Schema>,
@@ -108,28 +109,28 @@ pub fn check(
     checked_with(project, deployed, format, &BTreeMap::new())
 }
 
-/// Checks the program as it would be with other texts in some of its files.
+/// Checks the program with the contents of some files replaced by `texts`.
 pub fn check_edited(project: &Project, texts: &BTreeMap<PathBuf, String>) -> Result<(), Failure> {
     checked_with(project, None, MessageFormat::Human, texts).map(drop)
 }
 
-/// The Rust that the program is compiled to: the program itself, neither its tables nor what the
-/// user wrote in Rust.
+/// Returns the generated `src/main.rs`, which excludes the generated tables and the user's Rust
+/// code.
 pub fn rust_text(project: &Project) -> Result<String, Failure> {
     let mut files = emitted(project)?.files;
     files
         .remove("src/main.rs")
-        .ok_or_else(|| Failure::Internal("nothing was printed".into()))
+        .ok_or_else(|| Failure::Internal("no Rust code was generated".into()))
 }
 
-/// What cargo is told beside the manifest.
+/// The `.cargo/config.toml` of a generated crate.
 const CARGO_SETTINGS: &str = "\
-# What nests deeply takes more than the 8 MiB of stack that the Rust compiler gives itself.
+# Deeply nested code needs more than rustc's default stack of 8 MiB.
 [env]
 RUST_MIN_STACK = { value = \"268435456\", force = true }
 ";
 
-/// Compiles the program to a crate that uses the runtime in the folder `runtime`.
+/// Compiles the program to a crate that depends on the runtime in the folder `runtime`.
 pub fn compile(project: &Project, runtime: &Path) -> Result<Generated, Failure> {
     let mut generated = emitted(project)?;
     let manifest = manifest::manifest(project, runtime);
@@ -141,12 +142,13 @@ pub fn compile(project: &Project, runtime: &Path) -> Result<Generated, Failure> 
     Ok(generated)
 }
 
-/// Loads and checks; a program whose text has errors ends here, after they were reported.
+/// Loads and checks the program, and reports its diagnostics. Fails if any is an error.
 fn checked(project: &Project, format: MessageFormat) -> Result<(Program, Loaded), Failure> {
     checked_with(project, None, format, &BTreeMap::new())
 }
 
-/// The same with other texts in some of the files, and compared with what is deployed.
+/// Like `checked`, but replaces the contents of the files in `texts` and compares the program with
+/// the `deployed` schema.
 fn checked_with(
     project: &Project,
     deployed: Option<&Schema>,
@@ -174,11 +176,11 @@ fn checked_with(
     }
     diagnostic::sort(&mut diagnostics);
     report(&loaded, &diagnostics, format)?;
-    let none = || Failure::Internal("there is neither a program nor an error".into());
+    let none = || Failure::Internal("the compiler produced neither a program nor an error".into());
     Ok((program.ok_or_else(none)?, loaded))
 }
 
-/// The sources of the crate: what is printed, and the user's own Rust.
+/// Returns the sources of the crate: the generated code and the user's Rust code.
 fn emitted(project: &Project) -> Result<Generated, Failure> {
     let (program, loaded) = checked(project, MessageFormat::Human)?;
     let mut generated = Generated {
@@ -193,8 +195,8 @@ fn emitted(project: &Project) -> Result<Generated, Failure> {
     let (printed, map) = cmsl_codegen::package(&program, &loaded.sources, &project.name);
     if printed.contains_key("src/data.rs") && project.extern_file.is_none() {
         return Err(Failure::TextMessage(format!(
-            "{} declares `extern \"rust\"`, and nothing provides it: make the program a folder \
-                 with a {MANIFEST} that says `extern = \"FILE.rs\"`",
+            "{} declares `extern \"rust\"`, but no Rust file implements it; put the program in a \
+             folder with a {MANIFEST} that sets `extern = \"FILE.rs\"`",
             shown(&project.source).display()
         )));
     }
@@ -212,7 +214,7 @@ fn emitted(project: &Project) -> Result<Generated, Failure> {
     Ok(generated)
 }
 
-/// Warns of the places where the user's Rust goes past the simulator.
+/// Warns where the user's Rust code bypasses the simulator, for example by reading the clock.
 pub fn warn_of_direct_uses(project: &Project, format: MessageFormat) -> Result<(), Failure> {
     let Some(file) = &project.extern_file else {
         return Ok(());
@@ -253,12 +255,15 @@ fn report(
     if format == MessageFormat::Human {
         let plural = if errors == 1 { "" } else { "s" };
         crate::say::error(format!("the program has {errors} error{plural}"));
-        crate::say::help(format!("`cmsl explain {}` says more about it", first.code));
+        crate::say::help(format!(
+            "for more information, run `cmsl explain {}`",
+            first.code
+        ));
     }
     Err(Failure::text())
 }
 
-/// A source file, or so much of it that one can tell that it is too large.
+/// Reads a source file, up to one byte more than the size limit so that the parser detects excess.
 pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
     let limit = cmsl_parser::SOURCE_BYTES_MAX as u64 + 1;
     let mut bytes = Vec::new();
@@ -268,15 +273,14 @@ pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The text of a file in the one style; `read` gives the files that it imports.
+/// Formats the source code of a file. `read` loads the files that it imports.
 pub fn formatted(
     path: &Path,
     bytes: Vec<u8>,
     read: &mut dyn FnMut(&Path) -> std::io::Result<Vec<u8>>,
 ) -> Result<String, (Sources, Vec<Diagnostic>)> {
     let loaded = cmsl_codegen::load(path, bytes, read);
-    // What is wrong with the others is not asked: a file that cannot be read says nothing about
-    // names.
+    // Errors in imported files are ignored. An unreadable import just contributes no names.
     let Some((root, imported)) = loaded.files.split_last() else {
         return Err((loaded.sources, loaded.diagnostics));
     };
@@ -284,10 +288,10 @@ pub fn formatted(
         .map_err(|diagnostics| (loaded.sources, diagnostics))
 }
 
-/// Shows diagnostics to a person.
+/// Prints diagnostics to stderr in human-readable form.
 pub fn show(sources: &Sources, diagnostics: &[Diagnostic]) {
     let text = diagnostic::render(sources, diagnostics, colours());
-    // A stderr that is closed is no reason to fail differently.
+    // A closed stderr must not change the outcome.
     let _ = std::io::Write::write_all(&mut std::io::stderr().lock(), text.as_bytes());
 }
 
@@ -297,7 +301,7 @@ fn colours() -> Colours {
     if wanted { Colours::Ansi } else { Colours::Off }
 }
 
-/// The path as the user would write it here.
+/// Returns `path` relative to the current folder if it is inside it, for use in messages.
 pub fn shown(path: &Path) -> PathBuf {
     let here = std::env::current_dir().ok();
     let relative = here

@@ -1,6 +1,6 @@
 //! The `cmsl` command: check, build and run CMSL programs. See `ARCHITECTURE.md`.
 //!
-//! A library, so that the tests run the same code as the executable.
+//! This is a library so that the tests can run the same code as the executable.
 
 #[cfg(not(unix))]
 compile_error!("cmsl runs on Linux and macOS; on Windows, use it within WSL");

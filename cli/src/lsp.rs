@@ -1,9 +1,10 @@
 //! `cmsl lsp`: the language server.
 //!
-//! One thread reads, one analyses, and this one keeps the documents and answers. A request waits
-//! for the analysis of the text that it was made for, but not for long: then it is answered from
-//! the last one, with the places moved by what was typed since. So an answer never waits for a long
-//! program to be checked, and a short one is always answered from its present text.
+//! One thread reads messages, one analyses programs, and the main thread holds the documents and
+//! answers requests. A request waits briefly for the analysis of the current text. If that is not
+//! ready in time, the request is answered from the previous analysis, with positions adjusted for
+//! the edits made since. Small programs thus get up-to-date answers, and large ones do not stall
+//! the editor.
 
 mod analysis;
 mod complete;
@@ -42,19 +43,19 @@ use std::time::{Duration, Instant};
 use text::Text;
 use watch::Files;
 
-/// How long a request waits for the analysis of the present text.
+/// Time that a request waits for the analysis of the current text.
 const TIMEOUT: Duration = Duration::from_millis(20);
-/// How long it waits where nothing is known yet, or where only the present text will do.
+/// The longer wait that applies if there is no previous analysis or the request cannot use one.
 const PATIENCE_MAX: Duration = Duration::from_secs(10);
 
-/// What the main thread waits for.
+/// An event for the main thread.
 enum Event {
     Frame(Frame),
     Analysed(Outcome),
     Broken(std::io::Error),
 }
 
-/// Speaks on stdin and stdout until the editor says `exit`.
+/// Serves requests on stdin and stdout until the editor sends `exit`.
 pub fn run() -> Result<ExitCode, Failure> {
     let (sender, events) = channel();
     let snapshots = analysis::start(sender.clone(), Event::Analysed)
@@ -92,7 +93,7 @@ fn read(events: &Sender<Event>) {
     }
 }
 
-/// How far the conversation is.
+/// The lifecycle state of the LSP session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     Fresh,
@@ -100,7 +101,7 @@ enum State {
     ShutDown,
 }
 
-/// A request that waits.
+/// A request that is waiting for an analysis.
 struct Waiting {
     request: Request,
     deadline: Instant,
@@ -112,17 +113,17 @@ struct Server<W> {
     state: State,
     editor: Editor,
     documents: Documents,
-    /// Counts the changes of what is analysed.
+    /// Incremented on every change to the inputs of the analysis.
     generation: u64,
     disk: u64,
-    /// When to look whether files have changed.
+    /// The time of the next poll for changed files.
     next_look: Instant,
     roots: Vec<Arc<Root>>,
     manifests: Files,
-    /// The generation that `roots` are of.
+    /// The generation that `roots` were computed from.
     analysed: u64,
     waiting: Vec<Waiting>,
-    /// What the editor was last told of each file.
+    /// The version and diagnostics last published for each file.
     published: BTreeMap<PathBuf, (Option<i64>, Vec<Value>)>,
 }
 
@@ -154,7 +155,7 @@ impl<W: Write> Server<W> {
         }
     }
 
-    /// Looks whether files that are not open have changed, if it is time.
+    /// Polls the files that are not open for changes, if a poll is due.
     fn look(&mut self, now: Instant) {
         if now < self.next_look {
             return;
@@ -168,7 +169,7 @@ impl<W: Write> Server<W> {
         }
     }
 
-    /// As the protocol has it: 0 only after `shutdown`.
+    /// Returns the exit status that LSP specifies: 0 only after `shutdown`.
     fn exit(&self) -> ExitCode {
         ExitCode::from(u8::from(self.state != State::ShutDown))
     }
@@ -177,7 +178,7 @@ impl<W: Write> Server<W> {
         match frame {
             Frame::Message(Message::Request(request)) => self.request(request),
             Frame::Message(Message::Notification(notification)) => self.notification(notification),
-            // The only request of ours is to watch files, and nothing depends on the answer.
+            // Our only request registers file watchers, and its response does not matter.
             Frame::Message(Message::Response(_)) | Frame::End => Ok(()),
             Frame::Garbage(why) => self.write(&json!({
                 "jsonrpc": "2.0",
@@ -197,21 +198,20 @@ impl<W: Write> Server<W> {
             }
             (State::Fresh, _) => self.respond(refuse(
                 protocol::NOT_INITIALIZED,
-                "`initialize` comes first",
+                "`initialize` must be the first request",
             )),
             (State::ShutDown, _) | (_, "initialize") => self.respond(refuse(
                 protocol::INVALID_REQUEST,
-                "this is not the time for it",
+                "the request is not allowed in the server's current state",
             )),
             (State::Running, "shutdown") => {
                 self.answer_due(Instant::now() + PATIENCE_MAX * 2)?;
                 self.state = State::ShutDown;
                 self.respond(Response::new_ok(request.id, Value::Null))
             }
-            (State::Running, method) if !requests::is_known(method) => self.respond(refuse(
-                protocol::METHOD_NOT_FOUND,
-                "there is no such request",
-            )),
+            (State::Running, method) if !requests::is_known(method) => {
+                self.respond(refuse(protocol::METHOD_NOT_FOUND, "unknown request method"))
+            }
             (State::Running, _) => {
                 let patience = self.patience(&request);
                 let deadline = Instant::now() + patience;
@@ -235,7 +235,7 @@ impl<W: Write> Server<W> {
         }
     }
 
-    /// Answers what waits no longer: all if the analysis is of the present texts.
+    /// Answers the requests whose deadline has passed, or all of them if the analysis is current.
     fn answer_due(&mut self, now: Instant) -> Result<(), Failure> {
         let current = self.analysed == self.generation;
         let (due, rest): (Vec<Waiting>, Vec<Waiting>) = std::mem::take(&mut self.waiting)
@@ -272,7 +272,7 @@ impl<W: Write> Server<W> {
             };
             return self.cancel(&cancel.id);
         }
-        // What was asked before a change is answered before it.
+        // Answer pending requests before the text that they refer to changes.
         if method.starts_with("textDocument/did") {
             self.answer_due(Instant::now() + PATIENCE_MAX * 2)?;
         }
@@ -322,7 +322,7 @@ impl<W: Write> Server<W> {
             .position(|waiting| waiting.request.id == *id);
         let Some(place) = place else { return Ok(()) };
         let cancelled = self.waiting.remove(place);
-        let why = "taken back".to_owned();
+        let why = "request cancelled".to_owned();
         self.respond(Response::new_err(
             cancelled.request.id,
             protocol::CANCELLED,
@@ -344,7 +344,7 @@ impl<W: Write> Server<W> {
 
     fn changed(&mut self) {
         self.generation += 1;
-        // The worker ends with this thread only.
+        // Cannot fail: the worker runs as long as this thread does.
         let _ = self.snapshots.send(Snapshot {
             generation: self.generation,
             documents: self.documents.clone(),
@@ -357,7 +357,7 @@ impl<W: Write> Server<W> {
         self.analysed = outcome.generation;
         self.roots = outcome.roots;
         self.manifests = outcome.manifests;
-        // Requests before messages: somebody waits for them.
+        // Answer requests before publishing diagnostics, because the user is waiting for them.
         self.answer_due(Instant::now())?;
         let found = report::diagnostics(self.world());
         let mut news: Vec<(PathBuf, Option<i64>, Vec<Value>)> = Vec::new();
@@ -412,8 +412,8 @@ fn deaf(why: &std::io::Error) -> Failure {
     Failure::world(format!("cannot write to the editor: {why}"))
 }
 
-/// The parameters of a notification; what is malformed is passed over, for nobody waits for an
-/// answer.
+/// Parses the parameters of a notification. Malformed ones are ignored, because a notification has
+/// no response.
 fn parsed<T: DeserializeOwned>(params: Value) -> Option<T> {
     serde_json::from_value(params).ok()
 }

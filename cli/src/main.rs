@@ -1,4 +1,4 @@
-//! The `cmsl` executable: all of it is in the library of the same name.
+//! The `cmsl` executable. All of its code is in the library of the same name.
 
 use std::process::ExitCode;
 

@@ -1,5 +1,5 @@
-//! What can be said of a run before minutes are spent on building the program: whether there is a
-//! `main`, hosts for its servers, and a leader to kill.
+//! Checks that run before the build, which can take minutes: the program must have a `main`, there
+//! must be enough hosts for its servers, and `--kill leader` needs a replicated server.
 
 use crate::failure::Failure;
 use crate::front::{Generated, Origin, shown};
@@ -9,7 +9,7 @@ use crate::schedule::{Act, Who};
 use cmsl_codegen::report::{Creation, creations, finds_servers};
 use std::path::Path;
 
-/// Fails if the run cannot come to anything; says what may go wrong.
+/// Fails if the run is certain to fail, and prints a warning if it might.
 pub fn preflight(
     project: &Project,
     generated: &Generated,
@@ -27,7 +27,7 @@ pub fn preflight(
         let needed = creation.hosts.and_then(|count| usize::try_from(count).ok());
         needed.is_some_and(|needed| needed > hosts)
     };
-    // The one that is sure to fail, else the first that may.
+    // Report a creation that is certain to fail, or else the first one that might.
     let mut short = creations.iter().filter(few);
     let worst = short.clone().find(|creation| creation.is_certain);
     if let Some(creation) = worst.or_else(|| short.next()) {
@@ -37,8 +37,9 @@ pub fn preflight(
     let leaderless = !creations.iter().any(is_replicated) && !finds_servers(origin.program());
     match kills.iter().find(|act| act.who == Who::Leader) {
         Some(kill) if leaderless => Err(Failure::Usage(format!(
-            "`--kill {kill}`: no server of this program is replicated, so none has a leader; name a host, \
-             `--kill host1@{}`, or replicate one: `server C tolerance (1) model crash`",
+            "`--kill {kill}`: this program has no replicated server, so there is no leader; kill a \
+             host with `--kill host1@{}`, or replicate a server with `server C tolerance (1) model \
+             crash`",
             kill.after.as_secs_f64()
         ))),
         _ => Ok(()),
@@ -52,13 +53,16 @@ fn no_main(project: &Project) -> Failure {
     );
     let whole = whole_program(&project.source);
     let help = match whole {
-        Some(folder) => format!("it is a part of the program in `{folder}`: `cmsl run {folder}`"),
+        Some(folder) => format!(
+            "this file is part of the program in `{folder}`; use `cmsl run \
+                                 {folder}`"
+        ),
         None => "write `void main () { … }`".to_owned(),
     };
     Failure::world_with_help(what, help)
 }
 
-/// The folder of the program that a file is a part of.
+/// Returns the folder of the project that contains `source`, unless `source` is its main file.
 fn whole_program(source: &Path) -> Option<String> {
     let folder = source
         .ancestors()
@@ -82,13 +86,13 @@ fn too_few_hosts(origin: &Origin, creation: &Creation, hosts: usize) -> Result<(
         &format!("are {hosts}")
     };
     let what = format!(
-        "{}: this `server {class}` needs {needed} hosts, {why}, and there {plural}",
+        "{}: this `server {class}` needs {needed} hosts ({why}), but there {plural}",
         origin.place(creation.span)
     );
     let help = if needed <= u32::from(HOSTS_MAX) {
-        format!("say `--hosts {needed}`, or write `hosts = {needed}` in the {MANIFEST}")
+        format!("pass `--hosts {needed}`, or set `hosts = {needed}` in {MANIFEST}")
     } else {
-        format!("`cmsl run` starts at most {HOSTS_MAX} hosts: ask for {less}")
+        format!("`cmsl run` starts at most {HOSTS_MAX} hosts; use {less}")
     };
     if creation.is_certain {
         return Err(Failure::world_with_help(what, help));

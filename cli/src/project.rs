@@ -1,6 +1,6 @@
-//! What a command is given to work on: a `.cmsl` file, or a folder with a `cmsl.toml`.
+//! The input of a command: a `.cmsl` file, or a folder with a `cmsl.toml`.
 //!
-//! Knows file names and the settings; what the sources say is the compiler's business.
+//! This module resolves paths and settings. It does not read source code.
 
 mod settings;
 
@@ -12,33 +12,32 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// How many hosts a cluster has when nobody says.
+/// The default number of hosts in a local cluster.
 pub const HOSTS_DEFAULT: u16 = 4;
 
-/// A program before it is compiled.
+/// The paths and settings of a program.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Project {
-    /// The program's name: that of the settings, the folder or the file.
+    /// The program's name, taken from `cmsl.toml` or else from the folder or file name.
     pub name: String,
-    /// The folder that the program stands in, absolute: where its own data files are.
+    /// Absolute path of the program's folder, which also holds its own data files.
     pub folder: PathBuf,
-    /// The root source, absolute.
+    /// Absolute path of the root source file.
     pub source: PathBuf,
-    /// The Rust file that provides what `extern "rust"` declares, absolute.
+    /// Absolute path of the Rust file that implements the `extern "rust"` declarations.
     pub extern_file: Option<PathBuf>,
-    /// The schema of the program whose data is to be kept, absolute; nothing looks for it before it
-    /// is needed.
+    /// Absolute path of the deployed program's schema. The file need not exist until it is used.
     pub deployed: Option<PathBuf>,
-    /// The crates that it uses.
+    /// The Rust crates that the program depends on.
     pub dependencies: BTreeMap<String, Dependency>,
-    /// How many hosts `cmsl run` starts when it is not told.
+    /// The number of hosts that `cmsl run` starts without `--hosts`.
     pub hosts: u16,
     /// Whether `cmsl deploy` keeps `main` running.
     pub service: bool,
 }
 
 impl Project {
-    /// Finds out what `path` names.
+    /// Opens the project at `path`: a `.cmsl` file, a `cmsl.toml`, or a folder that contains one.
     pub fn open(path: &Path) -> Result<Self, Failure> {
         let absolute = fs::canonicalize(path).map_err(|why| match why.kind() {
             std::io::ErrorKind::NotFound => {
@@ -88,8 +87,8 @@ fn folder(absolute: &Path, shown: &Path) -> Result<Project, Failure> {
     let manifest = absolute.join(MANIFEST);
     let text = fs::read_to_string(&manifest).map_err(|why| match why.kind() {
         std::io::ErrorKind::NotFound => Failure::Usage(format!(
-            "the folder `{}` has no {MANIFEST}; name a .cmsl file, or make a folder that has one with \
-             `cmsl new NAME`",
+            "the folder `{}` has no {MANIFEST}; pass a .cmsl file, or create a project with `cmsl \
+             new NAME`",
             shown.display()
         )),
         _ => Failure::file("read", &manifest, &why),
@@ -98,11 +97,11 @@ fn folder(absolute: &Path, shown: &Path) -> Result<Project, Failure> {
     let existing = |file: &str, key: &str| -> Result<PathBuf, Failure> {
         let path = absolute.join(file);
         let wrong = |what: &str| {
-            let text = format!("{}: `{key}` names `{file}`, {what}", manifest.display());
+            let text = format!("{}: `{key}` refers to `{file}`, {what}", manifest.display());
             Failure::TextMessage(text)
         };
         match fs::canonicalize(&path) {
-            Ok(path) if path.is_dir() => Err(wrong("which is a folder: name a file in it")),
+            Ok(path) if path.is_dir() => Err(wrong("which is a folder, not a file")),
             Ok(path) => Ok(path),
             Err(_) => Err(wrong("which does not exist")),
         }
@@ -128,10 +127,11 @@ fn stem(path: &Path) -> String {
         .map_or_else(String::new, |stem| stem.to_string_lossy().into_owned())
 }
 
-/// The longest name: there is still room in the name of a file for what cargo and we add to it.
+/// Maximum length of a name. Leaves room in a file name for the affixes that cargo and `cmsl` add.
 const NAME_BYTES_MAX: usize = 200;
 
-/// A name that cargo takes for a package: `-` for what it does not take, a letter first.
+/// Converts `name` to a valid package name: invalid characters become `-`, and a prefix is added
+/// unless it starts with a letter.
 fn crate_name(name: &str) -> String {
     let mut made: String = name
         .chars()
@@ -146,7 +146,7 @@ fn crate_name(name: &str) -> String {
     if !made.starts_with(|c: char| c.is_ascii_alphabetic()) {
         made.insert_str(0, "program-");
     }
-    // All of it is ASCII.
+    // The name is ASCII, so this cannot split a character.
     made.truncate(NAME_BYTES_MAX);
     made
 }
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_alone_has_default_settings() {
+    fn single_file_has_default_settings() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("hello.cmsl");
         fs::write(&file, "void main () {}").unwrap();
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_without_settings_is_wrong_usage() {
+    fn folder_without_a_manifest_is_a_usage_error() {
         let folder = tempfile::tempdir().unwrap();
         let failure = Project::open(folder.path()).unwrap_err();
         assert_eq!(failure.status(), crate::failure::STATUS_USAGE);
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_that_the_settings_name_must_exist() {
+    fn main_file_must_exist() {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join(MANIFEST), "main = \"src/gone.cmsl\"").unwrap();
         let failure = Project::open(folder.path()).unwrap_err();

@@ -1,7 +1,8 @@
-//! What the command itself says: on stderr in the manner of rustc and cargo, results on stdout.
+//! Output of the `cmsl` command: messages go to stderr in the style of rustc and cargo, and results
+//! go to stdout.
 //!
-//! Colours only on a terminal: anstream takes them out elsewhere. A stderr that is closed is no
-//! reason to fail, so write errors are dropped.
+//! anstream strips the colours unless stderr is a terminal. Errors writing to stderr are ignored,
+//! because a closed stderr should not make the command fail.
 
 use crate::failure::Failure;
 use clap::builder::styling::{AnsiColor, Style};
@@ -22,32 +23,31 @@ fn line(style: Style, label: &str, text: impl Display) {
     );
 }
 
-/// An error of the user or of the world.
+/// Prints an error caused by the user or the environment.
 pub fn error(text: impl Display) {
     line(ERROR, "error", text);
 }
 
-/// What may go wrong.
 pub fn warning(text: impl Display) {
     line(WARNING, "warning", text);
 }
 
-/// A fault of ours.
+/// Prints an error caused by a bug in `cmsl`.
 pub fn internal_error(text: impl Display) {
     line(ERROR, "internal error", text);
 }
 
-/// What can be done about an error.
+/// Prints advice on the preceding error or warning.
 pub fn help(text: impl Display) {
     line(HELP, "help", text);
 }
 
-/// What happens, for the user who watches.
+/// Prints a status line.
 pub fn note(label: &str, text: impl Display) {
     line(NOTE, label, text);
 }
 
-/// Writes a command's result to stdout; a reader that went away is no failure.
+/// Writes a command's result to stdout. A broken pipe is not an error.
 pub fn print(text: &str) -> Result<(), Failure> {
     use std::io::{ErrorKind, Write as _};
     let mut stdout = std::io::stdout().lock();
@@ -61,7 +61,7 @@ pub fn print(text: &str) -> Result<(), Failure> {
     }
 }
 
-/// Writes results for programs to stdout: one JSON value a line.
+/// Writes one JSON value per line to stdout.
 pub fn json_lines(values: impl Iterator<Item = serde_json::Value>) -> Result<(), Failure> {
     let lines: String = values.map(|value| format!("{value}\n")).collect();
     print(&lines)

@@ -1,20 +1,20 @@
-//! The kills and restarts that a user asks of `cmsl run`: `WHO@SECONDS`.
+//! Parses and validates the `--kill` and `--restart` options of `cmsl run`: `WHO@SECONDS`.
 //!
-//! Pure: what is wrong with a plan is said before anything is built or started.
+//! This module does no I/O, so an invalid schedule is rejected before anything is built or started.
 
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// The longest delay that is accepted: a day.
+/// The maximum delay: one day.
 const SECONDS_MAX: f64 = 86_400.0;
 
-/// Whom an act befalls.
+/// The target of a kill or restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Who {
     /// The leader of the first replicated server.
     Leader,
-    /// A host by its name.
+    /// A host, by name.
     Host(String),
 }
 
@@ -27,12 +27,11 @@ impl fmt::Display for Who {
     }
 }
 
-/// One `WHO@SECONDS`.
+/// A parsed `WHO@SECONDS`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Act {
-    /// Whom it befalls.
     pub who: Who,
-    /// How long after the start of main.
+    /// The delay from the start of main.
     pub after: Duration,
 }
 
@@ -66,17 +65,17 @@ impl FromStr for Act {
     }
 }
 
-/// What to do at a moment of the run.
+/// A scheduled action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// End a kernel with SIGKILL.
+    /// Kill a kernel with SIGKILL.
     Kill(Act),
-    /// Start a killed kernel again.
+    /// Restart a killed kernel.
     Restart(Act),
 }
 
 impl Step {
-    /// When, counted from the start of main.
+    /// Returns the delay from the start of main.
     pub fn after(&self) -> Duration {
         match self {
             Self::Kill(act) | Self::Restart(act) => act.after,
@@ -84,9 +83,9 @@ impl Step {
     }
 }
 
-/// The steps in the order of their times; at one time, kills come first.
+/// Returns the steps sorted by time, with kills before restarts at the same time.
 ///
-/// Fails with a message when a host does not exist or nothing can have killed what is restarted.
+/// Fails with a message if a host does not exist, or if no earlier kill can match a restart.
 pub fn plan(kills: &[Act], restarts: &[Act], hosts: &[String]) -> Result<Vec<Step>, String> {
     for act in kills.iter().chain(restarts) {
         if let Who::Host(name) = &act.who
@@ -106,10 +105,11 @@ pub fn plan(kills: &[Act], restarts: &[Act], hosts: &[String]) -> Result<Vec<Ste
             let late = kills.iter().find(|kill| kill.who == restart.who);
             return Err(match late {
                 Some(kill) => format!(
-                    "`--restart {restart}` comes before `--kill {kill}`: restart it later than it is killed"
+                    "`--restart {restart}` comes before `--kill {kill}`: schedule the restart \
+                     after the kill"
                 ),
                 None => format!(
-                    "`--restart {restart}`: nothing kills it before; add `--kill {}@SECONDS`",
+                    "`--restart {restart}` has no earlier kill; add `--kill {}@SECONDS`",
                     restart.who
                 ),
             });
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_come_in_the_order_of_their_times_and_kills_first() {
+    fn steps_are_sorted_by_time_with_kills_first() {
         let hosts = ["host1".to_owned(), "host2".to_owned()];
         let kills = [act("host2@5"), act("leader@0.5")];
         let steps = plan(&kills, &[act("host2@5"), act("leader@2")], &hosts).unwrap();
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_host_is_refused_with_the_names_that_exist() {
+    fn unknown_host_is_rejected_with_the_list_of_hosts() {
         let hosts = ["host1".to_owned(), "host2".to_owned()];
         let message = plan(&[act("host9@1")], &[], &hosts).unwrap_err();
         assert_eq!(
@@ -156,16 +156,16 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_without_a_kill_before_it_is_refused() {
+    fn restart_without_an_earlier_kill_is_rejected() {
         let hosts = ["host1".to_owned()];
         let message = plan(&[], &[act("host1@2")], &hosts).unwrap_err();
-        assert!(message.contains("nothing kills it before"), "{message}");
+        assert!(message.contains("has no earlier kill"), "{message}");
         let message = plan(&[act("host1@5")], &[act("host1@2")], &hosts).unwrap_err();
-        assert!(message.contains("later than it is killed"), "{message}");
+        assert!(message.contains("the restart after the kill"), "{message}");
     }
 
     #[test]
-    fn malformed_acts_say_what_was_expected() {
+    fn malformed_arguments_are_rejected() {
         for wrong in [
             "leader",
             "@1",

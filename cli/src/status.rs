@@ -1,21 +1,21 @@
-//! Asking the kernels of a cluster about themselves.
+//! Status queries that `cmsl run` sends to its cluster.
 
 use cmsl_runtime::identity::ServerId;
 use cmsl_runtime::status::{ClusterStatus, ServerView, ask};
 use std::net::SocketAddr;
 
-/// Who leads the first replicated server; on `protocol logical`, its first member.
+/// The leader of the first replicated server or, under `protocol logical`, its first member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Leader {
-    /// The name of its host.
+    /// The name of the leader's host.
     pub host: String,
-    /// The server, as the user knows it.
+    /// The server's display name.
     pub server: String,
-    /// What the host is to it.
+    /// "the leader" or "a member", for messages.
     pub role: &'static str,
 }
 
-/// Whether every host answers and the directory has a leader, so that servers can be made.
+/// Whether every host is reachable and the directory has a leader, so that servers can be created.
 pub fn is_ready(addresses: &[SocketAddr]) -> bool {
     ask(addresses).is_ok_and(|status| {
         let directory = status.servers.iter().find(|view| is_directory(view));
@@ -25,7 +25,7 @@ pub fn is_ready(addresses: &[SocketAddr]) -> bool {
     })
 }
 
-/// The leader of the first replicated server, if there is one.
+/// Returns the leader of the first replicated server, if there is one.
 pub fn leader(addresses: &[SocketAddr]) -> Option<Leader> {
     first_leader(&ask(addresses).ok()?)
 }
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_replicated_server_is_neither_the_directory_nor_one_with_one_replica() {
+    fn first_leader_skips_the_directory_and_unreplicated_servers() {
         let host = |id| HostInfo {
             id: HostId(id),
             name: format!("host{}", id + 1),

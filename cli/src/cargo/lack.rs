@@ -1,44 +1,43 @@
-//! What a build lacks on this machine, as rustc's and cargo's words tell it: a linker, room,
-//! memory, a newer Rust.
+//! Recognises build failures caused by a missing resource: a linker, disk space, memory or a recent
+//! Rust.
 //!
-//! Neither the program nor the compiler is at fault then, and the words alone do not say what to
-//! do.
+//! These are not bugs in the program or the compiler, and the messages of rustc and cargo do not
+//! explain the remedy, so this module adds it.
 
 use crate::failure::{Failure, MAKE_ROOM};
 
-/// How the linker ends when it cannot write more of a file that it has mapped.
+/// The linker dies of SIGBUS when the disk fills up while it writes to a memory-mapped file.
 const NO_ROOM_TO_LINK: &str = "[Bus error]";
-const INSTALL_LINKER: &str = "install a C compiler, which brings one: `build-essential` on Debian and Ubuntu, `gcc` on \
-                              Fedora, `xcode-select --install` on macOS";
+const INSTALL_LINKER: &str = "install a C compiler, which includes a linker: `build-essential` on \
+                              Debian and Ubuntu, `gcc` on Fedora, `xcode-select --install` on \
+                              macOS";
 
-/// What is lacking, if that is what the words are about.
+/// Returns a failure with advice if the error output `words` indicates a missing resource.
 pub fn lack(words: &str) -> Option<Failure> {
     let has = |part: &str| words.contains(part);
     let is_full = has("No space left on device") || has("Disk quota exceeded");
     let (what, help) = if is_full || has(NO_ROOM_TO_LINK) {
-        (
-            "there is no room on the disk to build the program",
-            MAKE_ROOM,
-        )
+        ("not enough disk space to build the program", MAKE_ROOM)
     } else if has("linker `") && has("` not found") || has("xcrun: error") {
         (
-            "there is no linker, which Rust needs to make a program",
+            "no linker was found, and Rust needs one to build the program",
             INSTALL_LINKER,
         )
     } else if has("error: linking with `") {
         (
-            "the linker cannot make a program of what was compiled",
-            "its last lines say why; a library that is not found comes with a package of your system",
+            "linking the program failed",
+            "see the linker's last lines above; if a library is missing, install its system \
+             package",
         )
     } else if has("SIGKILL") || has("Cannot allocate memory") || has("out of memory") {
         (
-            "the Rust compiler was killed: there may be too little memory",
-            "end other programs, or set CARGO_BUILD_JOBS=1 so that less is compiled at a time",
+            "the Rust compiler was killed, possibly for lack of memory",
+            "close other programs, or set CARGO_BUILD_JOBS=1 to compile one crate at a time",
         )
     } else if has("is not supported by the following package") {
         (
-            "the installed Rust is too old for what the program uses",
-            "`rustup update` installs the newest",
+            "the installed Rust is too old for the program's dependencies",
+            "run `rustup update`",
         )
     } else {
         return None;
@@ -54,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_lacking_is_said_with_what_to_do() {
+    fn missing_resources_are_reported_with_advice() {
         let cases = [
             ("error: linker `cc` not found", "build-essential"),
             (
@@ -67,7 +66,7 @@ mod tests {
             ),
             (
                 "error: linking with `cc` failed: exit status: 1\n ld.lld: error: unable to find library -lssl",
-                "package of your system",
+                "system package",
             ),
             (
                 "process didn't exit successfully: `rustc` (signal: 9, SIGKILL: kill)",

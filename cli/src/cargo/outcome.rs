@@ -1,8 +1,9 @@
-//! What cargo and rustc said of a build, and whose fault it is if there is no executable.
+//! Collects the output of cargo and rustc, and determines the cause of a failed build.
 //!
-//! What rustc has against the user's own Rust, and against the crates that it uses, is shown as it
-//! is; what it has against the lines that use them is said of the program's `extern` declarations.
-//! What the machine lacks is nobody's fault; anything else is one of ours.
+//! Errors in the user's Rust code or its dependencies are shown as rustc reports them. Errors in
+//! generated lines that call that code are reported at the program's `extern` declarations. A
+//! missing resource, such as a linker or disk space, is an environment failure. Any other rustc
+//! error is a bug in `cmsl`.
 
 use super::Job;
 use super::lack::lack;
@@ -14,28 +15,28 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
-/// The runtime's crate, as rustc knows it.
+/// The crate name of the runtime in cargo's messages.
 const RUNTIME: &str = "cmsl_runtime";
 
-/// What was said, and how it ended.
+/// The messages and exit status of one cargo invocation.
 #[derive(Default)]
 pub struct Outcome {
     executable: Option<PathBuf>,
     errors_of_user: Vec<String>,
     errors_of_ours: Vec<String>,
-    /// Other crates that have errors.
+    /// Dependencies that failed to compile.
     broken: BTreeSet<String>,
-    /// What the machine lacks.
+    /// The first error caused by a missing resource on this machine.
     lack: Option<Failure>,
-    /// What cargo itself said, errors of rustc left out.
+    /// Cargo's stderr without status lines. Errors from rustc arrive on stdout instead.
     complaints: String,
     ended_well: bool,
 }
 
 impl Outcome {
-    /// Takes a line of cargo's messages.
+    /// Processes one line of cargo's JSON output.
     pub fn hear(&mut self, job: &Job<'_>, line: &str, progress: &mut Progress) {
-        // A line that is not JSON is a build script's chatter.
+        // Lines that are not JSON come from build scripts.
         let Ok(said) = serde_json::from_str::<Value>(line) else {
             return;
         };
@@ -59,23 +60,23 @@ impl Outcome {
         }
     }
 
-    /// Cargo has ended.
+    /// Records cargo's exit status and error output.
     pub fn end(&mut self, status: ExitStatus, complaints: String) {
         self.ended_well = status.success();
         self.complaints = complaints;
     }
 
-    /// Whether there is an executable.
+    /// Whether cargo succeeded and produced an executable.
     pub fn is_success(&self) -> bool {
         self.ended_well && self.executable.is_some()
     }
 
-    /// Whether something has to be fetched first, which cargo was told not to do.
+    /// Whether the build failed because `--offline` prevented a download.
     pub fn wants_network(&self) -> bool {
         !self.is_success() && self.complaints.contains("--offline")
     }
 
-    /// The executable, or why there is none; errors of the user's are shown here.
+    /// Returns the executable or the cause of the failure. Prints any errors in the user's code.
     pub fn judge(self, job: &Job<'_>) -> Result<PathBuf, Failure> {
         if self.is_success()
             && let Some(executable) = self.executable
@@ -90,21 +91,19 @@ impl Outcome {
             let errors = self.errors_of_user.concat();
             let _ = write!(anstream::stderr(), "{errors}");
             for name in self.broken {
-                say::error(format!(
-                    "`{name}`, a crate that the program uses, does not compile"
-                ));
+                say::error(format!("dependency `{name}` does not compile"));
             }
             if errors.contains("couldn't read `") {
                 say::help(
-                    "a file is looked for beside the Rust file that names it; outside the project's folder, only an \
-                     absolute path leads to it",
+                    "paths are relative to the Rust file that contains them; use an absolute path \
+                     for a file outside the project folder",
                 );
             }
             return Err(Failure::text());
         }
         if let Some(first) = self.errors_of_ours.first() {
             return Err(Failure::Internal(format!(
-                "the generated Rust does not compile; this is a fault of cmsl, not of the program\n\
+                "the generated Rust does not compile; this is a bug in cmsl, not in the program\n\
                  {first}\nthe generated crate is {}",
                 job.folder.display()
             )));
@@ -117,7 +116,7 @@ impl Outcome {
             return;
         }
         let rendered = text(message, "rendered").to_owned();
-        // What is about no line of any file is about the machine.
+        // Only an error without a source location can be about the machine.
         if list(message, "spans").next().is_none()
             && let Some(lack) = lack(&rendered)
         {
@@ -125,7 +124,7 @@ impl Outcome {
             return;
         }
         let name = text(target, "name");
-        // Cargo builds executables of the generated crate alone.
+        // The generated crate is the only `bin` target, so this is one of the user's dependencies.
         if !target.is_null() && !is_kind(target, "bin") && name != RUNTIME {
             self.errors_of_user.push(rendered);
             self.broken.insert(name.to_owned());
@@ -148,7 +147,7 @@ impl Outcome {
     }
 }
 
-/// Cargo failed before rustc had anything to say.
+/// Classifies a failure of cargo itself, for which rustc reported no error.
 fn refusal(complaints: &str) -> Failure {
     if let Some(lack) = lack(complaints) {
         return lack;
@@ -158,13 +157,13 @@ fn refusal(complaints: &str) -> Failure {
         .iter()
         .any(|part| complaints.contains(part));
     if is_about_network {
-        let help = "the first build fetches crates and needs a network; later ones do not";
+        let help = "the first build downloads crates and needs network access; later builds do not";
         return Failure::world_with_help(what, help);
     }
     Failure::world(what)
 }
 
-/// The message as one about the program's declarations.
+/// Restates a rustc error in generated code as an error in the program's `extern` declarations.
 fn blame(job: &Job<'_>, message: &Value) -> Option<String> {
     let origin = job.origin?;
     let mut texts = String::new();
@@ -179,7 +178,7 @@ fn blame(job: &Job<'_>, message: &Value) -> Option<String> {
     origin.blame(u32::try_from(line).ok()?, &texts, &said)
 }
 
-/// The lines that a message shows, those of its notes included.
+/// Appends the source lines that a message and its notes quote.
 fn lines_of(message: &Value, into: &mut String) {
     for span in list(message, "spans") {
         for line in list(span, "text") {
@@ -192,7 +191,7 @@ fn lines_of(message: &Value, into: &mut String) {
     }
 }
 
-/// The first place in the user's own files that a message, or a note under it, points to.
+/// Returns the first location in the user's files that a message or its notes point to.
 fn place_at_user(job: &Job<'_>, message: &Value) -> Option<(String, u64)> {
     let own = list(message, "spans").find_map(|span| {
         let file = user_file(job, span)?.to_string_lossy().into_owned();
@@ -201,11 +200,11 @@ fn place_at_user(job: &Job<'_>, message: &Value) -> Option<(String, u64)> {
     own.or_else(|| list(message, "children").find_map(|child| place_at_user(job, child)))
 }
 
-/// The text with the names that the user knows his files by, where it says a place.
+/// Replaces paths inside the generated crate with the user's original paths in source locations.
 fn with_original_names(job: &Job<'_>, mut rendered: String) -> String {
     for (inside, original) in job.user_files {
         for arrow in ["--> ", "::: "] {
-            // What follows is a line, or a file in the folder.
+            // `inside` is a file followed by a line number, or a folder followed by a file name.
             for end in [":", "/"] {
                 let original = format!("{arrow}{}{end}", original.display());
                 rendered = rendered.replace(&format!("{arrow}{inside}{end}"), &original);
@@ -215,7 +214,7 @@ fn with_original_names(job: &Job<'_>, mut rendered: String) -> String {
     rendered
 }
 
-/// The user's own file that a span is in.
+/// Returns the original path of the file of `span`, if it is one of the user's files.
 fn user_file(job: &Job<'_>, span: &Value) -> Option<PathBuf> {
     let name = Path::new(text(span, "file_name"));
     job.user_files.iter().find_map(|(inside, original)| {
@@ -224,7 +223,6 @@ fn user_file(job: &Job<'_>, span: &Value) -> Option<PathBuf> {
     })
 }
 
-/// Whether a target of cargo's is of this kind.
 fn is_kind(target: &Value, kind: &str) -> bool {
     list(target, "kind").any(|item| item.as_str() == Some(kind))
 }
@@ -261,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_whose_note_points_into_a_user_file_is_the_users() {
+    fn error_with_a_note_in_a_user_file_is_a_user_error() {
         let message = json!({
             "level": "error",
             "rendered": "error: mismatched types\n --> src/main.rs:3\n ::: src/feed.rs:7",
@@ -280,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_in_another_crate_is_no_fault_of_ours_unless_it_is_the_runtime() {
+    fn dependency_error_is_internal_only_for_the_runtime() {
         let message = json!({
             "level": "error",
             "rendered": "error: mismatched types\n --> /mine/src/lib.rs:3",
@@ -297,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_machine_lacks_is_told_from_what_the_program_says() {
+    fn missing_resource_is_recognised_only_without_a_source_location() {
         let judged = |spans: Value| {
             let message = json!({
                 "level": "error",
@@ -314,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn advice_about_the_network_is_given_where_that_failed() {
+    fn network_advice_is_given_only_for_network_failures() {
         let help = |complaints: &str| match refusal(complaints) {
             Failure::World { help, .. } => help,
             other => panic!("{other}"),

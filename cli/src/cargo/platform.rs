@@ -1,11 +1,11 @@
-//! Building for machines with another processor.
+//! Cross-compilation for other processor architectures.
 
 use crate::failure::Failure;
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::Command;
 
-/// What Rust calls machines, by what `uname -m` does, and what Debian puts before their tools.
+/// Supported platforms: the output of `uname -m`, the Rust target and Debian's tool prefix.
 const PLATFORMS: [(&str, &str, &str); 6] = [
     ("x86_64", "x86_64-unknown-linux-gnu", "x86_64-linux-gnu"),
     ("aarch64", "aarch64-unknown-linux-gnu", "aarch64-linux-gnu"),
@@ -27,7 +27,7 @@ const PLATFORMS: [(&str, &str, &str); 6] = [
     ),
 ];
 
-/// Another platform than that of this machine.
+/// A cross-compilation target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Platform {
     target: &'static str,
@@ -35,12 +35,13 @@ pub struct Platform {
 }
 
 impl Platform {
-    /// That of machines on which `uname -m` says this, if this machine can build for them.
+    /// Returns the platform for `architecture`, as printed by `uname -m`. Fails if it is
+    /// unsupported or if its Rust target or linker is not installed.
     pub fn of(architecture: &str) -> Result<Self, Failure> {
         let known = PLATFORMS.iter().find(|(name, ..)| *name == architecture);
         let Some((_, target, tools)) = known else {
             return Err(Failure::world(format!(
-                "cmsl does not build programs for {architecture}"
+                "cmsl cannot build programs for {architecture}"
             )));
         };
         let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| OsString::from("rustc"));
@@ -50,8 +51,8 @@ impl Platform {
         let library = library.map(|said| String::from_utf8_lossy(&said.stdout).into_owned());
         if !library.is_ok_and(|folder| Path::new(folder.trim()).is_dir()) {
             return Err(Failure::world_with_help(
-                format!("this machine does not build programs for {architecture} yet"),
-                format!("`rustup target add {target}` lets it"),
+                format!("the Rust target for {architecture} is not installed"),
+                format!("run `rustup target add {target}`"),
             ));
         }
         let platform = Self { target, tools };
@@ -62,26 +63,26 @@ impl Platform {
         {
             return Err(Failure::world_with_help(
                 format!(
-                    "there is no {}, which links programs for {architecture}",
+                    "cannot find {}, the linker for {architecture}",
                     platform.linker()
                 ),
-                format!("on Debian and Ubuntu, `apt install gcc-{tools}` brings it"),
+                format!("on Debian and Ubuntu, run `apt install gcc-{tools}`"),
             ));
         }
         Ok(platform)
     }
 
-    /// What rustc calls it.
+    /// Returns the Rust target triple.
     pub fn target(self) -> &'static str {
         self.target
     }
 
-    /// What links programs for it.
+    /// Returns the name of the cross linker.
     pub fn linker(self) -> String {
         format!("{}-gcc", self.tools)
     }
 
-    /// The variable that tells cargo so.
+    /// Returns the environment variable that selects cargo's linker for this target.
     pub fn linker_variable(self) -> String {
         let target = self.target.to_uppercase().replace('-', "_");
         format!("CARGO_TARGET_{target}_LINKER")
@@ -93,8 +94,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unknown_machine_is_named() {
+    fn unsupported_architecture_is_reported() {
         let why = Platform::of("vax").unwrap_err().to_string();
-        assert!(why.contains("does not build programs for vax"), "{why}");
+        assert!(why.contains("cannot build programs for vax"), "{why}");
     }
 }

@@ -1,4 +1,4 @@
-//! Free loopback addresses for the hosts, and the same ones again where data of theirs is.
+//! Assigns loopback addresses to the hosts. Hosts with existing data keep their addresses.
 
 use crate::cache;
 use crate::failure::Failure;
@@ -7,8 +7,8 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
 
-/// An address for each host: those noted in `file` by an earlier run, otherwise free ones, which
-/// are noted there.
+/// Returns one address per host: the addresses that an earlier run recorded in `file`, or else free
+/// ones, which are then recorded there.
 pub fn choose(file: &Path, hosts: &[String]) -> Result<Vec<SocketAddr>, Failure> {
     if let Some(noted) = noted(file, hosts)? {
         return in_use_again(noted, file);
@@ -22,12 +22,12 @@ pub fn choose(file: &Path, hosts: &[String]) -> Result<Vec<SocketAddr>, Failure>
     Ok(addresses)
 }
 
-/// Fails if the addresses of other hosts are noted in `file`.
+/// Fails if `file` records a different set of hosts.
 pub fn check(file: &Path, hosts: &[String]) -> Result<(), Failure> {
     noted(file, hosts).map(drop)
 }
 
-/// The hosts that an earlier run noted, which must be these.
+/// Reads the addresses that an earlier run recorded, and checks that they are for `hosts`.
 fn noted(file: &Path, hosts: &[String]) -> Result<Option<Vec<(String, SocketAddr)>>, Failure> {
     let Ok(noted) = fs::read_to_string(file) else {
         return Ok(None);
@@ -40,12 +40,12 @@ fn noted(file: &Path, hosts: &[String]) -> Result<Option<Vec<(String, SocketAddr
     let noted = noted.filter(|noted| !noted.is_empty()).ok_or_else(|| {
         Failure::world_with_help(
             format!("{} is damaged", file.display()),
-            "remove that file: the hosts then get new addresses",
+            "remove the file to give the hosts new addresses",
         )
     })?;
     if !noted.iter().map(|(name, _)| name).eq(hosts) {
         return Err(Failure::Usage(format!(
-            "the data folder holds a cluster of {} hosts, not {}; say `--hosts {}` or name another \
+            "the data folder holds a cluster of {} hosts, not {}; pass `--hosts {}` or use another \
              folder",
             noted.len(),
             hosts.len(),
@@ -59,18 +59,21 @@ fn in_use_again(noted: Vec<(String, SocketAddr)>, file: &Path) -> Result<Vec<Soc
     for (name, address) in &noted {
         TcpListener::bind(address).map_err(|why| {
             Failure::world_with_help(
-                format!("the address {address} of {name} cannot be used again: {why}"),
-                format!("end what uses the port, or remove {}", file.display()),
+                format!("cannot reuse the address {address} of {name}: {why}"),
+                format!(
+                    "stop the process that uses the port, or remove {}",
+                    file.display()
+                ),
             )
         })?;
     }
     Ok(noted.into_iter().map(|(_, address)| address).collect())
 }
 
-/// Loopback addresses with ports that nobody uses at the moment.
+/// Returns `count` loopback addresses whose ports are currently free.
 fn free(count: usize) -> Result<Vec<SocketAddr>, Failure> {
     let cannot = |why| Failure::world(format!("no free port on the loopback interface: {why}"));
-    // All are held until the last is known, so that no two are the same.
+    // Keep all listeners open until the last is bound, so that the ports are distinct.
     let listeners = (0..count)
         .map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
         .collect::<Result<Vec<_>, _>>()
@@ -99,32 +102,32 @@ mod tests {
     }
 
     #[test]
-    fn another_number_of_hosts_than_before_is_refused() {
+    fn changed_host_count_is_rejected() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("addresses");
         choose(&file, &hosts(3)).unwrap();
         let message = choose(&file, &hosts(4)).unwrap_err().to_string();
         assert!(
-            message.contains("a cluster of 3 hosts, not 4; say `--hosts 3`"),
+            message.contains("a cluster of 3 hosts, not 4; pass `--hosts 3`"),
             "{message}"
         );
     }
 
     #[test]
-    fn a_port_that_is_taken_is_named() {
+    fn port_in_use_is_reported() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("addresses");
         let taken = choose(&file, &hosts(1)).unwrap()[0];
         let _listener = TcpListener::bind(taken).unwrap();
         let message = choose(&file, &hosts(1)).unwrap_err().to_string();
         assert!(
-            message.contains(&format!("{taken} of host1 cannot be used")),
+            message.contains(&format!("cannot reuse the address {taken} of host1")),
             "{message}"
         );
     }
 
     #[test]
-    fn a_damaged_note_is_reported() {
+    fn damaged_address_file_is_reported() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("addresses");
         fs::write(&file, "host1 nowhere\n").unwrap();

@@ -1,8 +1,8 @@
-//! Where main may ask for a host of its run to be killed or started again, to show that it
-//! survives.
+//! The control socket, through which main can kill or restart a host of its own run to demonstrate
+//! fault tolerance.
 //!
-//! An order is one line over loopback, `TOKEN kill HOST` or `TOKEN restart HOST`. Only main is told
-//! the token.
+//! A request is one line over loopback TCP: `TOKEN kill HOST` or `TOKEN restart HOST`. The token is
+//! a random secret that only main receives.
 
 use crate::schedule::{Act, Step, Who};
 use std::fs::File;
@@ -10,12 +10,13 @@ use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::time::Duration;
 
-/// The environment variable that has `TOKEN@ADDRESS`.
+/// The environment variable that passes `TOKEN@ADDRESS` to main.
 pub const VARIABLE: &str = "CMSL_CONTROL";
 const ORDER_BYTES_MAX: u64 = 1024;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Takes orders about these hosts for as long as this process runs; gives the variable's value.
+/// Listens until this process exits, and calls `obey` for each valid request about one of `hosts`.
+/// Returns the value for [`VARIABLE`].
 pub fn open(hosts: Vec<String>, obey: impl Fn(Step) + Send + 'static) -> io::Result<String> {
     let mut random = [0; 16];
     File::open("/dev/urandom")?.read_exact(&mut random)?;
@@ -27,7 +28,7 @@ pub fn open(hosts: Vec<String>, obey: impl Fn(Step) + Send + 'static) -> io::Res
             let step = order(&stream, token, &hosts);
             let answer = if step.is_some() { "ok\n" } else { "refused\n" };
             step.into_iter().for_each(&obey);
-            // Whoever went away needs no answer.
+            // The client may have disconnected.
             let _ = stream.write_all(answer.as_bytes());
         }
     });

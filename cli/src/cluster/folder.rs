@@ -1,4 +1,4 @@
-//! The folder of a run: logs, data, and the executable that its processes run.
+//! The folder of a run, which holds the logs, the data and the executable.
 
 use crate::failure::Failure;
 use crate::say;
@@ -6,7 +6,7 @@ use std::fs::{self, File, TryLockError};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-/// The folder of a run; a temporary one goes when this is dropped, unless the run failed.
+/// The folder of a run. A temporary folder is removed on drop, unless the run failed.
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
@@ -16,21 +16,21 @@ pub struct Folder {
 
 #[derive(Debug)]
 enum Fate {
-    /// The user's own; in use as long as the lock is held.
+    /// Given with `--data`. The lock excludes other runs.
     User { _lock: File },
-    /// Made for the run, and kept because the user said so.
+    /// Temporary, but kept because of `--keep`.
     Keep,
-    /// Made for the run.
+    /// Temporary.
     Remove,
 }
 
 impl Folder {
-    /// The folder that the user named; one run at a time may use it.
+    /// Creates and locks the folder given with `--data`. Only one run at a time may use it.
     pub fn of_user(path: &Path) -> Result<Self, Failure> {
         let cannot = |why: std::io::Error| {
             Failure::world_with_help(
                 format!("cannot use the data folder {}: {why}", path.display()),
-                "name a folder that can be written with `--data DIR`",
+                "pass a writable folder with `--data DIR`",
             )
         };
         if let Some(parent) = path.parent() {
@@ -56,7 +56,7 @@ impl Folder {
                         "the data folder {} is in use by another run",
                         path.display()
                     ),
-                    "end that run, or name another folder with `--data DIR`",
+                    "stop that run, or pass another folder with `--data DIR`",
                 ));
             }
             Err(TryLockError::Error(why)) => return Err(cannot(why)),
@@ -69,7 +69,7 @@ impl Folder {
         })
     }
 
-    /// A folder that was made for this run.
+    /// Takes ownership of a temporary folder that was created for this run.
     pub fn of_run(path: PathBuf, keep: bool) -> Self {
         let fate = if keep { Fate::Keep } else { Fate::Remove };
         Self {
@@ -79,12 +79,11 @@ impl Folder {
         }
     }
 
-    /// Where it is.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The run failed: what it left is worth a look, so it stays and the user hears where.
+    /// Marks the run as failed, so that the folder is kept for inspection and its path is printed.
     pub fn keep_after_failure(&mut self) {
         self.failed = true;
     }
@@ -97,11 +96,11 @@ impl Drop for Folder {
             Fate::Keep | Fate::User { .. } => true,
         };
         if !stays {
-            // What cannot be removed now, `cmsl clean` removes.
+            // `cmsl clean` removes anything that is left.
             let _ = fs::remove_dir_all(&self.path);
             return;
         }
-        // What the run's processes were given is of no use to anybody.
+        // These files were only inputs for the run's processes.
         for file in ["program", super::WRITTEN_BY] {
             let _ = fs::remove_file(self.path.join(file));
         }

@@ -1,4 +1,4 @@
-//! One kernel process: started, killed, started again, ended.
+//! Starts, kills, restarts and stops the kernel process of one host.
 
 use crate::failure::Failure;
 use std::ffi::OsStr;
@@ -9,10 +9,10 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 
-/// How much of a kernel's log is shown when it does not start.
+/// The number of log lines to show when a kernel fails to start.
 const LOG_LINES_SHOWN: usize = 5;
 
-/// A host of the cluster.
+/// A host of the local cluster.
 #[derive(Debug)]
 pub struct Host {
     name: String,
@@ -25,7 +25,7 @@ pub struct Host {
 }
 
 impl Host {
-    /// A host whose data and log go into `folder`; it does not run yet.
+    /// Creates a host whose data and log are stored in `folder`, without starting it.
     pub fn new(name: &str, address: SocketAddr, peers: &str, folder: &Path) -> Self {
         Self {
             name: name.to_owned(),
@@ -38,43 +38,42 @@ impl Host {
         }
     }
 
-    /// Whether the first release wrote its data: that does not say what its classes were, or has
-    /// it from an earlier start.
+    /// Whether the host's data comes from release 0.1.0, which did not record its classes. Such
+    /// data has a `cluster` file in the old format, or a `classes` file added by an earlier start.
     fn has_first_data(&self) -> bool {
         let whose = fs::read_to_string(self.data.join("cluster")).unwrap_or_default();
         whose.starts_with("cluster ") || self.data.join("classes").exists()
     }
 
-    /// Tells the host which program wrote its data, if that is in question.
+    /// Passes `schema` to the kernel as `--written-by` if the data is from release 0.1.0. Returns
+    /// whether it is.
     pub fn was_written_by(&mut self, schema: &Path) -> bool {
         let is_asked = self.has_first_data();
         self.written_by = is_asked.then(|| schema.to_owned());
         is_asked
     }
 
-    /// Its name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Where its kernel listens.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Whether its kernel was started and not killed since.
+    /// Whether the kernel was started and has not been killed or seen to exit since.
     pub fn is_running(&self) -> bool {
         self.child.is_some()
     }
 
-    /// Starts the kernel; its output goes to the log.
+    /// Starts the kernel, with its output appended to the log file.
     pub fn start(&mut self, executable: &Path) -> Result<(), Failure> {
-        fs::create_dir_all(&self.data).map_err(|why| Failure::file("make", &self.data, &why))?;
+        fs::create_dir_all(&self.data).map_err(|why| Failure::file("create", &self.data, &why))?;
         let cannot = |why: std::io::Error| Failure::file("write", &self.log, &why);
         let log = File::options()
             .create(true)
             .append(true)
-            // Methods print into it.
+            // The log includes whatever methods print, which may be confidential.
             .mode(0o600)
             .open(&self.log)
             .map_err(cannot)?;
@@ -92,7 +91,7 @@ impl Host {
             .stdin(Stdio::piped())
             .stdout(log)
             .stderr(second)
-            // Ctrl-C at a terminal is for `cmsl run`, which ends the kernels in order.
+            // Keep Ctrl-C from reaching the kernels: `cmsl run` shuts them down gracefully.
             .process_group(0)
             .spawn()
             .map_err(|why| Failure::world(format!("cannot start {}: {why}", self.name)))?;
@@ -100,21 +99,21 @@ impl Host {
         Ok(())
     }
 
-    /// The status that the kernel ended with by itself, told once.
+    /// Returns the kernel's exit status if it has exited on its own. Each exit is reported once.
     pub fn ended(&mut self) -> Result<Option<ExitStatus>, Failure> {
         let Some(child) = &mut self.child else {
             return Ok(None);
         };
         let status = child
             .try_wait()
-            .map_err(|why| Failure::world(format!("{} was lost: {why}", self.name)))?;
+            .map_err(|why| Failure::world(format!("cannot wait for {}: {why}", self.name)))?;
         if status.is_some() {
             self.child = None;
         }
         Ok(status)
     }
 
-    /// What to say of a kernel that ended before it was ready.
+    /// Returns the failure for a kernel that exited before it was ready, with the end of its log.
     pub fn failed_at_start(&self, status: ExitStatus) -> Failure {
         let log = fs::read(&self.log).unwrap_or_default();
         let log = String::from_utf8_lossy(&log);
@@ -128,30 +127,30 @@ impl Host {
             shown.join("\n  ")
         );
         if self.written_by.is_none() && self.has_first_data() {
-            let help = "release 0.1.0 wrote this data: if the program was edited since, name the former \
-                        one with `--written-by FILE`";
+            let help = "this data is from release 0.1.0; if the program was edited since, pass the \
+                        original with `--written-by FILE`";
             return Failure::world_with_help(what, help);
         }
         Failure::world(what)
     }
 
-    /// Ends the kernel with SIGKILL and waits for it.
+    /// Kills the kernel with SIGKILL and waits for it.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // Both fail only for a process that is gone, which is what is wanted.
+            // Both calls fail only if the process is already gone.
             let _ = child.kill();
             let _ = child.wait();
         }
     }
 
-    /// Closes the pipe, which the kernel takes as the wish to end.
+    /// Closes the kernel's stdin, which makes it shut down.
     pub fn ask_to_end(&mut self) {
         if let Some(child) = &mut self.child {
             drop(child.stdin.take());
         }
     }
 
-    /// Whether the kernel has not ended yet.
+    /// Polls the process and returns whether it is still running.
     pub fn still_runs(&mut self) -> bool {
         self.ended().is_ok_and(|ended| ended.is_none()) && self.is_running()
     }

@@ -1,15 +1,15 @@
-//! What main holds on to: a connection that closes when `cmsl run` is no more, however it ended.
+//! The lifeline: a connection that main holds and that closes when `cmsl run` exits for any reason.
 //!
-//! Main's stdin belongs to the user, so that the pipe that kernels watch is not to be had here.
+//! Kernels watch their stdin for the same purpose, but main's stdin belongs to the user.
 
 use crate::failure::Failure;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
-/// The environment variable that tells main where its lifeline is.
+/// The environment variable that passes the lifeline's address to main.
 pub const VARIABLE: &str = "CMSL_LIFELINE";
 
-/// The end that this process holds. Connections stay in the backlog of the listener and are never
-/// taken: the operating system closes them with it.
+/// The listening end of the lifeline. Connections are never accepted. They stay in the backlog, and
+/// the operating system closes them together with the listener.
 #[derive(Debug)]
 pub struct Lifeline {
     _listener: TcpListener,
@@ -17,7 +17,6 @@ pub struct Lifeline {
 }
 
 impl Lifeline {
-    /// Opens a lifeline.
     pub fn open() -> Result<Self, Failure> {
         let cannot =
             |why| Failure::world(format!("cannot listen on the loopback interface: {why}"));
@@ -29,7 +28,6 @@ impl Lifeline {
         })
     }
 
-    /// Where main connects to.
     pub fn address(&self) -> SocketAddr {
         self.address
     }

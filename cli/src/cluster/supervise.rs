@@ -1,4 +1,4 @@
-//! Main, from its start to its end: signals, kills and restarts meanwhile.
+//! Runs main, and handles signals and the requested kills and restarts until it exits.
 
 use super::{Cluster, control, lifeline};
 use crate::failure::{Failure, STATUS_AROUND};
@@ -16,18 +16,18 @@ use std::process::{Child, Command, ExitStatus};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
-/// How often a look is taken at the processes even if no signal came.
+/// Maximum interval between checks of the child processes when no signal arrives.
 const LOOK_AT_LEAST_EVERY: Duration = Duration::from_millis(500);
-/// How often a leader is looked for that is not known yet.
+/// Polling interval while `--kill leader` waits for a leader.
 const LEADER_POLL: Duration = Duration::from_millis(20);
-/// How long a leader is looked for.
+/// Time limit for that wait.
 const LEADER_WITHIN: Duration = Duration::from_secs(20);
-/// How long main may take to end after a signal.
+/// Time limit for main to exit after a signal.
 const MAIN_ENDS_WITHIN: Duration = Duration::from_secs(10);
-/// The status with which shells and we report an exception that nobody caught.
+/// Exit status of a program that did not catch an exception.
 const STATUS_UNCAUGHT: u8 = 101;
 
-/// Signals of this process, as they arrive.
+/// A channel of the signals that this process receives.
 struct Arrivals {
     receiver: Receiver<i32>,
     handle: Handle,
@@ -36,14 +36,14 @@ struct Arrivals {
 impl Arrivals {
     fn listen() -> Result<Self, Failure> {
         let mut wanted = vec![SIGTERM, SIGCHLD];
-        // `nohup cmsl run …` goes on when the terminal closes, and main and the hosts with it.
+        // Leave ignored signals ignored, so that `nohup cmsl run …` survives a closed terminal.
         wanted.extend(
             [SIGINT, SIGHUP]
                 .iter()
                 .filter(|signal| !is_ignored(**signal)),
         );
         let mut signals = Signals::new(wanted)
-            .map_err(|why| Failure::world(format!("cannot receive signals: {why}")))?;
+            .map_err(|why| Failure::world(format!("cannot install signal handlers: {why}")))?;
         let handle = signals.handle();
         let (sender, receiver) = channel();
         std::thread::spawn(move || {
@@ -69,17 +69,17 @@ struct Watch {
     main: Child,
     started: Instant,
     steps: VecDeque<Step>,
-    /// What main asks for meanwhile.
+    /// Kills and restarts that main requests through the control socket.
     orders: Receiver<Step>,
     /// The host that was last killed as leader.
     last_leader: Option<String>,
-    /// A signal that asked the run to end, and when main is killed if it does not.
+    /// The signal that started the shutdown, and the deadline after which main is killed.
     ending: Option<(i32, Instant)>,
 }
 
 impl Cluster {
-    /// Runs main to its end and gives its exit status; the cluster ends with it.
-    /// It finds the program's own data files through `CMSL_FOLDER`.
+    /// Runs main, shuts the cluster down and returns main's exit status. `folder` is passed to main
+    /// as `CMSL_FOLDER`, so that the program can find its own data files.
     pub fn run_main(
         mut self,
         arguments: &[String],
@@ -95,14 +95,14 @@ impl Cluster {
             .map(|host| host.name().to_owned())
             .collect();
         let control = control::open(names, move |step| {
-            // The run looks at its processes, and at this, when that signal comes; or it is over.
+            // SIGCHLD wakes the supervisor loop. Sending fails only if the run is over.
             let _ = order.send(step);
             let _ = kill_process(getpid(), Signal::CHILD);
         })
         .map_err(|why| Failure::world(format!("cannot listen on the loopback interface: {why}")))?;
         say::note("cluster", self.address_list());
         let main = Command::new(&self.executable)
-            // Whatever the arguments are, they are main's.
+            // Keep arguments such as `kernel` from being parsed as subcommands.
             .arg("--")
             .args(arguments)
             .env("CMSL_CLUSTER", self.address_list())
@@ -139,7 +139,7 @@ impl Cluster {
 impl Watch {
     fn follow(&mut self, arrivals: &Arrivals) -> Result<u8, Failure> {
         loop {
-            let lost = |why| Failure::world(format!("main was lost: {why}"));
+            let lost = |why| Failure::world(format!("cannot wait for main: {why}"));
             if let Some(status) = self.main.try_wait().map_err(lost)? {
                 return Ok(self.conclude(status, arrivals));
             }
@@ -150,7 +150,7 @@ impl Watch {
                 Ok(signal) if self.ending.is_none() => self.ask_main_to_end(signal),
                 Ok(signal) => return Ok(self.end_at_once(signal)),
                 Err(RecvTimeoutError::Disconnected) => {
-                    return Err(Failure::world("signals are no longer received"));
+                    return Err(Failure::world("the signal handler thread has stopped"));
                 }
             }
             if let Some((signal, deadline)) = self.ending
@@ -165,7 +165,7 @@ impl Watch {
         let next = self.steps.front().map(|step| self.started + step.after());
         let until = next.map(|at| at.saturating_duration_since(Instant::now()));
         match until {
-            // A step that is due and still here looks for its leader.
+            // An overdue step is waiting for a leader to be elected.
             Some(Duration::ZERO) => LEADER_POLL,
             Some(until) => until.min(LOOK_AT_LEAST_EVERY),
             None => LOOK_AT_LEAST_EVERY,
@@ -176,7 +176,7 @@ impl Watch {
         for host in &mut self.cluster.hosts {
             if let Some(status) = host.ended()? {
                 let name = host.name();
-                say::error(format!("{name} ended by itself ({status})"));
+                say::error(format!("{name} exited unexpectedly ({status})"));
                 self.cluster.folder.keep_after_failure();
             }
         }
@@ -201,7 +201,8 @@ impl Watch {
         Ok(())
     }
 
-    /// Kills whom the act means; false if it has to wait for a leader.
+    /// Kills the host that `act` refers to. Returns false if it must be retried because there is no
+    /// leader yet.
     fn kill(&mut self, act: &Act) -> bool {
         let leader = match &act.who {
             Who::Host(_) => None,
@@ -232,12 +233,12 @@ impl Watch {
                 self.last_leader = Some(name);
             }
         } else {
-            say::note("not killed", format!("{name}: it does not run"));
+            say::note("not killed", format!("{name}: it is not running"));
         }
         true
     }
 
-    /// Starts the host again that the act means.
+    /// Restarts the host that `act` refers to.
     fn restart(&mut self, act: &Act) -> Result<(), Failure> {
         let name = match &act.who {
             Who::Host(name) => name.clone(),
@@ -254,7 +255,7 @@ impl Watch {
             return Ok(());
         };
         if host.is_running() {
-            say::note("not restarted", format!("{name}: it runs"));
+            say::note("not restarted", format!("{name}: it is already running"));
         } else {
             host.start(&executable)?;
             let seconds = self.started.elapsed().as_secs_f64();
@@ -265,7 +266,7 @@ impl Watch {
 
     fn ask_main_to_end(&mut self, signal: i32) {
         self.ending = Some((signal, Instant::now() + MAIN_ENDS_WITHIN));
-        // Whatever the signal meant for us, for main it is the wish to end.
+        // Main always gets SIGTERM, whichever signal we received.
         let _ = kill_process(Pid::from_child(&self.main), Signal::TERM);
     }
 
@@ -276,7 +277,8 @@ impl Watch {
         status_of_signal(signal)
     }
 
-    /// Main has ended: ends the kernels, in order unless a second signal comes meanwhile.
+    /// Shuts the kernels down after main has exited, and returns the exit status. Another signal
+    /// during the shutdown kills them immediately.
     fn conclude(&mut self, status: ExitStatus, arrivals: &Arrivals) -> u8 {
         let signal = self.ending.map(|(signal, _)| signal);
         let code = match (status.code(), signal, status.signal()) {
@@ -287,14 +289,14 @@ impl Watch {
         if signal.is_none() && (status.code().is_none() || code == STATUS_UNCAUGHT) {
             self.cluster.folder.keep_after_failure();
         }
-        // What arrived before main ended asked for what has happened.
+        // Discard signals that arrived before main exited, so that they do not rush the shutdown.
         while arrivals.receiver.try_recv().is_ok() {}
         self.cluster.end(Some(&arrivals.receiver));
         code
     }
 }
 
-/// What shells give for a process that a signal ended.
+/// Returns the status that shells report for a process killed by `signal`.
 fn status_of_signal(signal: i32) -> u8 {
     u8::try_from(128 + signal).unwrap_or(STATUS_AROUND)
 }

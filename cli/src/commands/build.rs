@@ -1,4 +1,4 @@
-//! `cmsl build`: one executable that is main and the kernel of a host.
+//! `cmsl build`: builds one executable that serves both as main and as the kernel of a host.
 
 use crate::args::Build;
 use crate::build;
@@ -11,10 +11,10 @@ use crate::say;
 use cmsl_runtime::schema::Schema;
 use std::path::{Path, PathBuf};
 
-/// The file beside the executable that says what the program stores.
+/// The file, written next to the executable, that describes the program's stored data.
 const SCHEMA: &str = "schema.json";
 
-/// Builds a program and puts its executable where the user wants it.
+/// Builds a program and copies its executable to the output path.
 pub fn build(arguments: &Build) -> Result<(), Failure> {
     let project = Project::open(&arguments.file)?;
     let cache = Cache::open()?;
@@ -27,11 +27,11 @@ pub fn build(arguments: &Build) -> Result<(), Failure> {
         .unwrap_or_else(|| PathBuf::from(&project.name));
     if output.is_dir() {
         return Err(Failure::Usage(format!(
-            "`{}` is a folder; name the executable with `-o FILE`",
+            "`{}` is a folder; give the path of the executable with `-o FILE`",
             output.display()
         )));
     }
-    // A running executable cannot be written to, but its name can be given to another file.
+    // A running executable cannot be overwritten, but it can be replaced by a rename.
     let mut beside = output.clone().into_os_string();
     beside.push(format!(".new-{}", std::process::id()));
     let beside = PathBuf::from(beside);
@@ -44,7 +44,8 @@ pub fn build(arguments: &Build) -> Result<(), Failure> {
     write_schema(&generated, &project, &output.with_file_name(SCHEMA))
 }
 
-/// Says beside the executable what it stores, for `cmsl check --against`.
+/// Writes the program's schema to `path`, for `cmsl check --against`. Never overwrites the schema
+/// of the deployed program or a file that is not a schema.
 fn write_schema(generated: &Generated, project: &Project, path: &Path) -> Result<(), Failure> {
     let Some(origin) = &generated.origin else {
         return Ok(());
@@ -58,15 +59,16 @@ fn write_schema(generated: &Generated, project: &Project, path: &Path) -> Result
     if is_deployed && Schema::open(path).is_ok_and(|deployed| deployed != schema) {
         let path = path.display();
         say::warning(format!(
-            "{path} is that of the deployed program, and stays as it is: once this one is deployed, remove it \
-             and build again"
+            "{path} is the schema of the deployed program and was not overwritten; after deploying \
+             this build, remove the file and build again"
         ));
         return Ok(());
     }
     if path.exists() && Schema::open(path).is_err() {
         let path = path.display();
         say::warning(format!(
-            "{path} is no schema that this release knows, and stays as it is: `-o` names another folder"
+            "{path} is not a schema that this release can read and was not overwritten; use `-o` \
+             to build into another folder"
         ));
         return Ok(());
     }

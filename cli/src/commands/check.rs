@@ -1,4 +1,4 @@
-//! `cmsl check`: what is wrong with programs, and what the compiler knows about them.
+//! `cmsl check`: reports diagnostics and, on request, the results of the compiler's analyses.
 
 use crate::args::{Check, MessageFormat};
 use crate::failure::Failure;
@@ -11,13 +11,13 @@ use cmsl_codegen::report;
 use cmsl_runtime::schema::Schema;
 use std::path::Path;
 
-/// Reports the diagnostics of every program named; fails if any has an error.
+/// Reports the diagnostics of each program. Fails if any has an error.
 pub fn check(arguments: &Check) -> Result<(), Failure> {
     let mut worst = None;
     for path in &arguments.files {
         match check_one(path, arguments) {
             Ok(()) => {}
-            // The others are still worth a look; the first failure decides the status.
+            // Continue with the other programs. The first failure determines the exit status.
             Err(failure) => {
                 failure.report();
                 worst.get_or_insert(failure);

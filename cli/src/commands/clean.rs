@@ -4,7 +4,7 @@ use crate::cache::Cache;
 use crate::failure::Failure;
 use crate::say;
 
-/// Removes what the cache holds, unless another command uses it.
+/// Empties the cache. Fails if another command is using it.
 pub fn clean() -> Result<(), Failure> {
     let folder = Cache::empty()?;
     say::note("emptied", folder.display());

@@ -1,11 +1,10 @@
-//! `cmsl completions`: what a shell needs to complete our words.
+//! `cmsl completions`: generates shell completion scripts.
 
 use super::print;
 use crate::args::{Arguments, Completions};
 use crate::failure::Failure;
 use clap::CommandFactory as _;
 
-/// Prints the completion script of a shell.
 pub fn completions(arguments: &Completions) -> Result<(), Failure> {
     let mut script = Vec::new();
     clap_complete::generate(

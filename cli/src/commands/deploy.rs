@@ -1,4 +1,4 @@
-//! `cmsl deploy`: a program on several machines, as a service that outlives each of them.
+//! `cmsl deploy`: runs a program on several machines, as a service that survives the loss of one.
 
 use crate::args::{Deploy, System};
 use crate::build;
@@ -17,10 +17,10 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// So many hosts survive the loss of one.
+/// The smallest cluster that survives the loss of one host.
 const HOSTS_LEAST: u16 = 3;
 
-/// Builds the program, and founds, widens or upgrades its cluster.
+/// Builds the program and bootstraps, extends or upgrades its cluster.
 pub fn deploy(arguments: &Deploy) -> Result<(), Failure> {
     if let (Some(System::Kubernetes), Some(image)) = (arguments.write, &arguments.image) {
         return write(arguments, image);
@@ -32,7 +32,7 @@ pub fn deploy(arguments: &Deploy) -> Result<(), Failure> {
     let is_service = arguments.service || program.is_service();
     if !is_service && !arguments.arguments.is_empty() {
         return Err(Failure::Usage(
-            "there are arguments for `main`, which is not to run: add --service".to_owned(),
+            "arguments for `main` were given, but `main` only runs with --service".to_owned(),
         ));
     }
     let main = is_service.then_some(arguments.arguments.as_slice());
@@ -57,17 +57,17 @@ pub fn deploy(arguments: &Deploy) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Prints what Kubernetes needs.
+/// Prints the Kubernetes manifests.
 fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
     let (program, needs) = match built(&arguments.file)? {
-        // Nothing is known of its servers.
+        // An executable does not reveal how many hosts its servers need.
         Some(name) => (name, Vec::new()),
         None => hosts_needed(&arguments.file)?,
     };
     let most = needs.iter().copied().max().unwrap_or_default();
     let needed = u16::try_from(most).unwrap_or(HOSTS_MAX).max(HOSTS_LEAST);
     let hosts = arguments.hosts.unwrap_or(needed);
-    // As many as each server that has replicas survives.
+    // Let only as many hosts stop at once as the smallest replicated server survives.
     let fewest = needs.iter().copied().filter(|count| *count > 1).min();
     let fewest = fewest.unwrap_or(HOSTS_LEAST.into()).min(hosts.into());
     let manifest = Manifest {
@@ -80,7 +80,7 @@ fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
     say::print(&manifest.text())
 }
 
-/// The program's name, and how many hosts its servers need, as far as its text says that.
+/// Returns the program's name and the host count of each server for which it is statically known.
 fn hosts_needed(file: &Path) -> Result<(String, Vec<u32>), Failure> {
     let project = Project::open(file)?;
     let generated = front::compile(&project, &Cache::open()?.runtime()?)?;
@@ -91,7 +91,8 @@ fn hosts_needed(file: &Path) -> Result<(String, Vec<u32>), Failure> {
     Ok((project.name, known.collect()))
 }
 
-/// The name of the program, if the file is an executable.
+/// Returns the program's name if `file` is an executable. Fails if it is not a CMSL program that
+/// supports `kernel status --ready`.
 fn built(file: &Path) -> Result<Option<String>, Failure> {
     let metadata = file.metadata().ok();
     let is_executable = |file: &Metadata| file.is_file() && file.permissions().mode() & 0o111 != 0;
@@ -107,16 +108,16 @@ fn built(file: &Path) -> Result<Option<String>, Failure> {
         return Ok(Some(name.to_owned()));
     }
     Err(Failure::Usage(format!(
-        "`{}` is no program that this release of `cmsl build` has written",
+        "`{}` was not built by this release of `cmsl build`",
         file.display()
     )))
 }
 
-/// What is to be deployed.
+/// The program to deploy.
 enum Program {
-    /// An executable, by its name.
+    /// A prebuilt executable, with the program's name.
     Built(String),
-    /// Sources, without mistakes.
+    /// Source code that compiled without errors.
     Sources(Box<(Project, Cache, Generated)>),
 }
 
@@ -135,22 +136,22 @@ impl Program {
         }
     }
 
-    /// Whether its `main` is to be kept running.
+    /// Whether `cmsl.toml` asks to keep `main` running.
     fn is_service(&self) -> bool {
         matches!(self, Self::Sources(sources) if sources.0.service)
     }
 
-    /// The executable for machines on which `uname -m` says this.
+    /// Returns the executable for `architecture`, as printed by `uname -m`.
     fn executable(&self, file: &Path, architecture: &str) -> Result<PathBuf, Failure> {
         let is_own = architecture == ARCH;
         match self {
             Self::Built(_) if is_own => Ok(file.to_owned()),
             Self::Built(_) => Err(Failure::world_with_help(
                 format!(
-                    "a machine is {architecture}, and `{}` is for {ARCH}",
+                    "a target machine is {architecture}, but `{}` was built for {ARCH}",
                     file.display()
                 ),
-                "name the program's source: it is built for each kind of machine",
+                "pass the program's source instead, so that it is built for each architecture",
             )),
             Self::Sources(sources) => {
                 let (project, cache, generated) = &**sources;

@@ -1,4 +1,4 @@
-//! `cmsl emit`: the Rust that a program is compiled to.
+//! `cmsl emit`: writes the Rust code that a program compiles to.
 
 use super::print;
 use crate::args::Emit;
@@ -7,7 +7,7 @@ use crate::failure::Failure;
 use crate::front;
 use crate::project::Project;
 
-/// Writes the generated crate into a folder, or its Rust to stdout.
+/// Writes the generated crate to a folder, or its main source file to stdout.
 pub fn emit(arguments: &Emit) -> Result<(), Failure> {
     let project = Project::open(&arguments.file)?;
     let Some(folder) = &arguments.out else {

@@ -1,4 +1,4 @@
-//! `cmsl fmt`: programs in the one style.
+//! `cmsl fmt`: formats source code in the standard style.
 
 use crate::args::Fmt;
 use crate::failure::Failure;
@@ -7,8 +7,8 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
-/// Formats files, folders of files, or what comes on stdin; with `--check` only says which are not
-/// formatted. A file whose text has errors stays as it is.
+/// Formats files, folders or stdin. With `--check`, only lists the files that are not formatted. A
+/// file with syntax errors is left unchanged.
 pub fn fmt(arguments: &Fmt) -> Result<(), Failure> {
     let mut worst = None;
     for path in &arguments.files {
@@ -17,7 +17,7 @@ pub fn fmt(arguments: &Fmt) -> Result<(), Failure> {
         } else {
             each(path, arguments.check)
         };
-        // The others are still worth a look; the first failure decides the status.
+        // Continue with the other paths. The first failure determines the exit status.
         if let Err(failure) = outcome {
             failure.report();
             worst.get_or_insert(failure);
@@ -43,7 +43,7 @@ fn each(path: &Path, check: bool) -> Result<(), Failure> {
     if wrong { Err(Failure::text()) } else { Ok(()) }
 }
 
-/// The file, or all programs in the folder, in order of their names.
+/// Collects `path` itself or, for a folder, all `.cmsl` files below it, sorted by name.
 fn find(path: &Path, files: &mut Vec<PathBuf>) -> Result<(), Failure> {
     if !path.is_dir() {
         files.push(path.to_path_buf());
@@ -58,7 +58,7 @@ fn find(path: &Path, files: &mut Vec<PathBuf>) -> Result<(), Failure> {
     for entry in entries {
         let path = entry.path();
         let hidden = entry.file_name().to_string_lossy().starts_with('.');
-        // A link may lead back to where it stands.
+        // `file_type` does not follow symlinks, which could form a cycle.
         let kind = entry
             .file_type()
             .map_err(|why| Failure::file("read", &path, &why))?;
@@ -75,7 +75,7 @@ fn find(path: &Path, files: &mut Vec<PathBuf>) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Formats a file; false if it has errors, or is to be checked and is not formatted.
+/// Formats one file. Returns false if it has errors, or if `check` is set and it is not formatted.
 fn one(path: &Path, check: bool) -> Result<bool, Failure> {
     let bytes = front::read(path).map_err(|why| Failure::file("read", path, &why))?;
     let Some(text) = formatted(path, bytes.clone()) else {
@@ -92,7 +92,7 @@ fn one(path: &Path, check: bool) -> Result<bool, Failure> {
     Ok(true)
 }
 
-/// The formatted text; without it the errors have been reported.
+/// Returns the formatted source code, or prints the errors and returns `None`.
 fn formatted(path: &Path, bytes: Vec<u8>) -> Option<String> {
     match front::formatted(path, bytes, &mut front::read) {
         Ok(text) => Some(text),
@@ -103,9 +103,9 @@ fn formatted(path: &Path, bytes: Vec<u8>) -> Option<String> {
     }
 }
 
-/// Puts a new text in the place of a file: whoever reads sees the old one or the new one.
+/// Replaces the contents of a file atomically.
 fn replace(path: &Path, text: &str) -> std::io::Result<()> {
-    // What a link stands for is changed, not the link.
+    // Replace the target of a symlink, not the link itself.
     let path = fs::canonicalize(path)?;
     let mut name = path.file_name().unwrap_or_default().to_os_string();
     name.push(format!(".{}.new", std::process::id()));

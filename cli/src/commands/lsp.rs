@@ -4,7 +4,7 @@ use crate::failure::exit;
 use crate::lsp;
 use std::process::ExitCode;
 
-/// Serves the editor at the other end of stdin and stdout; the status is the protocol's.
+/// Runs the language server on stdin and stdout, and returns the exit status that LSP specifies.
 pub fn lsp() -> ExitCode {
     match lsp::run() {
         Ok(status) => status,

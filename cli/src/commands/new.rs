@@ -1,4 +1,4 @@
-//! `cmsl new`: a folder with a first program, which shows what the language is for.
+//! `cmsl new`: creates a project with a sample program that demonstrates replication.
 
 use crate::args::New;
 use crate::cache;
@@ -11,7 +11,7 @@ const COUNTER: &str = include_str!("new/counter.cmsl");
 const MAIN: &str = include_str!("new/main.cmsl");
 const TEST: &str = include_str!("new/test.cmsl");
 
-/// Makes the folder; one that has something in it is left alone.
+/// Creates the project. Fails if the path exists and is not an empty folder.
 pub fn new(arguments: &New) -> Result<(), Failure> {
     let folder = &arguments.path;
     let name = folder
@@ -20,7 +20,8 @@ pub fn new(arguments: &New) -> Result<(), Failure> {
         .filter(|name| is_name(name))
         .ok_or_else(|| {
             Failure::Usage(format!(
-                "`{}` does not end in a name: a letter, then letters, digits, `-` and `_`",
+                "`{}` does not end in a valid program name: use a letter followed by letters, \
+                 digits, `-` or `_`",
                 folder.display()
             ))
         })?;
@@ -29,7 +30,7 @@ pub fn new(arguments: &New) -> Result<(), Failure> {
         .map_or(folder.exists(), |mut entries| entries.next().is_some())
     {
         return Err(Failure::Usage(format!(
-            "`{}` exists already",
+            "`{}` already exists",
             folder.display()
         )));
     }
@@ -37,10 +38,10 @@ pub fn new(arguments: &New) -> Result<(), Failure> {
     cache::write(&folder.join("src/counter.cmsl"), COUNTER)?;
     cache::write(&folder.join("src/main.cmsl"), MAIN)?;
     cache::write(&folder.join("tests/counter.cmsl"), TEST)?;
-    say::note("made", folder.display());
+    say::note("created", folder.display());
     let enter = folder.display();
     say::help(format!(
-        "cd {enter} && cmsl run .    (its test: cmsl run tests/counter.cmsl)"
+        "cd {enter} && cmsl run .    (to run its test: cmsl run tests/counter.cmsl)"
     ));
     Ok(())
 }

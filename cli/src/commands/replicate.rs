@@ -1,4 +1,4 @@
-//! `cmsl replicate`: makes servers of what a program makes with `new`.
+//! `cmsl replicate`: rewrites `new` expressions so that they create servers.
 
 use crate::args::Replicate;
 use crate::failure::Failure;
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Edits the sources in place, if the program is right before and after.
+/// Edits the source files in place, provided that the program compiles both before and after.
 pub fn replicate(arguments: &Replicate) -> Result<(), Failure> {
     let project = Project::open(&arguments.file)?;
     let (program, loaded) = front::check(&project, None, crate::args::MessageFormat::Human)?;
@@ -29,7 +29,7 @@ pub fn replicate(arguments: &Replicate) -> Result<(), Failure> {
         })
         .collect();
     if let Err(failure) = front::check_edited(&project, &texts) {
-        say::help("nothing was changed: the program as it would be has these errors");
+        say::help("no files were changed, because the edited program would have these errors");
         return Err(failure);
     }
     for (path, text) in &texts {
@@ -39,7 +39,7 @@ pub fn replicate(arguments: &Replicate) -> Result<(), Failure> {
     Ok(())
 }
 
-/// As they stand behind the class.
+/// Returns the server properties as source code, to follow the class name.
 fn properties(arguments: &Replicate) -> String {
     let mut parts = vec![format!("tolerance ({})", arguments.tolerance)];
     parts.push(format!("model {}", arguments.model));
@@ -74,19 +74,19 @@ fn refused(arguments: &Replicate, why: &Refusal) -> Failure {
         }
         Refusal::Ambiguous(names) => {
             let names = names.join("`, `");
-            format!("`{class}` may be one of `{names}`: write its module too")
+            format!("`{class}` is ambiguous; write one of `{names}`")
         }
         Refusal::NoServer => {
-            format!("`{class}` is a class of the embedding Rust code, and cannot be a server")
+            format!("`{class}` is implemented in Rust and cannot be a server")
         }
         Refusal::NoCreation => match arguments.line {
-            Some(line) => format!("line {line} makes no `{class}` with `new`"),
-            None => format!("the program makes no `{class}` with `new`"),
+            Some(line) => format!("line {line} does not create a `{class}` with `new`"),
+            None => format!("the program never creates a `{class}` with `new`"),
         },
     })
 }
 
-/// Puts a text where another one was; a byte order mark stays.
+/// Overwrites a source file, preserving its byte order mark.
 fn write(path: &Path, text: &str) -> Result<(), Failure> {
     const MARK: &[u8] = "\u{feff}".as_bytes();
     let old = fs::read(path).map_err(|why| Failure::file("read", path, &why))?;

@@ -1,4 +1,4 @@
-//! `cmsl run`: a cluster of its own for one run of a program.
+//! `cmsl run`: runs a program on a private local cluster.
 
 use crate::args::{MessageFormat, Run};
 use crate::build;
@@ -14,7 +14,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-/// Builds and runs; the exit status is main's, or says what failed around it.
+/// Builds and runs the program. Returns main's exit status, or that of a failure outside main.
 pub fn run(arguments: &Run) -> ExitCode {
     match attempt(arguments) {
         Ok(status) => exit(status),
@@ -67,11 +67,11 @@ fn attempt(arguments: &Run) -> Result<u8, Failure> {
     cluster.run_main(&arguments.arguments, subject.folder(), steps)
 }
 
-/// What is to run.
+/// The program to run.
 enum Subject {
-    /// A program, to be built first.
+    /// Source code, which must be built first.
     Program(Project),
-    /// An executable that `cmsl build` made.
+    /// An executable from `cmsl build`.
     Executable(PathBuf),
 }
 

@@ -1,4 +1,4 @@
-//! `cmsl sim`: a program in the simulator.
+//! `cmsl sim`: runs a program in the simulator.
 
 mod replay;
 mod shrink;
@@ -17,10 +17,11 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
-/// The exit status of a run that found something.
+/// Exit status of a run that found a violation.
 const FOUND: u8 = 1;
 
-/// Builds and simulates; the exit status is the simulation's, or says what failed around it.
+/// Builds and simulates the program. Returns the simulator's exit status, or that of a failure
+/// outside the simulation.
 pub fn sim(arguments: &Sim) -> ExitCode {
     match attempt(arguments) {
         Ok(status) => exit(status),
@@ -52,7 +53,7 @@ fn attempt(arguments: &Sim) -> Result<u8, Failure> {
     let faults = &runs.plan.faults;
     let run = runs.run(faults, arguments.picture.as_deref(), true)?;
     if run.status == FOUND && run.found.is_some() {
-        // One fault that was given is as few as it gets.
+        // A replayed list with at most one fault needs no shrinking.
         let is_small = faults != "all" && run.faults.len() < 2;
         let needed = if is_small {
             faults.clone()
@@ -62,13 +63,13 @@ fn attempt(arguments: &Sim) -> Result<u8, Failure> {
         if arguments.picture.is_none() {
             let name = format!("sim-{}.svg", runs.plan.seed);
             runs.run(&needed, Some(Path::new(&name)), false)?;
-            println!("-- a picture of it: {name}");
+            println!("-- diagram of the run: {name}");
         }
     }
     Ok(run.status)
 }
 
-/// Runs of one program from one seed.
+/// Launches simulations of one program with one seed.
 struct Runs {
     plan: Plan,
     executable: PathBuf,
@@ -76,17 +77,18 @@ struct Runs {
     folder: PathBuf,
 }
 
-/// What one run showed.
+/// The result of one simulation.
 struct Run {
     status: u8,
-    /// The lines of the faults.
+    /// The injected faults, one line each, as the simulator printed them.
     faults: Vec<String>,
-    /// What was found.
+    /// The violation that the simulator reported, if any.
     found: Option<String>,
 }
 
 impl Runs {
-    /// What runs the program among these faults; the options of the simulator may follow.
+    /// Returns the command that simulates the program with `faults`. The caller may append more
+    /// options.
     fn command(&self, faults: &str) -> Command {
         let mut command = Command::new(&self.executable);
         command
@@ -107,18 +109,18 @@ impl Runs {
         command
     }
 
-    /// Something with the program's process failed.
+    /// Returns the failure for an I/O error on the simulator process.
     fn failed(&self, doing: &str, why: &std::io::Error) -> Failure {
         Failure::file(doing, &self.executable, why)
     }
 
-    /// Runs the program, draws its end if there is a file for that, and shows what it prints if
-    /// told so.
+    /// Runs one simulation. Writes a diagram to `picture` if given, and forwards the output if
+    /// `shows` is set.
     fn run(&self, faults: &str, picture: Option<&Path>, shows: bool) -> Result<Run, Failure> {
         let failed = |doing: &str, why: &std::io::Error| self.failed(doing, why);
         let mut command = self.command(faults);
         if let Some(picture) = picture {
-            // The program runs in the folder of its project.
+            // Make the path absolute, because the simulator runs in the project folder.
             let here = std::env::current_dir().map_err(|why| failed("start", &why))?;
             command.arg("--picture").arg(here.join(picture));
         }
@@ -139,7 +141,7 @@ impl Runs {
         };
         if let Some(stdout) = child.stdout.take() {
             run.read(BufReader::new(stdout), shows)
-                .map_err(|why| failed("read what is printed by", &why))?;
+                .map_err(|why| failed("read the output of", &why))?;
         }
         let status = child.wait().map_err(|why| failed("wait for", &why))?;
         let code = status.code().and_then(|code| u8::try_from(code).ok());
@@ -147,7 +149,7 @@ impl Runs {
         Ok(run)
     }
 
-    /// The command that shows the same again without a fault.
+    /// Returns the command line that repeats the run without faults.
     fn alone(&self) -> String {
         let Plan {
             program,
@@ -172,7 +174,8 @@ impl Runs {
 }
 
 impl Run {
-    /// Takes what is printed, and shows it if told so. What the program prints may be any bytes.
+    /// Parses the simulator's output, and forwards it if `shows` is set. The output includes the
+    /// program's own, which need not be UTF-8.
     fn read(&mut self, mut from: impl BufRead, shows: bool) -> std::io::Result<()> {
         let mut out = std::io::stdout().lock();
         let mut bytes = Vec::new();
@@ -195,12 +198,12 @@ impl Run {
     }
 }
 
-/// A recording as the option has it.
+/// Formats a recording as the value of `--outside`.
 fn words_of(recording: &Recording) -> String {
     format!("{}={}", recording.address, recording.file.display())
 }
 
-/// A word as a shell takes it.
+/// Quotes `word` for a shell, if necessary.
 fn quoted(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:,=+@".contains(c);
     if !word.is_empty() && word.chars().all(plain) {

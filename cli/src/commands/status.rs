@@ -1,4 +1,4 @@
-//! `cmsl status`: what a running cluster says about itself.
+//! `cmsl status`: shows the state of a running cluster.
 
 use super::print;
 use crate::args::Status;
@@ -6,13 +6,13 @@ use crate::failure::Failure;
 use cmsl_runtime::contact::Contact;
 use cmsl_runtime::status::ask_with;
 
-/// Shows hosts, servers and replicas.
+/// Prints the hosts, servers and replicas.
 pub fn status(arguments: &Status) -> Result<(), Failure> {
     let cluster = arguments.cluster.join(",");
     let contact = Contact::named(&cluster).map_err(Failure::Usage)?;
     let status = ask_with(&contact.addresses, &contact.access()).map_err(|why| {
         Failure::world_with_help(
-            format!("no host of the cluster {cluster} answers: {why}"),
+            format!("cannot reach any host of the cluster {cluster}: {why}"),
             "`cmsl run` prints the address of its cluster on stderr when it starts",
         )
     })?;

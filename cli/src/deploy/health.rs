@@ -1,8 +1,8 @@
-//! What a cluster says of itself, as far as a deployment needs it.
+//! The parts of a cluster's status that a deployment depends on.
 
 use serde_json::Value;
 
-/// The status of a cluster, as one of its hosts gives it.
+/// The output of `kernel status --json` on one host.
 #[derive(Debug)]
 pub struct Health(Value);
 
@@ -11,7 +11,7 @@ impl Health {
         let status = serde_json::from_str(status);
         status
             .map(Self)
-            .map_err(|why| format!("the status of the host is none: {why}"))
+            .map_err(|why| format!("cannot parse the host's status: {why}"))
     }
 
     fn list(&self, name: &str) -> impl Iterator<Item = &Value> {
@@ -23,18 +23,19 @@ impl Health {
         self.list("hosts").find(|one| text(one, "name") == host)
     }
 
-    /// Whether the cluster has, or had, a host of that name.
+    /// Whether the cluster has, or had, a host with this name.
     pub fn knows(&self, host: &str) -> bool {
         self.host(host).is_some()
     }
 
-    /// Whether it answers.
+    /// Whether the host is reachable.
     pub fn is_alive(&self, host: &str) -> bool {
         let alive = self.host(host).and_then(|found| found.get("alive"));
         alive == Some(&Value::Bool(true))
     }
 
-    /// What would not go on without that host, although others have replicas of it.
+    /// Returns the reason why `host` must not stop now: a replicated server would become
+    /// unavailable.
     pub fn needs(&self, host: &str) -> Option<String> {
         if !self.is_alive(host) {
             return None;
@@ -44,20 +45,24 @@ impl Health {
             .find_map(|server| {
                 let is_in = |list| names(server, list).any(|one| one == host);
                 let serves = is_in("hosts") && !is_in("missing");
-                // One of two is needed in any case.
+                // With one or two replicas, waiting would never make it safe to stop the host.
                 let has_others = names(server, "hosts").count() > 2;
                 let tolerates = server.get("effective_tolerance").and_then(Value::as_u64);
                 let is_available = text(server, "state") == "available";
                 (serves && is_available && has_others && tolerates == Some(0)).then(|| {
                     let missing: Vec<&str> = names(server, "missing").collect();
                     let missing = missing.join(", ");
-                    format!("{} needs it, without {missing}", title(server))
+                    format!(
+                        "{} needs this host because its replicas on {missing} are missing",
+                        title(server)
+                    )
                 })
             })
     }
 }
 
-/// Replicas of `protocol logical` that have the new build join only when the last member has it.
+/// Whether `server` uses `protocol logical` and is partly upgraded. Its upgraded replicas rejoin
+/// only when the last member has the new build, so the deployment must not wait for them.
 fn waits_for_upgrade(server: &Value) -> bool {
     let mut replicas = server["replicas"].as_array().into_iter().flatten();
     server["protocol"] == "logical" && replicas.any(|replica| replica["outdated"] == true)
@@ -72,7 +77,7 @@ fn names<'a>(value: &'a Value, name: &str) -> impl Iterator<Item = &'a str> {
     names.into_iter().flatten().filter_map(Value::as_str)
 }
 
-/// A server as the user knows it.
+/// Formats the class and name of a server for messages.
 fn title(server: &Value) -> String {
     match text(server, "name") {
         "" => text(server, "class").to_owned(),
@@ -94,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_member_of_a_logical_server_may_get_the_build_that_the_others_have() {
+    fn last_member_of_a_logical_server_may_be_upgraded() {
         let mut health = status(true, "available", r#""b","c""#, 0);
         health.0["servers"][0]["protocol"] = "logical".into();
         assert!(health.needs("a").is_some());
@@ -103,11 +108,11 @@ mod tests {
     }
 
     #[test]
-    fn a_host_is_needed_when_no_other_may_fail() {
+    fn host_is_needed_when_no_tolerance_is_left() {
         let needed = status(true, "available", r#""b""#, 0);
         assert_eq!(
             needed.needs("a").unwrap(),
-            r#"store "s" needs it, without b"#
+            r#"store "s" needs this host because its replicas on b are missing"#
         );
         assert_eq!((needed.needs("b"), needed.needs("d")), (None, None));
         let down = status(false, "available", r#""b""#, 0);

@@ -1,19 +1,18 @@
-//! What Kubernetes reads to run the hosts of a program.
+//! Generates the Kubernetes manifests that run the hosts of a program.
 
-/// The hosts of a program on a cluster of Kubernetes.
+/// The parameters of the manifests.
 #[derive(Debug)]
 pub struct Manifest<'a> {
-    /// The program's name.
     pub program: &'a str,
     /// The container image with the program as its entry point.
     pub image: &'a str,
     pub hosts: u16,
     pub port: u16,
-    /// How many hosts may be stopped at the same time.
+    /// The number of hosts that may be stopped at the same time.
     pub tolerance: u32,
 }
 
-const TEXT: &str = r#"# The hosts of <program>. Their names and disks stay the same when they are started again.
+const TEXT: &str = r#"# The hosts of <program>. Their names and volumes persist across restarts.
 apiVersion: v1
 kind: Service
 metadata:
@@ -21,7 +20,7 @@ metadata:
   labels: {app: <name>}
 spec:
   clusterIP: None
-  # Hosts look for one another before they serve.
+  # Hosts must resolve each other before they are ready.
   publishNotReadyAddresses: true
   selector: {app: <name>}
   ports:
@@ -44,7 +43,7 @@ metadata:
 spec:
   serviceName: <name>
   replicas: <hosts>
-  # The cluster begins when all hosts are there.
+  # The cluster bootstraps only when all hosts are running.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: <name>}
@@ -91,7 +90,7 @@ spec:
             tcpSocket: {port: hosts}
             periodSeconds: 10
             failureThreshold: 6
-          # The next host is restarted when the replicas of this one are level.
+          # A rolling update continues only when this host's replicas have caught up.
           readinessProbe:
             exec:
               command: [/<program>, kernel, status, --ready, --data, /data/host]
@@ -116,15 +115,15 @@ spec:
 "#;
 
 impl Manifest<'_> {
-    /// The whole as YAML.
+    /// Renders the manifests as YAML.
     pub fn text(&self) -> String {
-        // Names of Kubernetes have small letters, digits and dashes.
+        // Kubernetes names consist of lower-case letters, digits and dashes.
         let name = self.program.to_lowercase().replace('_', "-");
         let port = self.port;
         let peers =
             (0..self.hosts).map(|host| format!("{name}-{host}={name}-{host}.{name}:{port}"));
         let peers: Vec<String> = peers.collect();
-        // The image is what may have any characters: it comes last.
+        // Substitute the image last, because it may contain anything, even a placeholder.
         TEXT.replace("<peers>", &peers.join(","))
             .replace("<port>", &port.to_string())
             .replace("<hosts>", &self.hosts.to_string())

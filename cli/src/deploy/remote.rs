@@ -1,4 +1,4 @@
-//! A machine that is reached over ssh.
+//! Runs shell scripts on another machine over ssh.
 
 use crate::failure::Failure;
 use std::ffi::OsString;
@@ -7,18 +7,18 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-/// Where the program is to run.
+/// A machine that is reached over ssh.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Remote {
-    /// The command that reaches machines, such as `ssh`, with its arguments.
+    /// The ssh command and its arguments.
     ssh: Vec<String>,
-    /// `USER@HOST`, or a name from the settings of ssh.
+    /// `USER@HOST`, or an alias from the ssh configuration.
     destination: String,
-    /// Whether root's rights must be asked for.
+    /// Whether scripts need `sudo` to run as root.
     needs_sudo: bool,
 }
 
-/// What a script on the other machine reads.
+/// The standard input of a remote script.
 pub enum Input<'a> {
     Nothing,
     Text(&'a str),
@@ -34,12 +34,12 @@ impl Remote {
         }
     }
 
-    /// How the user called it.
+    /// Returns the destination as the user wrote it.
     pub fn name(&self) -> &str {
         &self.destination
     }
 
-    /// Its address as ssh knows it: names from the settings of ssh mean nothing to other machines.
+    /// Resolves the destination with `ssh -G`, because other machines cannot resolve ssh aliases.
     pub fn address(&self) -> Result<String, Failure> {
         let output = self.command(&["-G"]).output();
         let output = output.map_err(|why| self.failed(&why.to_string()))?;
@@ -53,7 +53,7 @@ impl Remote {
         }
     }
 
-    /// Finds out how to act as root there.
+    /// Makes later scripts run as root, through `sudo` if necessary.
     pub fn become_root(&mut self) -> Result<(), Failure> {
         let user = self.output("id -u; sudo -n true 2>/dev/null && echo sudo || true")?;
         self.needs_sudo = user.lines().next() != Some("0");
@@ -61,7 +61,7 @@ impl Remote {
             let name = self.name();
             return Err(Failure::world_with_help(
                 format!(
-                    "{name} does not let this user act as root, which installing a service takes"
+                    "installing a service requires root, but the user on {name} cannot become root"
                 ),
                 "log in as root, or let the user run sudo without a password",
             ));
@@ -69,12 +69,12 @@ impl Remote {
         Ok(())
     }
 
-    /// What a script prints there.
+    /// Runs a script without input and returns its stdout.
     pub fn output(&self, script: &str) -> Result<String, Failure> {
         self.run(script, &Input::Nothing)
     }
 
-    /// Runs a script of `sh` there, and gives what it prints.
+    /// Runs a script with `sh` on the machine and returns its stdout.
     pub fn run(&self, script: &str, input: &Input<'_>) -> Result<String, Failure> {
         let output = self.attempt(script, input);
         let output = output.map_err(|why| self.failed(&why.to_string()))?;
@@ -113,19 +113,19 @@ impl Remote {
             |(program, rest)| (OsString::from(program), rest),
         );
         let mut command = Command::new(program);
-        // A destination that begins with a dash is no option.
+        // `--` keeps ssh from parsing a destination that begins with a dash as an option.
         command.args(arguments).args(options).arg("--");
         command.arg(&self.destination);
         command
     }
 
-    /// What went wrong there.
+    /// Returns a failure whose message is prefixed with the machine's name.
     pub fn failed(&self, why: &str) -> Failure {
         Failure::world(format!("{}: {why}", self.name()))
     }
 }
 
-/// The text as one word for `sh`.
+/// Quotes `text` as one `sh` word.
 fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }
@@ -134,7 +134,7 @@ fn quoted(text: &str) -> String {
 mod tests {
     use super::*;
 
-    /// A command in place of ssh that runs the script here.
+    /// Returns a `Remote` whose stand-in for ssh runs the script locally.
     fn here() -> Remote {
         let mut here = Remote::new("ssh", "h1");
         here.ssh = ["sh", "-c", r#"shift; exec sh -c "$2""#, "ssh"]
@@ -144,14 +144,14 @@ mod tests {
     }
 
     #[test]
-    fn scripts_keep_their_quotes_and_get_their_input() {
+    fn scripts_keep_their_quotes_and_receive_their_input() {
         let script = r#"printf '%s|' "it's" '$HOME'; cat"#;
         let said = here().run(script, &Input::Text("input"));
         assert_eq!(said.unwrap(), "it's|$HOME|input");
     }
 
     #[test]
-    fn a_failure_names_the_machine_and_what_it_said() {
+    fn failure_includes_the_machine_and_its_stderr() {
         let why = here().output("echo no room >&2; exit 3").unwrap_err();
         assert_eq!(why.to_string(), "h1: no room");
     }

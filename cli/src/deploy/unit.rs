@@ -1,18 +1,18 @@
-//! The service that systemd runs on each machine, and where its files are.
+//! The systemd service that runs a host on each machine, and the paths of its files.
 
 use std::fmt::Write as _;
 
-/// What the hosts of a program are called, and where they keep things.
+/// The systemd service of a program.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Service {
     program: String,
-    /// Further arguments of each host.
+    /// Extra command-line options for each host, quoted for systemd.
     options: String,
 }
 
 const USER_CHARACTERS_MAX: usize = 32;
 
-/// What the process may not do: it needs its data folder, the network and nothing else.
+/// Sandboxing directives. The process needs only its data folder and the network.
 const LIMITS: [&str; 20] = [
     "NoNewPrivileges=yes",
     "CapabilityBoundingSet=",
@@ -37,8 +37,8 @@ const LIMITS: [&str; 20] = [
 ];
 
 impl Service {
-    /// Of a program whose hosts show their figures there, if anywhere, and keep `main` running with
-    /// these arguments, if there are any.
+    /// `metrics` is the address at which the hosts serve metrics, if any. If `main` is given, the
+    /// hosts keep the program's `main` running with those arguments.
     pub fn of(program: &str, metrics: Option<&str>, main: Option<&[String]>) -> Self {
         let mut options = String::new();
         if let Some(at) = metrics {
@@ -57,17 +57,17 @@ impl Service {
         }
     }
 
-    /// What distinguishes its hosts from others of the same executable.
+    /// Returns the extra options, which are part of the deployed version.
     pub fn options(&self) -> &str {
         &self.options
     }
 
-    /// The name of the service.
     pub fn name(&self) -> String {
         format!("cmsl-{}", self.program)
     }
 
-    /// The user that it runs as. Linux knows no long names, and some tools no capital letters.
+    /// Returns the user that the service runs as. Linux limits the length of user names and some
+    /// tools reject capital letters, so such names are shortened, lower-cased and given a hash.
     pub fn user(&self) -> String {
         let name = self.name().to_lowercase();
         if name.len() <= USER_CHARACTERS_MAX && name == self.name() {
@@ -78,27 +78,26 @@ impl Service {
         format!("{start}-{}", hash.get(..8).unwrap_or_default())
     }
 
-    /// Where systemd reads of it.
     pub fn unit_file(&self) -> String {
         format!("/etc/systemd/system/{}.service", self.name())
     }
 
-    /// The folder with a folder for each version of the program, and a link to that which runs.
+    /// Returns the folder that holds one subfolder per version, and the symlink `current`.
     pub fn programs(&self) -> String {
         format!("/opt/cmsl/{}", self.program)
     }
 
-    /// The executable of one version; `current` is that which runs.
+    /// Returns the path of a version's executable. The version `current` is the active one.
     pub fn executable(&self, version: &str) -> String {
         format!("{}/{version}/{}", self.programs(), self.program)
     }
 
-    /// The data folder.
+    /// Returns the path of the data folder.
     pub fn data(&self) -> String {
         format!("/var/lib/cmsl/{}", self.program)
     }
 
-    /// Makes the user, if there is none yet.
+    /// Returns a shell command that creates the service's user unless it exists.
     pub fn make_user(&self) -> String {
         let (name, data) = (self.user(), self.data());
         format!(
@@ -107,7 +106,7 @@ impl Service {
         )
     }
 
-    /// What the unit file says, if the host is started with these arguments.
+    /// Returns the contents of the unit file for a host started with these `kernel` arguments.
     pub fn unit(&self, arguments: &str) -> String {
         let (name, data) = (self.user(), self.data());
         let mut unit = format!(
@@ -136,13 +135,13 @@ impl Service {
     }
 }
 
-/// An argument as systemd reads it.
+/// Quotes an argument for `ExecStart`.
 fn quoted(argument: &str) -> String {
     let mut text = "\"".to_owned();
     for character in argument.chars() {
         match character {
             '"' | '\\' => text.extend(['\\', character]),
-            // They stand for something else.
+            // systemd expands `%` specifiers and `$` variables; doubling escapes them.
             '%' | '$' => text.extend([character, character]),
             '\n' => text.push_str("\\n"),
             _ => text.push(character),
@@ -157,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_names_and_capital_letters_are_no_users() {
+    fn long_or_capitalised_user_names_get_a_hash() {
         let user = |program| Service::of(program, None, None).user();
         assert_eq!(user("auction"), "cmsl-auction");
         let long = user("a-program-with-a-very-long-name");
@@ -169,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn the_arguments_of_main_stay_as_they_are() {
+    fn arguments_of_main_are_escaped_for_systemd() {
         let arguments = ["--feed", "tcp://r:1", "50% of $HOME \"a\\b\""];
         let main = arguments.map(str::to_owned).to_vec();
         let unit = Service::of("atc", Some("4001"), Some(&main)).unit("run");

@@ -1,6 +1,6 @@
-//! What stands beside the user's Rust: data that it includes, templates that a macro reads. The
-//! generated crate has links to all of it, so that nothing is copied, however large, and cargo sees
-//! each change.
+//! Makes the files next to the user's Rust code, such as included data or templates that a macro
+//! reads, available in the generated crate. They are symlinked, so large files are not copied and
+//! cargo detects every change.
 
 use super::externs::{MODULE, entries};
 use crate::failure::Failure;
@@ -11,7 +11,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-/// What the crate has of its own, or what cargo would take for a part of it or for its settings.
+/// Paths that are never linked, because the crate uses them or cargo gives them a special meaning.
 const NAMES_IN_USE: [&str; 17] = [
     ".cargo",
     ".git",
@@ -32,10 +32,10 @@ const NAMES_IN_USE: [&str; 17] = [
     "target",
 ];
 
-/// The links of a project's crate: their names in it, and what they lead to.
+/// Returns the symlinks for a project's crate, as a map from path in the crate to target.
 pub fn links(project: &Project, rust: &Path) -> BTreeMap<String, PathBuf> {
     let mut links = BTreeMap::new();
-    // The modules are in the crate themselves; what is beside them is not.
+    // Rust modules are copied into the crate, so only the other files among them need links.
     let mut folders = vec![(rust.with_extension(""), PathBuf::from(MODULE))];
     while let Some((folder, inside)) = folders.pop() {
         for (path, inside) in entries(&folder, &inside) {
@@ -46,8 +46,8 @@ pub fn links(project: &Project, rust: &Path) -> BTreeMap<String, PathBuf> {
             }
         }
     }
-    // What the Rust file calls `../data` is in the folder above it, what a macro calls `templates`
-    // in the project's.
+    // Paths such as `../data` are relative to the Rust file, while macros resolve paths such as
+    // `templates` relative to the project folder.
     let beside = rust.parent();
     let above = beside.and_then(Path::parent);
     let above = above.filter(|above| above.starts_with(&project.folder));
@@ -63,13 +63,13 @@ pub fn links(project: &Project, rust: &Path) -> BTreeMap<String, PathBuf> {
 }
 
 fn add(links: &mut BTreeMap<String, PathBuf>, path: PathBuf, inside: &Path) {
-    // Cargo knows no other names.
+    // Cargo supports only UTF-8 paths.
     if let Some(inside) = inside.to_str() {
         links.entry(inside.to_owned()).or_insert(path);
     }
 }
 
-/// Makes a link, unless something else has its place.
+/// Creates or updates a symlink. An existing file or folder at `place` is left alone.
 pub fn link(place: &Path, to: &Path) -> Result<(), Failure> {
     match fs::read_link(place) {
         Ok(old) if old == to => return Ok(()),
@@ -77,11 +77,11 @@ pub fn link(place: &Path, to: &Path) -> Result<(), Failure> {
         Err(_) => {}
     }
     if let Some(parent) = place.parent() {
-        fs::create_dir_all(parent).map_err(|why| Failure::file("make", parent, &why))?;
+        fs::create_dir_all(parent).map_err(|why| Failure::file("create", parent, &why))?;
     }
     match symlink(to, place) {
         Err(why) if why.kind() != ErrorKind::AlreadyExists => {
-            Err(Failure::file("make", place, &why))
+            Err(Failure::file("create", place, &why))
         }
         _ => Ok(()),
     }
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_beside_the_rust_file_has_its_place_beside_it_in_the_crate() {
+    fn neighbouring_files_are_linked_at_the_same_relative_paths() {
         let folder = tempfile::tempdir().unwrap();
         let names = [
             "cmsl.toml",

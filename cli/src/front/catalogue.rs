@@ -1,12 +1,13 @@
-//! All diagnostic codes of the compiler, and the page that each has.
+//! The catalogue of diagnostic codes and their explanation pages.
 //!
-//! A page is the doc comment of its rule: rule, message and page cannot drift apart.
+//! Each page is generated from the doc comment of its rule, so that the rule, its message and its
+//! page stay consistent.
 
 use crate::failure::Failure;
 use cmsl_parser::diagnostic::{self, Code, Severity};
 use std::fmt::Write as _;
 
-/// What the numbers of a family stand for.
+/// The prefix and title of each family of codes.
 const FAMILIES: [(&str, &str); 9] = [
     ("E01", "Syntax"),
     ("E02", "Names"),
@@ -19,7 +20,7 @@ const FAMILIES: [(&str, &str); 9] = [
     ("W", "Warnings"),
 ];
 
-/// The codes in order.
+/// Returns all codes, sorted.
 fn catalogue() -> Vec<Code> {
     let mut codes: Vec<Code> = diagnostic::SYNTAX.to_vec();
     codes.extend(cmsl_codegen::RULES.iter().copied().flatten());
@@ -27,7 +28,7 @@ fn catalogue() -> Vec<Code> {
     codes
 }
 
-/// The page of a code.
+/// Returns the page for `code`, which is case-insensitive.
 pub fn explanation(code: &str) -> Result<String, Failure> {
     let wanted = code.trim().to_ascii_uppercase();
     let codes = catalogue();
@@ -43,7 +44,7 @@ pub fn explanation(code: &str) -> Result<String, Failure> {
     )))
 }
 
-/// All codes with a line each, by family.
+/// Returns the list of all codes and their titles, grouped by family.
 pub fn codes() -> String {
     let codes = catalogue();
     let mut text = String::new();
@@ -65,17 +66,18 @@ pub fn codes() -> String {
 fn page(code: Code) -> String {
     let note = match code.severity() {
         Severity::Error => "",
-        Severity::Warning => "A warning: the program is compiled nevertheless.\n\n",
+        Severity::Warning => "This is a warning: the program still compiles.\n\n",
     };
     format!("# {code}: {}\n\n{note}{}", code.title(), code.explanation())
 }
 
-/// The pages as the documentation has them: file name and text, the list of all first.
+/// Returns the pages of `docs/diagnostics` as pairs of file name and contents, with the index
+/// first.
 pub fn pages() -> Vec<(String, String)> {
     let codes = catalogue();
     let mut list = String::from(
-        "# Diagnostics\n\nOne page a code, as `cmsl explain CODE` prints it. The pages are made from the \
-         rules' own doc\ncomments; a test holds them current.\n",
+        "# Diagnostics\n\nEach code has a page, which `cmsl explain CODE` also prints. The pages are generated from the \
+         doc\ncomments of the rules, and a test checks that they are up to date.\n",
     );
     for (prefix, title) in FAMILIES {
         let family = codes
@@ -98,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_code_is_used_twice_and_each_belongs_to_a_family() {
+    fn codes_are_unique_and_belong_to_one_family() {
         let codes = catalogue();
         for pair in codes.windows(2) {
             assert_ne!(pair[0], pair[1]);
@@ -113,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_code_in_small_letters_is_understood_and_an_unknown_one_answered() {
+    fn lookup_ignores_case_and_suggests_a_similar_code() {
         assert!(explanation("e0101").unwrap().starts_with("# E0101: "));
         let message = explanation("E0100").unwrap_err().to_string();
         assert!(

@@ -1,5 +1,6 @@
-//! The user's Rust behind `extern "rust"`: one file becomes the module `externs` of the crate, and
-//! the folder of its name the modules below it.
+//! Copies the user's Rust code behind `extern "rust"` into the generated crate. The file named in
+//! `cmsl.toml` becomes the module `externs`, and the folder with the same name holds its
+//! submodules.
 
 use super::Generated;
 use crate::failure::Failure;
@@ -7,20 +8,20 @@ use cmsl_codegen::RustFile;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The module of the generated crate.
+/// The path of the module in the generated crate, without extension.
 pub const MODULE: &str = "src/externs";
-/// The most files that are taken along, so that a wrong folder does not copy a disk.
+/// Maximum number of files to copy, in case the folder is a huge one named by mistake.
 const FILES_MAX: usize = 1000;
 
-/// One file of the user's Rust.
+/// One of the user's Rust files.
 pub struct UserFile {
-    /// Its name in the crate.
+    /// Its path in the crate.
     pub inside: String,
     path: PathBuf,
     text: String,
 }
 
-/// The file, and those in the folder of its name.
+/// Reads `file` and all Rust files below the folder with the same name.
 pub fn read(file: &Path) -> Result<Vec<UserFile>, Failure> {
     let mut files = Vec::new();
     take(&mut files, file, format!("{MODULE}.rs"))?;
@@ -37,12 +38,12 @@ pub fn read(file: &Path) -> Result<Vec<UserFile>, Failure> {
     Ok(files)
 }
 
-/// What a folder holds, in order, with the names that it has in the folder `inside` of the crate.
+/// Returns the sorted entries of `folder`, each paired with its path under `inside` in the crate.
 pub fn entries(folder: &Path, inside: &Path) -> Vec<(PathBuf, PathBuf)> {
     let read = fs::read_dir(folder).into_iter().flatten().flatten();
     let mut entries: Vec<(PathBuf, PathBuf)> = read
         .map(|entry| (entry.path(), inside.join(entry.file_name())))
-        // An editor's lock is a link to nowhere, and what cargo builds has a tag.
+        // Skip dangling symlinks (editor lock files) and cache folders such as cargo's `target`.
         .filter(|(path, _)| path.exists() && !path.join("CACHEDIR.TAG").exists())
         .collect();
     entries.sort();
@@ -52,7 +53,7 @@ pub fn entries(folder: &Path, inside: &Path) -> Vec<(PathBuf, PathBuf)> {
 fn take(files: &mut Vec<UserFile>, file: &Path, inside: String) -> Result<(), Failure> {
     if files.len() >= FILES_MAX {
         return Err(Failure::TextMessage(format!(
-            "{} and its folder hold more than {FILES_MAX} Rust files",
+            "{} and its module folder contain more than {FILES_MAX} Rust files",
             file.display()
         )));
     }
@@ -64,7 +65,7 @@ fn take(files: &mut Vec<UserFile>, file: &Path, inside: String) -> Result<(), Fa
     Ok(())
 }
 
-/// The files as the compiler looks at them.
+/// Converts the files to the compiler's representation.
 pub fn for_compiler(files: &[UserFile]) -> Vec<RustFile> {
     let files = files.iter().map(|file| RustFile {
         inside: file.inside.trim_start_matches("src/").to_owned(),
@@ -74,7 +75,6 @@ pub fn for_compiler(files: &[UserFile]) -> Vec<RustFile> {
     files.collect()
 }
 
-/// Puts the files into the crate.
 pub fn add(generated: &mut Generated, files: Vec<UserFile>) {
     for UserFile { inside, path, text } in files {
         generated.files.insert(inside.clone(), text);
@@ -88,7 +88,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     #[test]
-    fn a_file_takes_the_folder_of_its_name_along() {
+    fn module_folder_is_copied_with_the_file() {
         let folder = tempfile::tempdir().unwrap();
         let feed = folder.path().join("feed.rs");
         fs::create_dir_all(folder.path().join("feed/beast")).unwrap();

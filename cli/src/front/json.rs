@@ -1,5 +1,5 @@
-//! Diagnostics and reports as JSON: one object a line, with the field names of rustc, so that what
-//! reads rustc's messages reads ours.
+//! JSON output of diagnostics and reports: one object per line, with rustc's field names, so that
+//! tools that parse rustc's messages can parse ours.
 
 use cmsl_codegen::ir::ServerLoop;
 use cmsl_codegen::report::EffectRow;
@@ -7,7 +7,6 @@ use cmsl_parser::diagnostic::{Colours, Diagnostic, render};
 use cmsl_parser::{Sources, Span};
 use serde_json::{Value, json};
 
-/// A diagnostic.
 pub fn diagnostic(sources: &Sources, diagnostic: &Diagnostic) -> Value {
     let mut spans = vec![span(sources, diagnostic.span, &diagnostic.note, true)];
     let labels = diagnostic.labels.iter();
@@ -38,7 +37,7 @@ fn child(help: &str) -> Value {
     })
 }
 
-/// Lines and columns count from 1, columns in characters; the end column is behind the span.
+/// Lines and columns start at 1, columns count characters, and the end column is exclusive.
 fn span(sources: &Sources, span: Span, label: &str, is_primary: bool) -> Value {
     let source = sources.source(span.file);
     let (start, end) = (source.position(span.start), source.position(span.end));
@@ -69,7 +68,7 @@ fn span(sources: &Sources, span: Span, label: &str, is_primary: bool) -> Value {
     })
 }
 
-/// The effects of one function, method or constructor.
+/// Returns the effects of one function, method or constructor.
 pub fn effects(sources: &Sources, row: &EffectRow) -> Value {
     let effects = row.effects;
     let position = sources.position(row.span);
@@ -96,7 +95,7 @@ pub fn effects(sources: &Sources, row: &EffectRow) -> Value {
     })
 }
 
-/// What became of a loop that calls servers.
+/// Returns the report on a loop that calls servers: whether it is parallel, and if not, why.
 pub fn server_loop(sources: &Sources, item: &ServerLoop) -> Value {
     let obstacle = item.obstacle.as_ref();
     json!({

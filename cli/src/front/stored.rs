@@ -1,7 +1,8 @@
-//! The schema of a program, and the comparison of a program with the schema of the deployed one.
+//! Derives the schema of a program, and compares a program with the schema of the deployed one.
 //!
-//! The rules that hosts apply are in the runtime's `schema` module; here their results become
-//! diagnostics. Classes are compared under their stored names, which a rename with `was` keeps.
+//! The compatibility rules that hosts apply are in the runtime's `schema` module; this module turns
+//! their results into diagnostics. Classes are compared by stored name, which a rename with `was`
+//! preserves.
 
 mod attributes;
 mod calls;
@@ -14,7 +15,7 @@ use cmsl_parser::Diagnostic;
 use cmsl_runtime::schema::{Attribute, Class, Enumeration, Invariant, Method, Schema};
 use deployed::Compared;
 
-/// The classes, calls and enumerations of a program, as `schema.json` has them.
+/// Returns the schema of a program: its classes, calls and enumerations, as in `schema.json`.
 pub fn schema(program: &Program) -> Schema {
     let storable = program.storable_classes();
     let classes = program.own_classes().map(|id| {
@@ -52,8 +53,8 @@ pub fn schema(program: &Program) -> Schema {
     }
 }
 
-/// Errors for stored data that hosts would refuse, and warnings for changes that affect stored
-/// objects or programs that still run.
+/// Compares a program with the `deployed` schema. Returns errors for stored data that hosts would
+/// reject, and warnings for changes that affect stored objects or running programs.
 pub fn misfits(program: &Program, deployed: &Schema) -> Vec<Diagnostic> {
     let compared = Compared::new(program, deployed);
     let mut found = Vec::new();
@@ -86,13 +87,13 @@ fn attribute(program: &Program, id: FieldId) -> Attribute {
 /// A public method or constructor of the program.
 struct Call {
     method: Method,
-    /// The position of its name in the source.
+    /// The location of its name in the source code.
     span: cmsl_parser::Span,
     /// The class that declares it.
     class: ClassId,
 }
 
-/// The public methods of a class, each as the declaration that runs for its objects.
+/// Returns the public methods of a class, each resolved to the override that applies to the class.
 fn methods(program: &Program, class: ClassId) -> Vec<Call> {
     let call = |id: MethodId| {
         let method = program.method(program.implementation(id, class));
@@ -107,7 +108,7 @@ fn methods(program: &Program, class: ClassId) -> Vec<Call> {
     methods.map(call).collect()
 }
 
-/// The public constructors of a server class; none of other classes.
+/// Returns the public constructors of a server class, and nothing for other classes.
 fn constructors(program: &Program, class: ClassId) -> Vec<Call> {
     if program.class(class).kind != ClassKind::Server {
         return Vec::new();

@@ -1,9 +1,9 @@
-//! What the compiler knows of the open documents, found out on a thread of its own.
+//! Analyses the open documents on a worker thread.
 //!
-//! Each change gives a snapshot of the documents; the worker takes the newest one and analyses what
-//! it touches: the programs whose files changed, and of these what the change touches. The root of
-//! a document is its project's main source if that imports it, else the document itself. Texts are
-//! shared, never copied.
+//! Each change produces a snapshot of the documents. The worker takes the newest snapshot and
+//! incrementally reanalyses the programs whose files changed. A document is analysed as part of its
+//! project if the project's main file imports it, and as a program of its own otherwise. Snapshots
+//! share the document texts instead of copying them.
 
 use super::documents::Documents;
 use super::place::source_text;
@@ -20,91 +20,84 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender};
 
-/// Deeply nested sources are walked by recursion.
+/// Stack size of the worker. Deeply nested source code is traversed recursively.
 const STACK_BYTES: usize = 256 << 20;
 
-/// The documents at a time.
+/// The open documents at one point in time.
 #[derive(Debug)]
 pub struct Snapshot {
-    /// The count of changes so far.
+    /// The number of changes so far.
     pub generation: u64,
-    /// What is open.
     pub documents: Documents,
-    /// How often files that are not open have changed.
+    /// The number of changes on disk so far.
     pub disk: u64,
-    /// What the editor's columns count.
+    /// The unit of the editor's columns.
     pub encoding: Encoding,
 }
 
-/// What the worker found out.
+/// The result of analysing a snapshot.
 #[derive(Debug)]
 pub struct Outcome {
-    /// The snapshot's.
+    /// The generation of the snapshot.
     pub generation: u64,
-    /// The programs.
+    /// The analysed programs.
     pub roots: Vec<Arc<Root>>,
-    /// The files that say where programs begin.
+    /// The `cmsl.toml` paths that were consulted, for detecting changes.
     pub manifests: Files,
 }
 
-/// A file of a program, as it was analysed.
+/// A source file at the time of the analysis.
 #[derive(Debug)]
 pub struct File {
-    /// Its path.
     pub path: PathBuf,
-    /// Its text.
     pub text: Arc<Text>,
-    /// The editor's version of it, if it was open.
+    /// The editor's version number, if the file was open.
     pub version: Option<i64>,
-    /// Where spans are in its text, a byte order mark left out.
+    /// Maps spans to offsets in the text, not counting a byte order mark.
     map: Map,
 }
 
-/// A program that was analysed.
+/// An analysed program.
 #[derive(Debug)]
 pub struct Root {
-    /// Where it begins.
+    /// The path of its root source file.
     pub path: PathBuf,
-    /// Its files, by their ids.
     pub files: BTreeMap<FileId, File>,
-    /// What is known.
     pub analysis: Analysis,
-    /// What is wrong.
     pub diagnostics: Vec<Diagnostic>,
-    /// The files that are not open.
+    /// The files that were read from disk, for detecting changes.
     pub unopened: Files,
     disk: u64,
 }
 
 impl Root {
-    /// The file of a path.
+    /// Returns the id of the file at `path`, if it belongs to this program.
     pub fn file(&self, path: &Path) -> Option<FileId> {
         let mut files = self.files.iter();
         files.find(|(_, file)| file.path == path).map(|(id, _)| *id)
     }
 
-    /// The file that a span lies in.
     pub fn file_of(&self, span: Span) -> Option<&File> {
         self.files.get(&span.file)
     }
 
-    /// The range of a span in the text of its file, a byte order mark left out.
+    /// Returns the byte range of a span in its file, not counting a byte order mark.
     pub fn range(&self, span: Span) -> Option<Range<usize>> {
         self.file_of(span)?.map.range(span)
     }
 
-    /// The text of a span.
+    /// Returns the source code of a span.
     pub fn text(&self, span: Span) -> Option<&str> {
         source_text(&self.file_of(span)?.text).get(self.range(span)?)
     }
 
-    /// Where spans may name an offset in the text of a file.
+    /// Returns the span positions that correspond to a byte offset in a file.
     pub fn places(&self, file: FileId, offset: usize) -> impl Iterator<Item = u32> + '_ {
         let file = self.files.get(&file).into_iter();
         file.flat_map(move |file| file.map.to_source(offset))
     }
 
-    /// Whether it would be the same again.
+    /// Whether none of the program's inputs differ in `snapshot`.
     fn is_current(&self, snapshot: &Snapshot) -> bool {
         self.disk == snapshot.disk
             && self.files.values().all(|file| {
@@ -117,7 +110,7 @@ impl Root {
     }
 }
 
-/// Analyses one snapshot after the other until nobody sends any.
+/// Analyses snapshots, skipping superseded ones, until the channel closes.
 pub fn work(snapshots: &Receiver<Snapshot>, send: &dyn Fn(Outcome) -> bool) {
     let mut roots: Vec<Arc<Root>> = Vec::new();
     let mut programs = Programs::new();
@@ -138,7 +131,7 @@ pub fn work(snapshots: &Receiver<Snapshot>, send: &dyn Fn(Outcome) -> bool) {
     }
 }
 
-/// Starts the worker; what it finds goes to `events`.
+/// Starts the worker thread, which sends its results to `events`.
 pub fn start<E: Send + 'static>(
     events: Sender<E>,
     event: fn(Outcome) -> E,
@@ -153,7 +146,7 @@ pub fn start<E: Send + 'static>(
     Ok(sender)
 }
 
-/// What is kept of the programs from one analysis to the next, by their roots.
+/// The incremental compiler state of each program, by root file.
 type Programs = BTreeMap<PathBuf, Incremental>;
 
 fn all(
@@ -185,7 +178,7 @@ fn all(
             Some(root) => Arc::clone(root),
             None => Arc::new(analyse((path, deployed), snapshot, programs)),
         };
-        // What began at a file that this one imports is a part of this one.
+        // A root that this program imports is part of it, not a separate program.
         roots.retain(|other| root.file(&other.path).is_none());
         roots.push(root);
     }
@@ -193,10 +186,10 @@ fn all(
     roots
 }
 
-/// The main source of a project, and the schema of the program that is deployed.
+/// The paths of a project's main file and of its deployed schema.
 type Main = (PathBuf, Option<PathBuf>);
 
-/// Those of the project that a file lies in.
+/// Returns those paths for the project that contains `path`.
 fn main_of(path: &Path, manifests: &mut Files) -> Option<Main> {
     let mut folders = path.ancestors().skip(1);
     let folder = folders.find(|folder| manifests.note(&folder.join(MANIFEST)))?;
@@ -231,7 +224,7 @@ fn analyse(
     diagnostics.append(&mut analysis.diagnostics);
     if let Some(deployed) = deployed {
         unopened.note(deployed);
-        // Of a program with errors not all is known; `cmsl check` says what is wrong with a schema.
+        // The comparison needs an error-free program. `cmsl check` reports an unreadable schema.
         if !diagnostics.iter().any(Diagnostic::is_error)
             && let Ok(deployed) = Schema::open(deployed)
         {

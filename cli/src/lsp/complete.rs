@@ -1,4 +1,4 @@
-//! Completion: what could be written at a place.
+//! Code completion.
 
 use super::editor::{Editor, Markup};
 use super::place::{Place, word};
@@ -10,7 +10,7 @@ use cmsl_codegen::ir::{ClassKind, Type};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-// The kinds of the protocol.
+// Values of LSP's `CompletionItemKind`.
 const METHOD: u8 = 2;
 const FUNCTION: u8 = 3;
 const FIELD: u8 = 5;
@@ -24,10 +24,10 @@ const SNIPPET: u8 = 15;
 const ENUM_MEMBER: u8 = 20;
 const CONSTANT: u8 = 21;
 
-/// The last one of the kinds that each editor knows.
+/// The highest kind that every editor supports.
 const LAST_OF_FIRST_KINDS: u8 = 18;
 
-/// The proposals, each name once.
+/// The completion items, deduplicated by name.
 struct Proposals {
     items: BTreeMap<String, Value>,
     editor: Editor,
@@ -39,7 +39,7 @@ impl Proposals {
         self.items.entry(name.to_owned()).or_insert(item);
     }
 
-    /// The kind, or the one next to it that the editor knows.
+    /// Returns `kind`, or the closest kind that the editor supports.
     fn kind(&self, kind: u8) -> u8 {
         match kind {
             _ if self.editor.has_all_kinds || kind <= LAST_OF_FIRST_KINDS => kind,
@@ -48,8 +48,7 @@ impl Proposals {
         }
     }
 
-    /// A text with places to fill in; only its name for an editor that does not know what to do
-    /// with those.
+    /// Adds a snippet with placeholders, or just its name if the editor does not support snippets.
     fn add_snippet(&mut self, name: &str, kind: u8, snippet: &str) {
         let item = match self.editor.has_snippets {
             true => json!({
@@ -99,7 +98,7 @@ fn kind(declaration: &str, entity: Entity) -> u8 {
     }
 }
 
-/// What could be written at a place.
+/// Returns the completion list for `place`.
 pub fn complete(place: &Place<'_>, editor: Editor) -> Value {
     let text = place.text.as_str();
     let begun = word(text, place.offset);
@@ -152,7 +151,7 @@ fn members(
     }
 }
 
-/// What stands behind `::`.
+/// Adds the completions after `::`.
 fn owned(
     place: &Place<'_>,
     around: &Surroundings<'_>,
@@ -210,21 +209,21 @@ fn is_visible(around: &Surroundings<'_>, entity: Entity) -> bool {
     module_of(around.program, entity).is_some_and(|module| around.modules.contains(&module))
 }
 
-/// Which part of a server's properties is being written.
+/// The part of a server's property list that the cursor is in.
 enum Property {
-    /// Any but those that are given.
+    /// A property name. Holds the words that are already present.
     Any(Vec<String>),
-    /// Behind `model`.
+    /// After `model`.
     Model,
-    /// Behind `protocol`.
+    /// After `protocol`.
     Protocol,
 }
 
-/// Whether the statement's last `server C` can take a property now.
+/// Returns the expected part if the tokens end in the property list of a `server C` expression.
 fn property(tokens: &[Token<'_>]) -> Option<Property> {
     let start = tokens.iter().rposition(|token| token.text == "server")?;
     let mut rest = tokens.get(start + 1..)?;
-    // The class, with the modules before it.
+    // Skip the class name and its module path.
     let class = rest
         .iter()
         .position(|token| !is_word(token.text) && token.text != "::")
@@ -244,7 +243,7 @@ fn property(tokens: &[Token<'_>]) -> Option<Property> {
         Some("protocol") => return Some(Property::Protocol),
         _ => {}
     }
-    // Everything behind the class is words and closed brackets, or this is no place for a property.
+    // In a property list, only words and balanced brackets follow the class name.
     let mut given = Vec::new();
     while let Some((last, before)) = rest.split_last() {
         rest = match last.text {

@@ -1,25 +1,23 @@
-//! What is open in the editor, and how its names for files and ours belong together.
+//! The documents that are open in the editor, and the conversion between URIs and paths.
 
 use super::text::Text;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// An open document. It stands before the file of its path.
+/// An open document. Its text takes precedence over the file on disk.
 #[derive(Debug, Clone)]
 pub struct Document {
-    /// The editor's name for it.
     pub uri: String,
-    /// The editor's count of its changes.
+    /// The editor's version number.
     pub version: Option<i64>,
-    /// Its present text.
     pub text: Arc<Text>,
 }
 
-/// All open documents, by the paths of their files.
+/// All open documents, by path.
 pub type Documents = BTreeMap<PathBuf, Document>;
 
-/// The path of a document. What is in no file has a made-up one.
+/// Converts a URI to a path. A URI that is not a `file:` URI is used verbatim as a pseudo-path.
 pub fn path(uri: &str) -> PathBuf {
     let Some(rest) = uri.strip_prefix("file://") else {
         return PathBuf::from(uri);
@@ -29,7 +27,7 @@ pub fn path(uri: &str) -> PathBuf {
     std::fs::canonicalize(&path).unwrap_or(path)
 }
 
-/// The editor's name for the file of a path.
+/// Converts a path to a URI, using the editor's own spelling if the document is open.
 pub fn uri(path: &Path, documents: &Documents) -> String {
     if let Some(document) = documents.get(path) {
         return document.uri.clone();
@@ -77,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_and_uris_belong_together() {
+    fn paths_and_uris_round_trip() {
         let uri_of = |path: &str| uri(Path::new(path), &Documents::new());
         assert_eq!(uri_of("/no/ä b.cmsl"), "file:///no/%C3%A4%20b.cmsl");
         assert_eq!(

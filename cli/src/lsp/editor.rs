@@ -1,47 +1,45 @@
-//! What the editor at the other end understands, as its `initialize` says.
+//! The capabilities that the editor declares in `initialize`.
 //!
-//! What it does not mention it does not understand: the protocol has it so.
+//! As LSP specifies, a capability that is not mentioned is unsupported.
 
 use super::text::Encoding;
 use serde_json::{Value, json};
 
-/// How a text for people is written.
+/// The format of documentation text.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Markup {
-    /// As it is.
     #[default]
     Plain,
-    /// With the signs of Markdown.
     Markdown,
 }
 
-/// What an editor understands.
+/// The capabilities of an editor.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Editor {
-    /// What its columns count.
+    /// The unit of its columns.
     pub encoding: Encoding,
-    /// How it shows what `hover` says.
+    /// The format of hover text.
     pub hover: Markup,
-    /// How it shows the documentation of a completion.
+    /// The format of the documentation of completion items.
     pub documentation: Markup,
-    /// A completion may have places to fill in.
+    /// Whether completion items may contain placeholders.
     pub has_snippets: bool,
-    /// A completion may be of any kind, not of the first ones alone.
+    /// Whether it supports completion item kinds beyond those of the first protocol version.
     pub has_all_kinds: bool,
-    /// It compares the version of a text with the one that an edit was made for.
+    /// Whether it supports versioned edits (`documentChanges`).
     pub compares_versions: bool,
-    /// It asks what a rename would replace.
+    /// Whether it sends `prepareRename`.
     pub prepares_rename: bool,
-    /// A code action may be an edit, not a command alone.
+    /// Whether a code action may contain an edit rather than only a command.
     pub has_action_edits: bool,
-    /// A diagnostic may name other places.
+    /// Whether diagnostics may have related locations.
     pub has_related_places: bool,
-    /// It tells of files that change, once it is asked to.
+    /// Whether the server can register for file change notifications.
     pub watches_files: bool,
 }
 
 impl Editor {
-    /// The one that sent these parameters of `initialize`.
+    /// Reads the capabilities from the parameters of `initialize`.
     pub fn of(params: &Value) -> Self {
         let said = |path: &str| params.pointer(&format!("/capabilities/{path}"));
         let can = |path: &str| said(path).and_then(Value::as_bool).unwrap_or(false);
@@ -49,7 +47,7 @@ impl Editor {
             let list = said(path).and_then(Value::as_array).into_iter().flatten();
             list.filter_map(Value::as_str)
         };
-        // Lists begin with what the editor likes best.
+        // The editor lists formats in order of preference.
         let markup = |path: &str| {
             let mut known = words(path).filter_map(|word| match word {
                 "markdown" => Some(Markup::Markdown),
@@ -74,7 +72,7 @@ impl Editor {
         }
     }
 
-    /// What the server can do for it, as `initialize` answers.
+    /// Returns the response to `initialize`: the server's capabilities for this editor.
     pub fn capabilities(&self) -> Value {
         let rename = match self.prepares_rename {
             true => json!({ "prepareProvider": true }),

@@ -1,41 +1,40 @@
-//! Messages on a pipe: headers, an empty line, JSON.
+//! LSP message framing: headers, an empty line, then JSON.
 //!
-//! Whatever comes in is bounded before memory is taken. A message that is too large or no JSON is
-//! answered and passed over; where the headers are wrong nobody knows where the next message
-//! begins, so that the conversation ends.
+//! All lengths are checked before memory is allocated. A message that is too large or is not valid
+//! JSON is skipped and gets an error response. Malformed headers end the session, because the start
+//! of the next message cannot be found.
 
 use lsp_server::Message;
 use std::io::{self, BufRead, Read};
 
-/// The largest message: a source of the largest size, each byte of it escaped.
+/// Maximum size of a message. Fits the largest source file with every byte escaped.
 const BYTES_MAX: u64 = 128 << 20;
-/// The longest header line.
+/// Maximum length of a header line.
 const HEADER_BYTES_MAX: u64 = 4096;
-/// The most header lines of a message.
+/// Maximum number of header lines in a message.
 const HEADERS_MAX: usize = 64;
 
-/// What came in.
+/// The result of reading one frame.
 #[derive(Debug)]
 pub enum Frame {
-    /// A message.
     Message(Message),
-    /// Something within a frame that is no message.
+    /// A correctly framed but invalid message, with the reason.
     Garbage(String),
-    /// The other side has nothing more to say.
+    /// The end of the input.
     End,
 }
 
 /// Reads one message.
 ///
 /// # Errors
-/// The pipe breaks, or what comes is not framed.
+/// Fails if reading fails or the headers are malformed.
 pub fn read(input: &mut dyn BufRead) -> io::Result<Frame> {
     let Some(length) = length(input)? else {
         return Ok(Frame::End);
     };
     if length > BYTES_MAX {
         let passed = io::copy(&mut input.take(length), &mut io::sink())?;
-        let why = format!("a message of {length} bytes is too large: at most {BYTES_MAX} are read");
+        let why = format!("a message of {length} bytes exceeds the limit of {BYTES_MAX} bytes");
         return Ok(if passed < length {
             Frame::End
         } else {
@@ -49,11 +48,11 @@ pub fn read(input: &mut dyn BufRead) -> io::Result<Frame> {
     }
     Ok(match serde_json::from_slice(&bytes) {
         Ok(message) => Frame::Message(message),
-        Err(why) => Frame::Garbage(format!("this is no message: {why}")),
+        Err(why) => Frame::Garbage(format!("invalid message: {why}")),
     })
 }
 
-/// The length that the headers state; nothing at the end of the input.
+/// Reads the headers and returns the content length, or `None` at the end of the input.
 fn length(input: &mut dyn BufRead) -> io::Result<Option<u64>> {
     let mut length = None;
     for _ in 0..HEADERS_MAX {
@@ -63,14 +62,14 @@ fn length(input: &mut dyn BufRead) -> io::Result<Option<u64>> {
             return Ok(None);
         }
         if !line.ends_with(b"\n") {
-            return Err(wrong("a header line does not end"));
+            return Err(wrong("a header line is too long or truncated"));
         }
         let line = String::from_utf8_lossy(&line);
         let line = line.trim_end();
         if line.is_empty() {
             return length
                 .map(Some)
-                .ok_or_else(|| wrong("there is no Content-Length"));
+                .ok_or_else(|| wrong("the Content-Length header is missing"));
         }
         let Some((name, value)) = line.split_once(':') else {
             return Err(wrong("a header has no colon"));
@@ -79,7 +78,7 @@ fn length(input: &mut dyn BufRead) -> io::Result<Option<u64>> {
             let stated: u64 = value
                 .trim()
                 .parse()
-                .map_err(|_| wrong("the Content-Length is no number"))?;
+                .map_err(|_| wrong("the Content-Length is not a number"))?;
             length = Some(stated);
         }
     }
@@ -99,13 +98,13 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_read_whatever_else_its_headers_say() {
+    fn other_headers_are_ignored() {
         let text = b"content-length: 17\r\nContent-Type: x\r\n\r\n{\"method\":\"exit\"}";
         assert!(matches!(one(text), Ok(Frame::Message(_))));
     }
 
     #[test]
-    fn what_is_no_json_is_passed_over() {
+    fn invalid_json_is_skipped() {
         let mut input: &[u8] =
             b"Content-Length: 2\r\n\r\n{]Content-Length: 17\r\n\r\n{\"method\":\"exit\"}";
         assert!(matches!(read(&mut input), Ok(Frame::Garbage(_))));
@@ -114,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_large_is_passed_over_without_taking_memory() {
+    fn oversized_message_is_skipped_without_allocating() {
         let length = BYTES_MAX + 1;
         let head = format!("Content-Length: {length}\r\n\r\n");
         let tail: &[u8] = b"Content-Length: 17\r\n\r\n{\"method\":\"exit\"}";
@@ -127,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_headers_are_an_error_and_take_no_memory() {
+    fn malformed_headers_are_rejected() {
         for text in [
             &b"hello\r\n\r\n"[..],
             b"Content-Length: x\r\n\r\n",

@@ -1,4 +1,4 @@
-//! Hover, definition, references.
+//! The hover, definition and references requests.
 
 use super::documents::uri;
 use super::editor::Markup;
@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-/// What a request without an answer is answered with, and why one fails.
+/// The result of a request: a JSON value, or an error code and message.
 pub type Answer = Result<Value, (i32, String)>;
 
-/// What there is to say about a name: declaration, doc comment, effects.
+/// Returns the declaration, doc comment and effects of the name at `place`.
 pub fn hover(world: World<'_>, place: &Place<'_>) -> Value {
     let Some((entity, span)) = place.name() else {
         return Value::Null;
@@ -37,7 +37,7 @@ pub fn hover(world: World<'_>, place: &Place<'_>) -> Value {
     })
 }
 
-/// Where a name is declared; at the declaration itself, where it is defined.
+/// Returns the declaration of the name at `place` or, on the declaration itself, its definition.
 pub fn definition(world: World<'_>, place: &Place<'_>) -> Value {
     let Some((entity, span)) = place.name() else {
         return Value::Null;
@@ -54,7 +54,8 @@ pub fn definition(world: World<'_>, place: &Place<'_>) -> Value {
     world.location(place.root, target).unwrap_or_default()
 }
 
-/// All places that name the same; none for what is predefined, which is named all over.
+/// Returns all references to the entity at `place`. Returns none for predefined names, which are
+/// used everywhere.
 pub fn references(world: World<'_>, place: &Place<'_>, with_declaration: bool) -> Value {
     let named = place.name().map(|(entity, _)| entity);
     let Some(entity) = named.filter(|entity| !matches!(entity, Entity::Predefined(_))) else {

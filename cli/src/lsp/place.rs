@@ -1,4 +1,4 @@
-//! Where a request points to, in the present text and in the analysed one, and the way back.
+//! Maps positions between the current text of a document and the text that was last analysed.
 
 use super::analysis::Root;
 use super::documents::{Documents, uri};
@@ -12,34 +12,31 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The programs that were analysed last, the documents as they are now, and who asks.
+/// The context of a request: the latest analyses, the current documents and the editor.
 #[derive(Debug, Clone, Copy)]
 pub struct World<'w> {
-    /// The programs.
     pub roots: &'w [Arc<Root>],
-    /// The documents.
     pub documents: &'w Documents,
-    /// The editor.
     pub editor: Editor,
 }
 
-/// A place in a document.
+/// A position in a document.
 #[derive(Debug)]
 pub struct Place<'w> {
-    /// The program that it is in.
+    /// The program that contains the document.
     pub root: &'w Root,
-    /// The document's file there.
+    /// The document's file id in that program.
     pub file: FileId,
-    /// The document's text.
+    /// The current text of the document.
     pub text: &'w Text,
-    /// The offset there.
+    /// The byte offset in the current text.
     pub offset: usize,
-    /// How the analysed text became the document's.
+    /// The mapping from the analysed text to the current text.
     pub shift: Shift,
 }
 
 impl<'w> World<'w> {
-    /// The place of a position in a document that was analysed.
+    /// Resolves a position in a document. Returns `None` unless the document is open and analysed.
     pub fn place(self, path: &Path, position: Position) -> Option<Place<'w>> {
         let text = &self.documents.get(path)?.text;
         let (root, file) = self
@@ -56,19 +53,20 @@ impl<'w> World<'w> {
         })
     }
 
-    /// Where a span of a program is now; nothing if its text was changed since.
+    /// Returns the current range of a span, or `None` if its text has been edited since the
+    /// analysis.
     pub fn range(self, root: &'w Root, span: Span) -> Option<Range> {
         Moved::new(self, root).range(span)
     }
 
-    /// The same as the protocol has it.
+    /// Like `range`, but returns an LSP `Location`.
     pub fn location(self, root: &'w Root, span: Span) -> Option<Value> {
         let file = root.file_of(span)?;
         let range = self.range(root, span)?;
         Some(json!({ "uri": uri(&file.path, self.documents), "range": range }))
     }
 
-    /// Edits of several files as one.
+    /// Combines the edits of several files into a `WorkspaceEdit`.
     pub fn edit(self, edits: BTreeMap<PathBuf, Vec<Value>>) -> Value {
         let named = edits.into_iter().map(|(path, edits)| {
             let document = self.documents.get(&path);
@@ -85,7 +83,7 @@ impl<'w> World<'w> {
         json!({ "changes": changes.collect::<Map<String, Value>>() })
     }
 
-    /// All names of what stands at a place, in all programs that have it.
+    /// Returns the uses of `entity`, the entity at `place`, in every program that includes it.
     pub fn uses(self, place: &Place<'w>, entity: Entity) -> Vec<(&'w Root, Vec<Span>)> {
         let program = &place.root.analysis.program;
         let declaration = declared(program, entity)
@@ -109,7 +107,7 @@ impl<'w> World<'w> {
     }
 }
 
-/// The spans of a program as ranges of the present texts; each text is compared once.
+/// Maps the spans of a program to ranges in the current texts, comparing each file only once.
 pub struct Moved<'w> {
     world: World<'w>,
     root: &'w Root,
@@ -117,7 +115,6 @@ pub struct Moved<'w> {
 }
 
 impl<'w> Moved<'w> {
-    /// Those of a program.
     pub fn new(world: World<'w>, root: &'w Root) -> Self {
         Self {
             world,
@@ -126,7 +123,8 @@ impl<'w> Moved<'w> {
         }
     }
 
-    /// Where a span is now; nothing if its text was changed since.
+    /// Returns the current range of a span, or `None` if its text has been edited since the
+    /// analysis.
     pub fn range(&mut self, span: Span) -> Option<Range> {
         let file = self.root.file_of(span)?;
         let analysed = source_text(&file.text);
@@ -144,34 +142,36 @@ impl<'w> Moved<'w> {
 }
 
 impl Place<'_> {
-    /// What the name at the place stands for, and where the name is in the analysed text.
+    /// Returns the entity that the name at this position refers to, and the span of the name in the
+    /// analysed text.
     pub fn name(&self) -> Option<(Entity, Span)> {
         let offset = self.shift.to_old(self.offset)?;
         let known = known(self.root, self.file, offset)?;
-        // A name that was changed since is another one.
+        // If the name has been edited since, the analysis no longer applies to it.
         let now = self.range(known.span)?;
         (now == word(self.text.as_str(), self.offset)).then_some((known.entity, known.span))
     }
 
-    /// Where a span of the document's file is now; nothing if its text was changed since.
+    /// Returns the current byte range of a span in this document, or `None` if its text has been
+    /// edited since the analysis.
     pub fn range(&self, span: Span) -> Option<std::ops::Range<usize>> {
         self.shift.to_new(self.root.range(span)?)
     }
 }
 
-/// The name at an offset of a file, or right before it.
+/// Returns the use of a name at, or immediately before, an offset in a file.
 fn known(root: &Root, file: FileId, offset: usize) -> Option<Use> {
     let mut places = root.places(file, offset);
     places.find_map(|place| root.analysis.index.at(file, place))
 }
 
-/// The text that spans count in: without a byte order mark.
+/// Returns the text without its byte order mark. Spans are relative to this text.
 pub fn source_text(text: &Text) -> &str {
     let text = text.as_str();
     text.strip_prefix('\u{feff}').unwrap_or(text)
 }
 
-/// The letters around an offset that could be a name.
+/// Returns the range of identifier characters around `offset`.
 pub fn word(text: &str, offset: usize) -> std::ops::Range<usize> {
     let is_part = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
     let bytes = text.as_bytes();

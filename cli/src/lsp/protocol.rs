@@ -1,41 +1,38 @@
-//! The few structures of the Language Server Protocol that are read; what is written is JSON where
-//! it is made.
+//! The few Language Server Protocol structures that the server parses. Outgoing messages are built
+//! as JSON where they are needed.
 //!
-//! Names and fields are those of the protocol, version 3.17.
+//! Names and fields follow version 3.17 of the protocol.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The text had an error that names no request.
+/// The message could not be parsed, so its request id is unknown.
 pub const PARSE_ERROR: i32 = -32700;
-/// The request is not one, or comes at the wrong time.
+/// The request is invalid or not allowed in the current state.
 pub const INVALID_REQUEST: i32 = -32600;
-/// There is no such request.
 pub const METHOD_NOT_FOUND: i32 = -32601;
-/// The parameters are not those of the request.
 pub const INVALID_PARAMS: i32 = -32602;
-/// A request before `initialize`.
+/// The request arrived before `initialize`.
 pub const NOT_INITIALIZED: i32 = -32002;
-/// The client took the request back.
+/// The client cancelled the request.
 pub const CANCELLED: i32 = -32800;
-/// The request is right and cannot be fulfilled; the message says why.
+/// The request is valid but cannot be fulfilled; the message gives the reason.
 pub const REQUEST_FAILED: i32 = -32803;
 
-/// A place: line and column, both from 0.
+/// A zero-based line and column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
     pub line: u32,
     pub character: u32,
 }
 
-/// A part of a text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Range {
     pub start: Position,
     pub end: Position,
 }
 
-/// Which document.
+/// A document identifier.
 #[derive(Debug, Clone, Deserialize)]
 pub struct Document {
     pub uri: String,
@@ -88,10 +85,10 @@ pub struct OfDocument {
 pub struct AtPosition {
     pub text_document: Document,
     pub position: Position,
-    /// Of `rename`.
+    /// Only for `rename`.
     #[serde(default)]
     pub new_name: Option<String>,
-    /// Of `references`.
+    /// Only for `references`.
     #[serde(default)]
     pub context: Option<Value>,
 }

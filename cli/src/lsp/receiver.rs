@@ -1,5 +1,5 @@
-//! What stands before `->`, `.` or `::` while somebody types: its type, or the class, enumeration
-//! or module.
+//! Resolves the expression before `->`, `.` or `::` in incomplete source code to its type, or to a
+//! class, enumeration or module.
 
 use super::place::Place;
 use super::tokens::{Token, closes_block, opener};
@@ -9,20 +9,19 @@ use cmsl_codegen::ir::{
 };
 use cmsl_parser::Span;
 
-/// What can be seen from a place.
+/// The names that are in scope at a position.
 pub struct Surroundings<'p> {
-    /// The program.
     pub program: &'p Program,
-    /// The class whose members are visible by their bare names.
+    /// The class whose members are visible without qualification.
     pub class: Option<ClassId>,
-    /// The module around, then those around that and those that are opened there.
+    /// The enclosing modules, innermost first, each followed by the modules that are opened in it.
     pub modules: Vec<ModuleId>,
-    /// The visible variables of the body, the innermost first.
+    /// The visible local variables, innermost first.
     pub variables: Vec<&'p Variable>,
 }
 
 impl<'p> Surroundings<'p> {
-    /// Those of a place.
+    /// Computes the scope at `place`.
     pub fn of(place: &'p Place<'_>) -> Self {
         let analysis = &place.root.analysis;
         let (index, program) = (&analysis.index, &analysis.program);
@@ -81,7 +80,7 @@ impl<'p> Surroundings<'p> {
         }
     }
 
-    /// The type of the expression that tokens end with.
+    /// Returns the type of the expression at the end of `tokens`.
     pub fn type_of(&self, tokens: &[Token<'_>]) -> Option<Type> {
         let (last, before) = tokens.split_last()?;
         match last.text {
@@ -112,7 +111,7 @@ impl<'p> Surroundings<'p> {
         }
     }
 
-    /// The type of what the last token names, or of its result if it is called.
+    /// Returns the type of the name at the end of `tokens`, or its result type if `called`.
     fn named(&self, tokens: &[Token<'_>], called: bool) -> Option<Type> {
         let (name, before) = tokens.split_last()?;
         let link = before.last().map(|token| token.text);
@@ -147,7 +146,7 @@ impl<'p> Surroundings<'p> {
         }
     }
 
-    /// The type of a member of a value.
+    /// Returns the type of the member `name` of a value of type `object`.
     fn member(&self, object: Type, name: &str, called: bool) -> Option<Type> {
         let program = self.program;
         match object {
@@ -172,7 +171,7 @@ impl<'p> Surroundings<'p> {
         }
     }
 
-    /// The type of an item of modules.
+    /// Returns the type of the item `name` in `modules`.
     fn item(&self, modules: &[ModuleId], name: &str, called: bool) -> Option<Type> {
         match self.entity(modules, name)? {
             Entity::Function(id) if called => Some(self.program.function(id).result),
@@ -190,7 +189,7 @@ impl<'p> Surroundings<'p> {
         })
     }
 
-    /// What stands before `::`.
+    /// Resolves the path at the end of `tokens`, which precedes a `::`.
     pub fn owner(&self, tokens: &[Token<'_>]) -> Option<Entity> {
         let (name, before) = tokens.split_last()?;
         match before.split_last() {
@@ -202,7 +201,7 @@ impl<'p> Surroundings<'p> {
         }
     }
 
-    /// The item of a name in the first module that has one.
+    /// Looks up `name` in `modules`, in order.
     fn entity(&self, modules: &[ModuleId], name: &str) -> Option<Entity> {
         let items: Vec<(&str, Entity)> = self.items();
         modules.iter().find_map(|&module| {
@@ -215,7 +214,7 @@ impl<'p> Surroundings<'p> {
         })
     }
 
-    /// All items of all modules, predefined classes included.
+    /// Returns the items of all modules, including predefined classes.
     pub fn items(&self) -> Vec<(&'p str, Entity)> {
         let program = self.program;
         let modules = program.modules.iter().enumerate().skip(1);
@@ -248,7 +247,7 @@ impl<'p> Surroundings<'p> {
             .collect()
     }
 
-    /// The members of a class and its bases that can be used from here.
+    /// Returns the members of a class and its bases that are accessible from this scope.
     pub fn members(&self, class: ClassId) -> Vec<(&'p str, Entity)> {
         let program = self.program;
         let inside = |owner: ClassId| self.class == Some(owner);

@@ -1,5 +1,4 @@
-//! Rename: another name for the same thing, wherever it is named, and refused where the program
-//! would mean something else afterwards.
+//! The rename request. A rename is rejected if it would change the meaning of the program.
 
 use super::analysis::Root;
 use super::navigate::Answer;
@@ -12,10 +11,10 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-/// Where a name is replaced, by the files.
+/// The ranges to replace, by file.
 type Places = BTreeMap<PathBuf, BTreeSet<Range>>;
 
-/// Whether there is something to rename, and what is replaced.
+/// Returns the range of the name at `place`, or null if it cannot be renamed.
 pub fn prepare_rename(world: World<'_>, place: &Place<'_>) -> Value {
     let Some((entity, span)) = place.name() else {
         return Value::Null;
@@ -27,17 +26,17 @@ pub fn prepare_rename(world: World<'_>, place: &Place<'_>) -> Value {
     range.map_or(Value::Null, |range| json!(range))
 }
 
-/// The edits that give something another name everywhere.
+/// Returns the edits that rename the entity at `place` everywhere.
 pub fn rename(world: World<'_>, place: &Place<'_>, new_name: &str) -> Answer {
     let fail = |why: String| (REQUEST_FAILED, why);
     if !is_name(new_name) {
-        return Err(fail(format!("`{new_name}` is no name")));
+        return Err(fail(format!("`{new_name}` is not a valid name")));
     }
     let Some((entity, span)) = place.name() else {
-        return Err(fail("there is no name here".to_owned()));
+        return Err(fail("there is no name at this position".to_owned()));
     };
     if declared(&place.root.analysis.program, entity).is_none() {
-        return Err(fail("what is predefined keeps its name".to_owned()));
+        return Err(fail("predefined names cannot be renamed".to_owned()));
     }
     let old = place.root.text(span);
     let mut places = Places::new();
@@ -47,12 +46,14 @@ pub fn rename(world: World<'_>, place: &Place<'_>, new_name: &str) -> Answer {
             let Some(file) = root.file_of(span) else {
                 continue;
             };
-            // A definition may call a parameter by another name than the declaration.
+            // A parameter may have different names in the declaration and the definition.
             if root.text(span) != old {
                 continue;
             }
             let Some(range) = moved.range(span) else {
-                return Err(fail("the text is being changed".to_owned()));
+                return Err(fail(
+                    "the document has changed since it was analysed; try again".to_owned(),
+                ));
             };
             places.entry(file.path.clone()).or_default().insert(range);
         }
@@ -68,7 +69,7 @@ pub fn rename(world: World<'_>, place: &Place<'_>, new_name: &str) -> Answer {
     Ok(world.edit(edits.collect()))
 }
 
-/// Why a program would not mean the same with another name; found by looking what it would mean.
+/// Analyses the renamed program, and returns the reason if its meaning would change.
 fn clash(world: World<'_>, root: &Root, places: &Places, new_name: &str) -> Option<String> {
     let mut read = |path: &Path| match root.files.values().find(|file| file.path == path) {
         Some(file) => {
@@ -87,14 +88,14 @@ fn clash(world: World<'_>, root: &Root, places: &Places, new_name: &str) -> Opti
         let mut found = version.form.iter().chain(&analysis.diagnostics);
         if let Some(wrong) = found.find(|wrong| wrong.is_error()) {
             return Some(format!(
-                "`{new_name}` cannot stand everywhere: {}",
+                "renaming to `{new_name}` would cause an error: {}",
                 wrong.message
             ));
         }
     } else if errors(&version.form) > errors(&root.diagnostics) {
-        return Some(format!("`{new_name}` cannot stand everywhere"));
+        return Some(format!("renaming to `{new_name}` would cause an error"));
     }
-    // Everything that was renamed is the same thing still, and nothing else is.
+    // All renamed occurrences must resolve to one entity, and no other occurrence may.
     let mut meant = None;
     let mut count = 0;
     let mut texts = BTreeMap::new();
@@ -113,7 +114,10 @@ fn clash(world: World<'_>, root: &Root, places: &Places, new_name: &str) -> Opti
             let same = |one| Some(analysis.index.uses_of(&analysis.program, one));
             let is_same = entity == all || entity.and_then(same) == all.and_then(same);
             if entity.is_none() || !is_same {
-                return Some(format!("`{new_name}` means something else in a place"));
+                return Some(format!(
+                    "`{new_name}` would refer to something else in at least one \
+                                     place"
+                ));
             }
             count += 1;
         }
@@ -124,10 +128,10 @@ fn clash(world: World<'_>, root: &Root, places: &Places, new_name: &str) -> Opti
         Some(text.get(map.range(*span)?)? == new_name)
     };
     let named = uses.iter().filter(|span| is_named(span) == Some(true));
-    (named.count() > count).then(|| format!("`{new_name}` is the name of something else already"))
+    (named.count() > count).then(|| format!("`{new_name}` is already the name of something else"))
 }
 
-/// A text with other names at some ranges, and where they are then.
+/// Returns `text` with `ranges` replaced by `new_name`, and the offsets of the replacements.
 fn renamed(
     text: &str,
     document: &super::text::Text,

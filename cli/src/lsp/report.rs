@@ -10,8 +10,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// What is wrong in each file of the programs, files with nothing wrong included: version and
-/// diagnostics.
+/// Returns the version and diagnostics of every analysed file, including files without diagnostics.
 pub fn diagnostics(world: World<'_>) -> BTreeMap<PathBuf, (Option<i64>, Vec<Value>)> {
     let mut found: BTreeMap<PathBuf, (Option<i64>, Vec<Value>)> = BTreeMap::new();
     for root in world.roots {
@@ -71,7 +70,7 @@ fn diagnostic(world: World<'_>, root: &Root, wrong: &Diagnostic) -> Value {
     })
 }
 
-/// The range of a span in the text that was analysed: what is said belongs to that version.
+/// Returns the range of a span in the analysed text. Diagnostics are published for that version.
 fn analysed(root: &Root, span: cmsl_parser::Span) -> Option<Range> {
     let text = &root.file_of(span)?.text;
     let lead = text.as_str().len() - source_text(text).len();
@@ -79,7 +78,7 @@ fn analysed(root: &Root, span: cmsl_parser::Span) -> Option<Range> {
     Some(text.range(range.start + lead..range.end + lead))
 }
 
-/// What could be done with the text of a range.
+/// Returns the code actions for a range.
 pub fn actions(world: World<'_>, path: &Path, range: Range) -> Value {
     let Some(place) = world.place(path, range.start) else {
         return json!([]);
@@ -126,8 +125,8 @@ pub fn actions(world: World<'_>, path: &Path, range: Range) -> Value {
     Value::Array(actions)
 }
 
-/// The edit that makes a class one of servers, if it is none yet: where no other one would have to
-/// change as well.
+/// Returns the edit that turns a class into a server class, or `Some(None)` if it already is one.
+/// Returns `None` for an exception class, or if derived classes would have to change too.
 fn server_word(
     world: World<'_>,
     place: &Place<'_>,

@@ -1,4 +1,4 @@
-//! The requests: which there are, what each needs, and who answers it.
+//! Lists the supported requests and dispatches them to their handlers.
 
 use super::complete::complete;
 use super::documents;
@@ -23,29 +23,28 @@ const KNOWN: [&str; 8] = [
     "textDocument/rename",
 ];
 
-/// Whether there is such a request.
+/// Whether the server supports `method`.
 pub fn is_known(method: &str) -> bool {
     KNOWN.contains(&method)
 }
 
-/// Whether it is answered from an analysis, and not from the text alone.
+/// Whether the request needs an analysis rather than just the text.
 pub fn needs_analysis(method: &str) -> bool {
     method != "textDocument/formatting"
 }
 
-/// Whether only the analysis of the present text will do: a name that is left out breaks the
-/// program.
+/// Whether the request needs the analysis of the current text. A rename based on a stale analysis
+/// could miss an occurrence and break the program.
 pub fn needs_present(method: &str) -> bool {
     method == "textDocument/rename"
 }
 
-/// The document that a request is about.
+/// Returns the path of the document that a request refers to.
 pub fn document(params: &Value) -> Option<PathBuf> {
     let uri = params.get("textDocument")?.get("uri")?.as_str()?;
     Some(documents::path(uri))
 }
 
-/// Answers a request.
 pub fn answer(world: World<'_>, method: &str, params: Value) -> Answer {
     match method {
         "textDocument/codeAction" => {
@@ -90,7 +89,7 @@ fn at_position(world: World<'_>, method: &str, at: AtPosition) -> Answer {
     })
 }
 
-/// The edit that gives a document the one style; nothing if its form is wrong.
+/// Returns the edit that formats a document, or null if it has syntax errors.
 fn format(world: World<'_>, path: &Path) -> Value {
     let Some(document) = world.documents.get(path) else {
         return Value::Null;
@@ -106,7 +105,7 @@ fn format(world: World<'_>, path: &Path) -> Value {
             let all = document.text.range(0..old.len());
             json!([{ "range": all, "newText": new }])
         }
-        // What is wrong is among the diagnostics.
+        // The errors are already published as diagnostics.
         Err(_) => Value::Null,
     }
 }

@@ -1,28 +1,28 @@
-//! Texts as editors see them: lines, and columns in the units that were agreed on; and how offsets
-//! move when a text changes.
+//! Document text addressed by line and column in the negotiated encoding, and the mapping of
+//! offsets across edits.
 
 use super::protocol::{Position, Range};
 
-/// What columns count.
+/// The unit in which columns are counted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Encoding {
     /// Bytes.
     Utf8,
-    /// Halves of characters, or whole ones: what each editor understands.
+    /// UTF-16 code units, which every editor supports.
     #[default]
     Utf16,
-    /// Characters.
+    /// Unicode code points.
     Utf32,
 }
 
 impl Encoding {
-    /// The one that the protocol calls so.
+    /// Parses the name of an LSP position encoding.
     pub fn named(name: &str) -> Option<Self> {
         let all = [Self::Utf8, Self::Utf16, Self::Utf32];
         all.into_iter().find(|encoding| encoding.name() == name)
     }
 
-    /// What the protocol calls it.
+    /// Returns the name that LSP uses for the encoding.
     pub fn name(self) -> &'static str {
         match self {
             Self::Utf8 => "utf-8",
@@ -31,7 +31,7 @@ impl Encoding {
         }
     }
 
-    /// How many columns a character takes.
+    /// Returns the number of columns that `c` occupies.
     fn width(self, c: char) -> u32 {
         let width = match self {
             Self::Utf8 => c.len_utf8(),
@@ -42,7 +42,7 @@ impl Encoding {
     }
 }
 
-/// A text with its lines.
+/// A text with an index of its line starts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Text {
     text: String,
@@ -51,7 +51,6 @@ pub struct Text {
 }
 
 impl Text {
-    /// A text, and what its columns count.
     pub fn new(text: String, encoding: Encoding) -> Self {
         let newlines = text.bytes().enumerate().filter(|(_, byte)| *byte == b'\n');
         let starts = std::iter::once(0)
@@ -64,13 +63,12 @@ impl Text {
         }
     }
 
-    /// The text itself.
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// The offset of a position; one behind the end of its line, or of the text, counts as that
-    /// end.
+    /// Converts a position to a byte offset. A position past the end of its line, or of the text,
+    /// is clamped to that end.
     pub fn offset(&self, position: Position) -> usize {
         let line = position.line as usize;
         let Some(&start) = self.starts.get(line) else {
@@ -89,7 +87,7 @@ impl Text {
         start + line.len()
     }
 
-    /// The position of an offset.
+    /// Converts a byte offset to a position.
     pub fn position(&self, offset: usize) -> Position {
         let mut offset = offset.min(self.text.len());
         while !self.text.is_char_boundary(offset) {
@@ -107,7 +105,7 @@ impl Text {
         }
     }
 
-    /// The positions of both ends of a range of offsets.
+    /// Converts a byte range to a range of positions.
     pub fn range(&self, offsets: std::ops::Range<usize>) -> Range {
         Range {
             start: self.position(offsets.start),
@@ -115,7 +113,8 @@ impl Text {
         }
     }
 
-    /// The text with a part replaced; without a range the new text is all of it.
+    /// Returns the text with `range` replaced by `new`. Without a range, the whole text is
+    /// replaced.
     #[must_use]
     pub fn changed(&self, range: Option<Range>, new: &str) -> Self {
         let Some(range) = range else {
@@ -131,8 +130,8 @@ impl Text {
     }
 }
 
-/// How the offsets of an old text become those of a new one: what is equal at both ends keeps its
-/// meaning.
+/// Maps offsets between an old and a new version of a text. Only offsets in their common prefix and
+/// common suffix have a counterpart.
 #[derive(Debug, Clone, Copy)]
 pub struct Shift {
     prefix: usize,
@@ -141,7 +140,6 @@ pub struct Shift {
 }
 
 impl Shift {
-    /// The way from one text to another.
     pub fn between(old: &str, new: &str) -> Self {
         let (old, new) = (old.as_bytes(), new.as_bytes());
         let prefix = equal(old, new, |bytes, at, count| bytes.get(at..at + count));
@@ -158,19 +156,19 @@ impl Shift {
         }
     }
 
-    /// Where an offset of the new text is in the old one; nothing where it was typed since.
+    /// Maps an offset in the new text to the old one. Returns `None` inside the edited region.
     pub fn to_old(self, offset: usize) -> Option<usize> {
         moved(offset, self.prefix, self.new_tail, self.old_tail)
     }
 
-    /// Where a range of the old text is in the new one; nothing if it was changed.
+    /// Maps a range of the old text to the new one. Returns `None` if the range was edited.
     pub fn to_new(self, range: std::ops::Range<usize>) -> Option<std::ops::Range<usize>> {
         let start = moved(range.start, self.prefix, self.old_tail, self.new_tail)?;
         let end = moved(range.end, self.prefix, self.old_tail, self.new_tail)?;
         (end.checked_sub(start) == Some(range.len())).then_some(start..end)
     }
 
-    /// A range of the old text in the new one, grown or shrunk by what was changed in it.
+    /// Maps a range of the old text to the new one, resizing it to cover any edit inside it.
     pub fn stretched(self, range: std::ops::Range<usize>) -> std::ops::Range<usize> {
         let start = moved(range.start, self.prefix, self.old_tail, self.new_tail);
         let end = moved(range.end, self.prefix, self.old_tail, self.new_tail);
@@ -185,7 +183,8 @@ fn moved(offset: usize, prefix: usize, tail: usize, new_tail: usize) -> Option<u
     Some(new_tail + offset.checked_sub(tail)?)
 }
 
-/// How many bytes are equal from an end on; `part` gives so many bytes at a distance from that end.
+/// Returns the length of the common prefix or suffix. `part(bytes, at, count)` returns the `count`
+/// bytes at distance `at` from the end being compared.
 fn equal<'a>(
     one: &'a [u8],
     two: &'a [u8],
@@ -211,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_count_what_was_agreed_on() {
+    fn columns_use_the_negotiated_encoding() {
         for (name, column) in [("utf-8", 6 + 3), ("utf-16", 3 + 1), ("utf-32", 2 + 1)] {
             let encoding = Encoding::named(name).unwrap();
             let text = Text::new("a\r\nä😀€b\n".to_owned(), encoding);
@@ -224,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_replaces_what_it_names() {
+    fn change_replaces_its_range() {
         let text = Text::new("one\n😀two\n".to_owned(), Encoding::Utf16);
         let range = Range {
             start: at(1, 2),
@@ -235,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_move_with_what_is_typed_before_them() {
+    fn offsets_shift_with_earlier_edits() {
         let shift = Shift::between("aaa bbb ccc", "aaa xbbbx ccc");
         assert_eq!(shift.to_old(2), Some(2));
         assert_eq!(shift.to_old(10), Some(8));
@@ -247,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn repetition_does_not_confuse_both_ends() {
+    fn common_prefix_and_suffix_do_not_overlap() {
         let shift = Shift::between("aa", "aaa");
         assert_eq!(shift.to_new(0..2), Some(0..2));
         let shift = Shift::between("aaa", "aa");

@@ -1,27 +1,26 @@
-//! The words of a text before a place, backwards, as far as a completion needs them.
+//! A minimal tokenizer for the text before the cursor, used by completion.
 //!
-//! While somebody types, the text around the place is no program: what it means is read off its
-//! words, not off a tree. Comments and strings are passed over as far as their line shows them.
+//! Text that is being typed usually does not parse, so completion works on tokens instead of a
+//! syntax tree. Comments are skipped, and an unterminated string ends with its line.
 
 use std::ops::Range;
 
-/// A word, a number, a string, or a sign.
+/// A word, number, string or punctuation mark.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Token<'t> {
-    /// Its text.
     pub text: &'t str,
-    /// Where it stands.
+    /// Its byte range in the document.
     pub range: Range<usize>,
 }
 
-/// Bytes that are looked at before the place: a statement is never longer.
+/// Maximum number of bytes to scan before the cursor. Statements are assumed to be shorter.
 const REACH: usize = 1 << 16;
 
-/// The tokens of the statement before a place, from its start or from the brace or semicolon before
-/// it on.
+/// Returns the tokens of the statement before `offset`, starting with the preceding brace or
+/// semicolon if there is one.
 pub fn statement(text: &str, offset: usize) -> Vec<Token<'_>> {
     let from = text.floor_char_boundary(offset.saturating_sub(REACH));
-    // No string goes on behind its line.
+    // Start at a line break, which cannot be inside a string.
     let line = text.get(from..offset).and_then(|before| before.find('\n'));
     let from = if from == 0 {
         0
@@ -34,7 +33,7 @@ pub fn statement(text: &str, offset: usize) -> Vec<Token<'_>> {
     found.split_off(start)
 }
 
-/// All tokens of a part of a text.
+/// Returns the tokens in `part` of `text`, without white space and comments.
 pub fn tokens(text: &str, part: Range<usize>) -> Vec<Token<'_>> {
     let mut found = Vec::new();
     let mut at = part.start;
@@ -55,7 +54,7 @@ pub fn tokens(text: &str, part: Range<usize>) -> Vec<Token<'_>> {
     found
 }
 
-/// How long the first token is; never nothing.
+/// Returns the length of the first token, which is zero only for empty input.
 fn length(rest: &str) -> usize {
     let run = |is: fn(char) -> bool| rest.find(|c| !is(c)).unwrap_or(rest.len());
     let Some(first) = rest.chars().next() else {
@@ -98,7 +97,7 @@ fn quoted(rest: &str, quote: char) -> usize {
     rest.len()
 }
 
-/// The token that opens what the last of the tokens closes.
+/// Returns the index of the opening bracket that matches the last token.
 pub fn opener(tokens: &[Token<'_>]) -> Option<usize> {
     let mut depth = 0usize;
     for (at, token) in tokens.iter().enumerate().rev() {
@@ -116,7 +115,7 @@ pub fn opener(tokens: &[Token<'_>]) -> Option<usize> {
     None
 }
 
-/// Whether a block that is open at the start of a part of a text is closed in it.
+/// Whether `part` of `text` closes a block that was open at its start.
 pub fn closes_block(text: &str, part: Range<usize>) -> bool {
     let mut depth = 0i64;
     tokens(text, part).iter().any(|token| {
@@ -139,14 +138,14 @@ mod tests {
     }
 
     #[test]
-    fn a_statement_is_taken_apart_from_its_start() {
+    fn statement_is_tokenized_from_its_start() {
         assert_eq!(
             texts("f (); // no\n  a->b[1].c (\"x;\", d::e) /* ; */ ->"),
             [
                 ";", "a", "->", "b", "[", "1", "]", ".", "c", "(", "\"x;\"", ",", "d", "::", "e",
                 ")", "->"
             ],
-            "semicolons in strings and comments end nothing"
+            "semicolons in strings and comments do not end a statement"
         );
         assert_eq!(
             texts("{ a->b[1].c (\"x\", 'y')::"),
@@ -157,14 +156,14 @@ mod tests {
     }
 
     #[test]
-    fn brackets_lead_back_to_what_opens_them() {
+    fn opener_finds_the_matching_bracket() {
         let tokens = statement("f (a (1), b)", 12);
         assert_eq!(opener(&tokens), Some(1));
         assert_eq!(opener(&tokens[..4]), None);
     }
 
     #[test]
-    fn a_block_that_is_closed_is_seen() {
+    fn closed_block_is_detected() {
         let text = "{ int i; { } } x";
         assert!(closes_block(text, 1..text.len()));
         assert!(!closes_block(text, 1..12));

@@ -1,18 +1,18 @@
-//! Files that change outside the editor: by a checkout, by another program.
+//! Detects changes made outside the editor, for example by a checkout.
 //!
-//! An editor that watches files is asked to tell of them, and so is heard at once. But some watch
-//! none, and some tell only of what they saved themselves, so that the server also looks now and
-//! then whether the files that it read are the same.
+//! Editors that can watch files are asked to report changes, which then take effect immediately.
+//! Some editors do not watch files, or report only their own saves, so the server also polls the
+//! files that it has read.
 
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// The time between two looks.
+/// The polling interval.
 pub const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// The request to tell of files that change.
+/// Returns the request that registers for file change notifications.
 pub fn request() -> Value {
     let globs = ["**/*.cmsl", "**/cmsl.toml"].map(|glob| json!({ "globPattern": glob }));
     json!({
@@ -27,23 +27,23 @@ pub fn request() -> Value {
     })
 }
 
-/// When a file was changed, and its size; nothing if there is no such file.
+/// The modification time and size of a file, or `None` if it does not exist.
 type Stamp = Option<(SystemTime, u64)>;
 
-/// Files as they were when they were read, or found to be missing.
+/// The stamps of files at the time when they were read or found missing.
 #[derive(Debug, Clone, Default)]
 pub struct Files(BTreeMap<PathBuf, Stamp>);
 
 impl Files {
-    /// Remembers a file as it is now; tells whether it is there. To be called before the file is
-    /// read, so that a change in between is not missed.
+    /// Records the current stamp of a file and returns whether the file exists. Call this before
+    /// reading the file, so that a concurrent change is not missed.
     pub fn note(&mut self, path: &Path) -> bool {
         let stamp = stamp(path);
         self.0.insert(path.to_owned(), stamp);
         stamp.is_some()
     }
 
-    /// Whether a file is not what it was.
+    /// Whether any of the files has changed since it was recorded.
     pub fn have_changed(&self) -> bool {
         self.0.iter().any(|(path, known)| stamp(path) != *known)
     }

@@ -1,8 +1,8 @@
-//! The words of the language, for completion.
+//! The keywords of the language, for completion.
 
 pub use cmsl_parser::words::{GENERIC_TYPES, KEYWORDS, TYPES};
 
-/// The properties of `server C`: the word, and what an editor writes for it.
+/// The properties of `server C`, each with the snippet that the editor inserts.
 pub const PROPERTIES: [(&str, &str); 10] = [
     ("disjoint", "disjoint"),
     ("durable", "durable"),
@@ -16,8 +16,8 @@ pub const PROPERTIES: [(&str, &str); 10] = [
     ("tolerate", "tolerate ($1)"),
 ];
 
-/// What can stand behind `model`.
+/// The values of `model`.
 pub const MODELS: [&str; 3] = ["byzantine", "correct", "crash"];
 
-/// What can stand behind `protocol`.
+/// The values of `protocol`.
 pub const PROTOCOLS: [&str; 2] = ["executive", "logical"];

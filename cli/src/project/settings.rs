@@ -1,4 +1,4 @@
-//! `cmsl.toml`: its keys, and errors that name the line and the nearest key.
+//! Parses `cmsl.toml`. Errors include the line number and, for an unknown key, the closest match.
 
 use crate::failure::Failure;
 use cmsl_parser::diagnostic::nearest;
@@ -11,7 +11,7 @@ use toml::{Spanned, Table, Value};
 /// The name of the settings file.
 pub const MANIFEST: &str = "cmsl.toml";
 
-/// The most hosts that `cmsl run` starts on one machine.
+/// The maximum number of hosts that `cmsl run` starts on one machine.
 pub const HOSTS_MAX: u16 = 64;
 
 const KEYS: [&str; 7] = [
@@ -24,29 +24,29 @@ const KEYS: [&str; 7] = [
     "dependencies",
 ];
 
-/// A Rust dependency as cargo has it: a version or a table.
+/// A Rust dependency in cargo's format: a version string or a table.
 pub type Dependency = Value;
 
-/// What a `cmsl.toml` says.
+/// The contents of a `cmsl.toml`.
 #[derive(Debug, Default, PartialEq)]
 pub struct Settings {
-    /// The program's name.
     pub name: Option<String>,
-    /// The root source, relative to the folder.
+    /// The root source file, relative to the project folder.
     pub main: String,
-    /// How many hosts a run has.
+    /// The number of hosts in a local run.
     pub hosts: Option<u16>,
-    /// The Rust file that provides what `extern "rust"` declares, relative to the folder.
+    /// The Rust file that implements the `extern "rust"` declarations, relative to the project
+    /// folder.
     pub extern_file: Option<String>,
-    /// The schema of the program whose data is to be kept, relative to the folder.
+    /// The schema of the deployed program, relative to the project folder.
     pub deployed: Option<String>,
     /// Whether `cmsl deploy` keeps `main` running.
     pub service: bool,
-    /// The crates that it uses.
+    /// The Rust crates that the program depends on.
     pub dependencies: BTreeMap<String, Dependency>,
 }
 
-/// Whether a program can have this name: a letter, then letters, digits, `-` and `_`.
+/// Whether `name` is a valid program name: a letter followed by letters, digits, `-` or `_`.
 pub fn is_name(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_alphabetic())
         && name
@@ -56,7 +56,7 @@ pub fn is_name(name: &str) -> bool {
 
 type Item<'i> = Spanned<DeValue<'i>>;
 
-/// A text with its path, to say where an error is.
+/// The contents and path of the settings file, for locating errors.
 struct Place<'a> {
     text: &'a str,
     path: &'a Path,
@@ -77,7 +77,7 @@ impl Place<'_> {
             .ok_or_else(|| {
                 self.error(
                     &item.span(),
-                    format_args!("`{key}` must be a text, such as \"{key}\""),
+                    format_args!("`{key}` must be a string, such as \"{key}\""),
                 )
             })
     }
@@ -92,8 +92,8 @@ impl Place<'_> {
         if is_name(&name) {
             return Ok(name);
         }
-        let what =
-            "`name` must be a letter, then letters, digits, `-` and `_`, such as \"air-traffic\"";
+        let what = "`name` must be a letter followed by letters, digits, `-` or `_`, such as \
+             \"air-traffic\"";
         Err(self.error(&item.span(), what))
     }
 
@@ -115,7 +115,7 @@ impl Place<'_> {
             let what = "`dependencies` must be a table, as in a Cargo.toml";
             return Err(self.error(&item.span(), what));
         };
-        // The plain form of the values goes to cargo as it is.
+        // Parse again without spans, to get values that can be passed to cargo unchanged.
         let plain: Table = self.text.parse().map_err(|error| self.syntax(&error))?;
         let plain = plain.get("dependencies").and_then(Value::as_table);
         let mut dependencies = BTreeMap::new();
@@ -137,7 +137,8 @@ impl Place<'_> {
         Ok(dependencies)
     }
 
-    /// A path is meant relative to the settings, and the generated crate stands elsewhere.
+    /// Resolves a dependency's `path` against the project folder, because the generated crate is
+    /// elsewhere.
     fn rooted(&self, mut dependency: Value) -> Value {
         if let Some(path) = dependency.get_mut("path")
             && let (Some(relative), Some(folder)) = (path.as_str(), self.path.parent())
@@ -158,7 +159,7 @@ impl Place<'_> {
                 .starts_with(|c: char| c.is_alphabetic() || c == '.')
         {
             let (key, value) = (key.trim(), value.trim());
-            let what = format_args!("a text stands in quotes: `{key} = \"{value}\"`");
+            let what = format_args!("strings must be quoted: `{key} = \"{value}\"`");
             return self.error(&(start..start), what);
         }
         self.error(&error.span().unwrap_or(0..0), error.message())
@@ -166,7 +167,7 @@ impl Place<'_> {
 }
 
 impl Settings {
-    /// Reads the text of a `cmsl.toml`; `path` is for messages and for relative paths.
+    /// Parses a `cmsl.toml`. `path` is used in messages and to resolve relative paths.
     pub fn read(text: &str, path: &Path) -> Result<Self, Failure> {
         let place = Place { text, path };
         let table = DeTable::parse(text).map_err(|error| place.syntax(&error))?;
@@ -191,7 +192,8 @@ impl Settings {
             }
         }
         if settings.main.is_empty() {
-            let what = "`main` is missing: it names the root source, such as \"src/main.cmsl\"";
+            let what = "`main` is missing; set it to the root source file, such as \
+                        \"src/main.cmsl\"";
             return Err(place.error(&(0..0), what));
         }
         Ok(settings)
@@ -222,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_name_their_line_and_what_to_write() {
+    fn errors_include_the_line_and_advice() {
         let cases = [
             (
                 "main = 'm.cmsl'\nhostz = 3",
@@ -237,8 +239,8 @@ mod tests {
                 "main = 'm'\n\nhosts = 0",
                 "/p/cmsl.toml:3: `hosts` must be a number from 1 to 64",
             ),
-            ("main = 3", "/p/cmsl.toml:1: `main` must be a text"),
-            ("main = 'm'\nextern = ['a.rs']", "`extern` must be a text"),
+            ("main = 3", "/p/cmsl.toml:1: `main` must be a string"),
+            ("`extern` must be a string", "`extern` must be a text"),
             (
                 "main = 'm'\n[dependencies]\nx = 3",
                 "/p/cmsl.toml:3: dependency `x` must be",
@@ -246,15 +248,15 @@ mod tests {
             ("main = \n", "/p/cmsl.toml:1: "),
             (
                 "name = atc\nmain = 'm'",
-                "/p/cmsl.toml:1: a text stands in quotes: `name = \"atc\"`",
+                "/p/cmsl.toml:1: strings must be quoted: `name = \"atc\"`",
             ),
             (
                 "main = src/m.cmsl",
-                "/p/cmsl.toml:1: a text stands in quotes: `main = \"src/m.cmsl\"`",
+                "/p/cmsl.toml:1: strings must be quoted: `main = \"src/m.cmsl\"`",
             ),
             (
                 "name = 'my atc'\nmain = 'm'",
-                "/p/cmsl.toml:1: `name` must be a letter, then",
+                "/p/cmsl.toml:1: `name` must be a letter followed by",
             ),
         ];
         for (text, expected) in cases {

@@ -1,32 +1,33 @@
-//! Which run it is: as the command says, or as a file says that an earlier run wrote.
+//! The parameters of a simulation, taken from the command line or from a replay file.
 //!
-//! Such a file has one fault a line, as the simulator prints them, and in its head what else the
-//! run follows from.
+//! A replay file is written by a run that found a violation. It has a header with the parameters of
+//! the run, followed by one fault per line in the format that the simulator prints.
 
 use crate::args::{self, Recording, Sim};
 use crate::failure::Failure;
 use std::path::{Path, PathBuf};
 
-/// Main may take so many seconds where nothing is said.
+/// Default time limit for main, in seconds of virtual time.
 const AT_MOST: u64 = 3600;
 
-/// All that a run follows from but the number of hosts, which the project may say.
+/// The parameters that determine a run. If `hosts` is `None`, the project's setting applies.
 pub(super) struct Plan {
     pub program: PathBuf,
     pub seed: u64,
     pub hosts: Option<u16>,
-    /// All, none, or the whole path of a file.
+    /// `all`, `none`, or the absolute path of a replay file.
     pub faults: String,
-    /// Whether more may fail than tolerances promise to survive.
+    /// Whether faults may exceed the declared tolerances.
     pub beyond: bool,
     pub at_most: u64,
-    /// What stands for addresses outside; the files by their whole paths.
+    /// The recordings that replace external addresses, with absolute paths.
     pub outside: Vec<Recording>,
     pub arguments: Vec<String>,
 }
 
 impl Plan {
-    /// What the command and the file that it names say; the command is right where both do.
+    /// Merges the command line with the header of the replay file. The command line takes
+    /// precedence.
     pub(super) fn of(command: &Sim) -> Result<Self, Failure> {
         let (faults, head) = match &command.replay {
             Some(file) => {
@@ -45,7 +46,9 @@ impl Plan {
             }
         };
         let program = command.file.clone().or(head.program).ok_or_else(|| {
-            Failure::Usage("which program? The file of --replay does not say it".to_owned())
+            Failure::Usage(
+                "the --replay file does not name a program; pass one as an argument".to_owned(),
+            )
         })?;
         let arguments = if command.arguments.is_empty() {
             head.arguments
@@ -70,7 +73,8 @@ impl Plan {
         })
     }
 
-    /// A file with which the run is repeated with these faults, for a folder.
+    /// Returns the contents of a replay file with these faults. Paths inside `folder`, where the
+    /// file will be stored, are made relative.
     pub(super) fn file(&self, hosts: u16, faults: &[String], folder: &Path) -> String {
         let program = std::fs::canonicalize(&self.program).unwrap_or_else(|_| self.program.clone());
         let folder = std::fs::canonicalize(folder).unwrap_or_else(|_| folder.to_path_buf());
@@ -80,7 +84,7 @@ impl Plan {
             ".".clone_into(&mut program);
         }
         let mut text = format!(
-            "# A run that found something; again: cmsl sim --replay with this file.\n\
+            "# A run that found a violation. To repeat it: cmsl sim --replay THIS_FILE\n\
              program: {}\nseed: {}\nhosts: {hosts}\nfor: {}s\n",
             one_line(&program),
             self.seed,
@@ -105,7 +109,7 @@ impl Plan {
     }
 }
 
-/// The recording with the whole path of its file, which must be there.
+/// Makes the recording's path absolute. Fails if the file does not exist.
 fn found(recording: Recording) -> Result<Recording, Failure> {
     let file = std::fs::canonicalize(&recording.file).map_err(|why| {
         let file = recording.file.display();
@@ -114,7 +118,7 @@ fn found(recording: Recording) -> Result<Recording, Failure> {
     Ok(Recording { file, ..recording })
 }
 
-/// What the head of a file says.
+/// The header of a replay file.
 #[derive(Debug, Default, PartialEq)]
 struct Head {
     program: Option<PathBuf>,
@@ -127,8 +131,7 @@ struct Head {
 }
 
 impl Head {
-    /// The lines that say something else than a fault; a program's path is relative to the file's
-    /// folder.
+    /// Parses the header lines and ignores all others. Paths are relative to `folder`.
     fn of(text: &str, folder: Option<&Path>) -> Result<Self, String> {
         let mut head = Self::default();
         for line in text.lines().map(str::trim) {
@@ -136,7 +139,7 @@ impl Head {
                 continue;
             };
             let value = value.trim();
-            let wrong = || format!("\"{line}\" says nothing");
+            let wrong = || format!("invalid value in line \"{line}\"");
             match word {
                 "program" => {
                     let path = many_lines(value).ok_or_else(wrong)?;
@@ -171,12 +174,12 @@ impl Head {
     }
 }
 
-/// Text with nothing that would end its line or be trimmed away.
+/// Quotes and escapes `text`, so that it fits on one line and survives trimming.
 fn one_line(text: &str) -> String {
     format!("{text:?}")
 }
 
-/// The text that [`one_line`] gave, or words that need no quotes.
+/// Reverses [`one_line`]. An unquoted value is returned unchanged.
 fn many_lines(line: &str) -> Option<String> {
     let Some(quoted) = line.strip_prefix('"') else {
         return Some(line.to_owned());
@@ -208,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_file_is_given_is_what_it_says() {
+    fn replay_file_round_trips() {
         let plan = Plan {
             program: PathBuf::from("no such folder/a \"b\".cmsl"),
             seed: u64::MAX,
@@ -243,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_head_that_says_nonsense_is_refused() {
+    fn invalid_header_is_rejected() {
         for line in [
             "seed: x",
             "hosts: 0",

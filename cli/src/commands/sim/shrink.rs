@@ -1,21 +1,21 @@
-//! Which of the faults of a run are needed for what it found: the others are left out, half of them
-//! at a time, then fewer.
+//! Shrinks the faults of a failing run to those needed to reproduce the violation. The search
+//! removes half of the faults at a time, then ever smaller chunks.
 
 use super::{Run, Runs};
 use crate::failure::Failure;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// No more runs are made.
+/// Maximum number of runs in one search.
 const RUNS_MAX: usize = 200;
-/// No run is begun later.
+/// Time limit after which the search starts no further run.
 const WITHIN: Duration = Duration::from_secs(60);
 
-/// Says how to see again what a run found, with as few faults as it takes; they are those of the
-/// file whose path is given back, or none.
+/// Minimises the faults and prints how to reproduce the violation. Returns the value for the
+/// simulator's `--faults`: the path of the replay file, or `none` if no fault is needed.
 pub(super) fn shrink(runs: &Runs, run: &Run) -> Result<String, Failure> {
     let name = format!("sim-{}.faults", runs.plan.seed);
-    // The program runs in the folder of its project.
+    // Make the path absolute, because the simulator runs in the project folder.
     let path = std::env::current_dir().map_or(PathBuf::from(&name), |here| here.join(&name));
     let mut search = Search {
         runs,
@@ -26,19 +26,19 @@ pub(super) fn shrink(runs: &Runs, run: &Run) -> Result<String, Failure> {
     };
     let needed = search.needed()?;
     if needed.is_empty() {
-        // The file was made for the search.
+        // Only the search needed the file.
         let _ = std::fs::remove_file(&path);
-        println!("-- no fault is needed: {}", runs.alone());
+        println!("-- reproducible without faults: {}", runs.alone());
         return Ok("none".to_owned());
     }
     search.write(&needed)?;
     let (few, all) = (needed.len(), run.faults.len());
-    println!("-- needed, of {all} faults: {few}; written to {name}:");
+    println!("-- reduced to {few} of {all} faults, written to {name}:");
     for fault in &needed {
         println!("--   {fault}");
     }
-    println!("-- the same again: cmsl sim --replay {name}");
-    println!("-- command by command: cmsl sim --replay {name} --step");
+    println!("-- to replay: cmsl sim --replay {name}");
+    println!("-- to step through: cmsl sim --replay {name} --step");
     Ok(path.to_string_lossy().into_owned())
 }
 
@@ -51,7 +51,7 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Faults that show the same, none of which can be left out as far as was tried.
+    /// Returns the smallest set of faults that the search finds to reproduce the violation.
     fn needed(&mut self) -> Result<Vec<String>, Failure> {
         let mut faults = self.run.faults.clone();
         if self.shows(&[])? {
@@ -74,8 +74,8 @@ impl Search<'_> {
         Ok(faults)
     }
 
-    /// Whether a run with these faults finds the same. Without time left, nothing is shown any
-    /// more.
+    /// Whether a run with `faults` reproduces the violation. Always false once the search has
+    /// exceeded its limits.
     fn shows(&mut self, faults: &[String]) -> Result<bool, Failure> {
         if self.left == 0 || Instant::now() > self.until {
             return Ok(false);
@@ -86,7 +86,7 @@ impl Search<'_> {
         Ok(alike(run.found.as_deref()) == alike(self.run.found.as_deref()))
     }
 
-    /// Writes the file with these faults.
+    /// Writes the replay file with `faults`.
     fn write(&self, faults: &[String]) -> Result<(), Failure> {
         let folder = self.path.parent().unwrap_or(&self.path);
         let text = self.runs.plan.file(self.runs.hosts, faults, folder);
@@ -94,7 +94,7 @@ impl Search<'_> {
     }
 }
 
-/// What was found, without its numbers: they may be others when less fails before.
+/// Strips the digits from a violation message, because numbers may differ with fewer faults.
 fn alike(found: Option<&str>) -> Option<String> {
     found.map(|found| found.replace(|c: char| c.is_ascii_digit(), ""))
 }

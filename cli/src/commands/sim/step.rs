@@ -1,7 +1,7 @@
-//! `cmsl sim --step`: a run that is walked command by command, forwards and backwards.
+//! `cmsl sim --step`: a debugger that steps forwards and backwards through the commands of a run.
 //!
-//! The simulator stops where it is told and says what is there. There is no way back in it: what
-//! lies before is reached by running again from the beginning, which shows the same.
+//! The simulator pauses at a given command and prints its state. It cannot run backwards, so
+//! stepping back restarts it from the beginning. Runs are deterministic, so the result is the same.
 
 use super::Runs;
 use crate::failure::Failure;
@@ -9,16 +9,16 @@ use std::io::{BufRead, BufReader, IsTerminal, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 
 const HELP: &str = "\
-next [N]   go on by one command, or by N (also: an empty line)
-back [N]   go back by one command, or by N
+next [N]   advance by N commands (default 1; an empty line does the same)
+back [N]   go back by N commands (default 1)
 to N       go to command N
-state      show the replicas of all servers, and what fails
-quit       end";
+state      show the replicas of all servers, and the active faults
+quit       exit";
 
-/// Begins a line of the simulator that is for this process.
+/// Prefix of the simulator's control lines, which are not shown to the user.
 const MARK: char = '\u{1}';
 
-/// What somebody who walks wants.
+/// A command of the step debugger.
 #[derive(Debug, PartialEq)]
 enum Wish {
     Next(u64),
@@ -56,7 +56,7 @@ impl Wish {
     }
 }
 
-/// Walks as stdin says.
+/// Runs the debugger, reading its commands from stdin.
 pub(super) fn walk(runs: &Runs) -> Result<(), Failure> {
     let mut walker = Walker::start(runs, 1, true)?;
     let stdin = std::io::stdin();
@@ -69,7 +69,7 @@ pub(super) fn walk(runs: &Runs) -> Result<(), Failure> {
             print!("{}> ", walker.at);
             std::io::stdout()
                 .flush()
-                .map_err(|why| runs.failed("write for", &why))?;
+                .map_err(|why| runs.failed("write the output of", &why))?;
         }
         let mut line = String::new();
         let read = stdin.lock().read_line(&mut line);
@@ -83,24 +83,27 @@ pub(super) fn walk(runs: &Runs) -> Result<(), Failure> {
             Some(Wish::State) => walker.ask("state", true)?,
             Some(Wish::Help) => println!("{HELP}"),
             Some(Wish::Quit) => return Ok(()),
-            None => println!("\"{}\" is none of these:\n{HELP}", line.trim()),
+            None => println!(
+                "unknown command \"{}\"; the commands are:\n{HELP}",
+                line.trim()
+            ),
         }
     }
 }
 
-/// A simulator that has stopped.
+/// A paused simulator process.
 struct Walker<'a> {
     runs: &'a Runs,
     child: Child,
     to: ChildStdin,
     from: BufReader<ChildStdout>,
-    /// After which command.
+    /// The number of the command after which it is paused.
     at: u64,
 }
 
 impl<'a> Walker<'a> {
-    /// A simulator that has stopped there for the first time; if told so, what the program prints
-    /// until then is shown.
+    /// Starts a simulator and runs it up to `command`. The output before that point is shown only
+    /// if `shows` is set.
     fn start(runs: &'a Runs, command: u64, shows: bool) -> Result<Self, Failure> {
         let mut child = runs
             .command(&runs.plan.faults)
@@ -111,7 +114,8 @@ impl<'a> Walker<'a> {
             .spawn()
             .map_err(|why| runs.failed("start", &why))?;
         let ends = child.stdin.take().zip(child.stdout.take());
-        let (to, from) = ends.ok_or_else(|| Failure::world("a process without its pipes"))?;
+        let (to, from) =
+            ends.ok_or_else(|| Failure::world("cannot open pipes to the simulator"))?;
         let mut walker = Walker {
             runs,
             child,
@@ -123,13 +127,13 @@ impl<'a> Walker<'a> {
         Ok(walker)
     }
 
-    /// Goes to a command, forwards or from the beginning.
+    /// Moves to `command`, restarting the simulator unless the command lies ahead.
     fn go(&mut self, command: u64) -> Result<(), Failure> {
         let command = command.max(1);
         if command > self.at {
             return self.ask(&command.to_string(), true);
         }
-        // Dropping the walker that was here ends its simulator.
+        // Dropping the old walker kills its simulator.
         *self = Self::start(self.runs, command, false)?;
         Ok(())
     }
@@ -143,14 +147,15 @@ impl<'a> Walker<'a> {
         self.listen(shows)
     }
 
-    /// Shows what the simulator says until it waits; without `shows` only from where it stops.
+    /// Forwards the simulator's output until it waits for input. Unless `shows` is set, output
+    /// before the pause is discarded.
     fn listen(&mut self, mut shows: bool) -> Result<(), Failure> {
         let mut out = std::io::stdout().lock();
         let mut bytes = Vec::new();
         loop {
             bytes.clear();
             let read = self.from.read_until(b'\n', &mut bytes);
-            if read.map_err(|why| self.runs.failed("read what is printed by", &why))? == 0 {
+            if read.map_err(|why| self.runs.failed("read the output of", &why))? == 0 {
                 return Ok(());
             }
             let line = String::from_utf8_lossy(&bytes);
@@ -168,14 +173,14 @@ impl<'a> Walker<'a> {
                 None => Ok(()),
             }
             .and_then(|()| out.flush())
-            .map_err(|why| self.runs.failed("write for", &why))?;
+            .map_err(|why| self.runs.failed("write the output of", &why))?;
         }
     }
 }
 
 impl Drop for Walker<'_> {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -186,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_known_by_their_beginnings() {
+    fn commands_may_be_abbreviated() {
         let wishes = [
             ("", Wish::Next(1)),
             ("n", Wish::Next(1)),

@@ -10,7 +10,7 @@ use cmsl_parser::Diagnostic;
 use cmsl_runtime::schema::{Attribute, Misfit, Step, Type};
 
 impl Compared<'_> {
-    /// The diagnostics for the attributes of a deployed class that has become `id`.
+    /// Returns the diagnostics for the attributes of the deployed class `old`, which is now `id`.
     pub(super) fn attributes(&self, old: &Deployed<'_>, id: ClassId) -> Vec<Diagnostic> {
         let fields = self.fields_of(id);
         let (mut found, mut new) = (Vec::new(), Vec::new());
@@ -47,13 +47,14 @@ impl Compared<'_> {
         found
     }
 
-    /// The error for an attribute whose stored values hosts would refuse.
+    /// Returns an error if hosts would reject the stored values of the attribute.
     fn stored(&self, change: &Change<'_>) -> Option<Diagnostic> {
         Some(match (change.step, change.field) {
             (Ok(Step::Converted(_, (was, is))), Some(field)) => {
                 let value = *was.lost(is).first()?;
                 let what = format!(
-                    "class `{}` may have stored the value `{value}` in `{}`, and its enumeration has it no more",
+                    "class `{}` may have stored the value `{value}` in `{}`, but its enumeration \
+                     no longer has that value",
                     self.program.class_name(field.class),
                     field.name
                 );
@@ -73,24 +74,22 @@ impl Compared<'_> {
         })
     }
 
-    /// The warning for an attribute that running programs send or receive.
+    /// Returns a warning if the change affects an attribute that running programs send or receive.
     fn exchanged(&self, old: &Deployed<'_>, change: &Change<'_>) -> Option<Diagnostic> {
         let Attribute { name, ty, .. } = change.before;
         let class = self.program.class_name(change.owner);
         let attribute = format!("`{name}` of class `{class}`");
-        let mut help = "keep it as it was while such programs run".to_owned();
+        let mut help = "leave the attribute unchanged while such programs are running".to_owned();
         let what = match (change.step, change.field) {
             (_, field) if old.is_result && field.is_none_or(|field| field.name != *name) => {
                 format!("running programs expect {attribute}, and will receive 0, empty or `null`")
             }
             (Err(Misfit::Changed { is, .. }), _) if old.is_argument || old.is_result => {
-                format!("running programs have {attribute} as `{ty}`, and it is now `{is}`")
+                format!("running programs expect {attribute} to be `{ty}`, but it is now `{is}`")
             }
             (Ok(Step::Converted(_, (was, is))), _) if old.is_argument => {
                 let value = *was.lost(is).first()?;
-                format!(
-                    "running programs may send the value `{value}` in {attribute}, which is gone"
-                )
+                format!("running programs may send the removed value `{value}` in {attribute}")
             }
             (Err(Misfit::Gone { .. }), _) if old.is_argument && !change.new.is_empty() => {
                 let advice = self.advice_to_rename(change);
@@ -104,7 +103,7 @@ impl Compared<'_> {
         Some(Diagnostic::new(MESSAGE_CHANGED, span, what).help(help))
     }
 
-    /// The help for an attribute that is gone, if exactly one new attribute can hold its values.
+    /// Suggests `was` for a removed attribute, if exactly one new attribute can hold its values.
     fn advice_to_rename(&self, change: &Change<'_>) -> Option<String> {
         let Err(Misfit::Gone { name, was, .. }) = change.step else {
             return None;
@@ -124,12 +123,13 @@ impl Compared<'_> {
         }
         let is = &field.name;
         Some(format!(
-            "write `attribute {ty} {is}{length} was {name};` if `{is}` has these values now, or `drop {name};` \
-             in the class to give them up"
+            "write `attribute {ty} {is}{length} was {name};` if it was renamed to `{is}`, or `drop \
+             {name};` in the class to discard its values"
         ))
     }
 
-    /// The warning for a new attribute whose initial value existing objects do not get.
+    /// Returns a warning if a new attribute has an initial value that existing objects will not
+    /// get.
     fn initial_value(&self, old: &Deployed<'_>, id: FieldId) -> Option<Diagnostic> {
         if !old.has_objects() || !self.program.has_initial_value(id) {
             return None;
@@ -140,12 +140,13 @@ impl Compared<'_> {
             self.program.class_name(field.class),
             field.name
         );
-        let help = "it is 0, empty or `null` in them: set it in a method after the upgrade";
+        let help = "it is 0, empty or `null` in those objects; set it in a method after the \
+                    upgrade";
         Some(Diagnostic::new(INITIAL_VALUE_UNUSED, field.span, what).help(help))
     }
 
-    /// The diagnostic for an existing relation that has another inverse than before. It is the same
-    /// for both sides, and so is reported once.
+    /// Returns a diagnostic if the inverse of an existing relation has changed. Both sides produce
+    /// the same diagnostic, so it is reported once.
     fn new_inverse(
         &self,
         old: &Deployed<'_>,
@@ -172,14 +173,14 @@ impl Compared<'_> {
     }
 }
 
-/// A deployed attribute and what has become of it.
+/// A deployed attribute and its counterpart in the edited program.
 struct Change<'a> {
     before: &'a Attribute,
     step: &'a Result<Step, Misfit>,
-    /// The attribute that takes its values.
+    /// The attribute that receives its values.
     field: Option<&'a Field>,
     /// The class that declares it.
     owner: ClassId,
-    /// The attributes of the class that were not deployed.
+    /// The attributes that were added to the class.
     new: &'a [&'a Field],
 }

@@ -1,4 +1,4 @@
-//! Changes to what running programs call: methods, constructors and their parameters.
+//! Changes to the interface that running programs call: methods, constructors and parameters.
 
 use super::deployed::{Compared, Deployed};
 use super::{Call, constructors, methods};
@@ -8,7 +8,8 @@ use cmsl_parser::Diagnostic;
 use cmsl_runtime::schema::{Method, moved_parameter};
 
 impl Compared<'_> {
-    /// The diagnostics for the calls of a deployed class that has become `id`.
+    /// Returns the diagnostics for the methods and constructors of the deployed class `old`, which
+    /// is now `id`.
     pub(super) fn calls(&self, old: &Deployed<'_>, id: ClassId) -> Vec<Diagnostic> {
         let mut found = self.compare(id, &old.class.methods, methods(self.program, id), signature);
         if self.program.class(id).kind == ClassKind::Server {
@@ -44,17 +45,18 @@ impl Compared<'_> {
                     format!("{had}, and now has `{}`", show(&is.method)),
                 ),
                 None => {
-                    let what = format!("{had}, which it has no more");
+                    let what = format!("{had}, which has been removed");
                     (self.program.class(origin).span, what)
                 }
             };
-            let help = "keep it as long as programs run that may call it";
+            let help = "keep it while programs that may call it are running";
             found.push(Diagnostic::new(METHOD_CHANGED, span, what).help(help));
         }
         found
     }
 
-    /// The outermost base that has lost this method too, so that it is reported once.
+    /// Returns the topmost base class that also lost this method, so that the loss is reported
+    /// once.
     fn origin(&self, id: ClassId, was: &Method) -> ClassId {
         let has_lost = |base: &ClassId| {
             let old = self.deployed.get(base).and_then(|at| self.classes.get(*at));
@@ -67,7 +69,7 @@ impl Compared<'_> {
         bases.last().unwrap_or(id)
     }
 
-    /// The warning for a call of a server class whose parameters have changed places.
+    /// Returns a warning if the parameters of a server's method or constructor were reordered.
     fn moved(&self, id: ClassId, was: &Method, is: &Call) -> Option<Diagnostic> {
         if self.program.class(id).kind != ClassKind::Server {
             return None;
@@ -80,11 +82,12 @@ impl Compared<'_> {
             was.names.join(", "),
             names.join(", "),
         );
-        let help = "servers refuse this call from programs built before the change: keep the order while these run";
+        let help = "servers reject this call from programs built before the change; keep the order \
+                    while such programs are running";
         Some(Diagnostic::new(PARAMETERS_MOVED, is.span, what).help(help))
     }
 
-    /// The warnings for values that are gone from enumerations which are the types of parameters.
+    /// Returns warnings for values removed from enumerations that are used in parameters.
     pub(super) fn enumerations(&self) -> Vec<Diagnostic> {
         let enums = self.program.enums.iter();
         let lost = enums.filter_map(|is| {
@@ -94,10 +97,10 @@ impl Compared<'_> {
             let is_gone = |value: &&String| is.variants.iter().all(|one| one.name != **value);
             let value = was.values.iter().find(is_gone)?;
             let what = format!(
-                "running programs may pass the value `{value}`, which is gone from `{}`",
+                "running programs may pass the value `{value}`, which has been removed from `{}`",
                 is.name
             );
-            let help = format!("keep `{value}` while such programs run");
+            let help = format!("keep `{value}` while such programs are running");
             Some(Diagnostic::new(MESSAGE_CHANGED, is.span, what).help(help))
         });
         lost.collect()

@@ -8,7 +8,7 @@ use cmsl_codegen::ir::{ClassId, ClassKind};
 use cmsl_parser::Diagnostic;
 
 impl Compared<'_> {
-    /// The diagnostics for a deployed class that has become `id`.
+    /// Returns the diagnostics for the deployed class `old`, which is now `id`.
     pub(super) fn class(&self, old: &Deployed<'_>, id: ClassId) -> Vec<Diagnostic> {
         let mut found = self.lost_bases(old, id);
         found.extend(self.new_invariants(old, id));
@@ -23,9 +23,10 @@ impl Compared<'_> {
         if !is_known && (old.is_result || self.was_server(old)) {
             let before = old.class.stored_name();
             let what = format!(
-                "running programs know class `{name}` as `{before}`, and it is now sent as `{sent_as}`"
+                "running programs expect class `{name}` under the name `{before}`, but it is now \
+                 sent as `{sent_as}`"
             );
-            let help = format!("end the `was` of the class with `::{before}`");
+            let help = format!("put `::{before}` last in the `was` clause of the class");
             found.push(Diagnostic::new(MESSAGE_CHANGED, class.span, what).help(help));
         }
         found
@@ -66,14 +67,15 @@ impl Compared<'_> {
                 condition.text,
                 self.program.class_name(owner),
             );
-            let help = "make sure that they satisfy it: otherwise methods that change them raise `invariant_failed`";
+            let help = "make sure that they satisfy it, or methods that change them will raise \
+                        `invariant_failed`";
             Diagnostic::new(INVARIANT_NEW, condition.span, what).help(help)
         });
         new.collect()
     }
 
-    /// The diagnostic for a class that is gone. It points to a new class with the same attributes,
-    /// which may be the same class under another name, or else to the start of the program.
+    /// Returns the diagnostic for a removed class. It points to a new class that may be the same
+    /// one renamed, or else to the start of the program.
     pub(super) fn class_gone(&self, old: &Deployed<'_>) -> Option<Diagnostic> {
         let name = old.class.stored_name();
         let successor = self.successor(old);
@@ -88,9 +90,9 @@ impl Compared<'_> {
         } else {
             return None;
         };
-        let what = format!("class `{name}` {how}, and this program has none of this name");
+        let what = format!("class `{name}` {how}, but this program has no class of that name");
         let Some(id) = successor else {
-            let help = format!("declare it again, or write `was {name}` behind its new name");
+            let help = format!("declare it again, or write `was {name}` after its new name");
             return Some(Diagnostic::new(code, self.start_of_program()?, what).help(help));
         };
         let class = self.program.class(id);
@@ -101,12 +103,12 @@ impl Compared<'_> {
         };
         let mut help = format!("write `class {} was {former}`", class.name);
         if short == class.name && short != name {
-            help.push_str(", or `was` behind the name of its module");
+            help.push_str(", or `was` after the name of its module");
         }
         Some(Diagnostic::new(code, class.span, what).help(help))
     }
 
-    /// A class that was not deployed and has the name or the attributes of this one.
+    /// Returns a new class with the same unqualified name or the same attributes as `old`.
     fn successor(&self, old: &Deployed<'_>) -> Option<ClassId> {
         let new = || {
             let own = self.program.own_classes();

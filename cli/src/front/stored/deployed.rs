@@ -7,7 +7,7 @@ use cmsl_runtime::schema::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A program beside the schema of the deployed one.
+/// The edited program, matched against the schema of the deployed one.
 pub(super) struct Compared<'a> {
     pub program: &'a Program,
     pub schema: &'a Schema,
@@ -16,24 +16,24 @@ pub(super) struct Compared<'a> {
     pub present: BTreeMap<String, ClassId>,
     /// The index in `classes` of each class of the program that was deployed.
     pub deployed: BTreeMap<ClassId, usize>,
-    /// The attribute that each stored one has become, by its `class::name` in the schema.
+    /// The current attribute for each stored one, keyed by its `class::name` in the schema.
     pub fields: BTreeMap<String, FieldId>,
     /// The exception classes that callers of the program's servers can receive.
     pub raised: BTreeSet<ClassId>,
-    /// The classes that the types of stored attributes name, unless these are dropped.
+    /// The classes that occur in the types of stored attributes, except dropped attributes.
     pub stored_as: BTreeSet<String>,
-    /// The names in the types of parameters, and of the attributes of arguments.
+    /// The type names that occur in parameters, directly or through the attributes of arguments.
     pub passed_as: BTreeSet<String>,
 }
 
 /// A class of the deployed program.
 pub(super) struct Deployed<'a> {
     pub class: &'a Class,
-    /// The class that it has become.
+    /// The corresponding class in the edited program, if any.
     pub id: Option<ClassId>,
-    /// The bases that the schema shows. That of release 0.2.0 shows those that declare attributes.
+    /// Its base classes. A schema from release 0.2.0 reveals only bases that declare attributes.
     pub bases: BTreeSet<&'a str>,
-    /// The outcome for each of its attributes; empty if the class is gone.
+    /// The migration step for each of its attributes; empty if the class was removed.
     pub steps: Vec<Result<Step, Misfit>>,
     /// Whether callers can send its objects to servers.
     pub is_argument: bool,
@@ -42,12 +42,12 @@ pub(super) struct Deployed<'a> {
 }
 
 impl Deployed<'_> {
-    /// Whether objects that the deployed program has made can reach the edited one.
+    /// Whether objects created by the deployed program can reach the edited one.
     pub fn has_objects(&self) -> bool {
         self.class.is_stored || self.is_argument
     }
 
-    /// The deployed attribute whose values belong to this place of the present class.
+    /// Returns the deployed attribute that maps to attribute index `place` of the edited class.
     pub fn attribute_at(&self, place: usize) -> Option<&Attribute> {
         let position = self.steps.iter().position(|step| match step {
             Ok(step) => step.place() == Some(place),
@@ -62,7 +62,7 @@ impl<'a> Compared<'a> {
     pub fn new(program: &'a Program, schema: &'a Schema) -> Self {
         let all = (0..program.classes.len()).map(ClassId::at);
         let all = all.filter(|&id| program.class(id).kind != ClassKind::External);
-        // A class of the program comes after a predefined one of the same name, and replaces it.
+        // A program's class comes after a predefined class of the same name, and so replaces it.
         let names = all.flat_map(|id| {
             let former = program.class(id).was.iter().cloned();
             let names = former.chain([program.class_name(id)]);
@@ -118,7 +118,8 @@ impl<'a> Compared<'a> {
         });
     }
 
-    /// The outcome for each attribute of a deployed class, by the rule that hosts follow.
+    /// Returns the migration step for each attribute of a deployed class, using the same rules as
+    /// the hosts.
     fn steps(
         &self,
         class: &Class,
@@ -164,8 +165,9 @@ impl<'a> Compared<'a> {
         }
     }
 
-    /// The type names that these lead to through attributes, and the indexes of the classes whose
-    /// objects are copied with such values. Servers are passed by reference.
+    /// Returns the type names reachable from `names` through attributes, and the indexes of the
+    /// classes whose objects are copied with such values. Servers are passed by reference, so they
+    /// are not followed.
     fn reached(&self, names: impl Iterator<Item = String>) -> (BTreeSet<String>, BTreeSet<usize>) {
         let mut families: BTreeMap<&str, Vec<(usize, &Class)>> = BTreeMap::new();
         for (index, old) in self.classes.iter().enumerate() {
@@ -188,8 +190,9 @@ impl<'a> Compared<'a> {
         (names, classes)
     }
 
-    /// Whether a class was certainly a server class. A schema of release 0.2.0 lists methods for
-    /// server classes and their bases, and a base's methods are also those of another class.
+    /// Whether `old` was certainly a server class. A 0.2.0 schema has no such flag, but lists
+    /// methods only for server classes and their bases. A class whose methods all occur in another
+    /// class may be just a base.
     pub fn was_server(&self, old: &Deployed<'_>) -> bool {
         let class = old.class;
         if self.schema.is_complete || class.methods.is_empty() {
@@ -201,12 +204,12 @@ impl<'a> Compared<'a> {
         !self.schema.classes.iter().any(may_derive)
     }
 
-    /// The attributes of a class of the program, those of the bases first.
+    /// Returns the attributes of a class of the edited program, inherited ones first.
     pub fn fields_of(&self, id: ClassId) -> Vec<FieldId> {
         self.program.stored_fields(self.program.class(id))
     }
 
-    /// The position for a diagnostic that concerns no particular declaration.
+    /// Returns the location for a diagnostic that concerns no particular declaration.
     pub fn start_of_program(&self) -> Option<Span> {
         let main = self.program.main.map(|id| self.program.function(id).span);
         let mut own = self.program.own_classes();
@@ -220,8 +223,8 @@ fn declared(attributes: &[[String; 3]]) -> Vec<Declared<'_>> {
     declared.collect()
 }
 
-/// The classes that a type names. Types of calls do not list the values of an enumeration, so for
-/// them this includes enumerations.
+/// Returns the class names that occur in a type. In call signatures this includes enumerations,
+/// which are written there without their values and so look like classes.
 fn names_in(ty: &str) -> Vec<String> {
     let names = |ty: Type| ty.classes().into_iter().map(str::to_owned).collect();
     Type::parse(ty).map_or(Vec::new(), names)

@@ -1,4 +1,5 @@
-//! The facts that a schema of release 0.2.0 lacks, as far as the edited program depends on them.
+//! Warns about checks that are skipped because a schema from release 0.2.0 lacks the information.
+//! Only checks that are relevant to the edited program are mentioned.
 
 use super::calls::is_same_call;
 use super::deployed::{Compared, Deployed};
@@ -8,7 +9,7 @@ use cmsl_codegen::ir::ClassId;
 use cmsl_parser::Diagnostic;
 
 impl Compared<'_> {
-    /// The warning that names the comparisons which the schema does not allow.
+    /// Returns the warning that lists the comparisons which the schema does not support.
     pub(super) fn missing_facts(&self) -> Option<Diagnostic> {
         if self.schema.is_complete {
             return None;
@@ -56,15 +57,16 @@ impl Compared<'_> {
             return None;
         }
         let what = format!(
-            "the schema is from release 0.2.0 and does not record these, so changes to them are not checked: {}",
+            "the schema is from release 0.2.0 and does not record the following, so changes to \
+             them are not checked: {}",
             facts.join(", ")
         );
         let help = "for a complete schema, build the deployed source with this release";
         Some(Diagnostic::new(SCHEMA_INCOMPLETE, self.start_of_program()?, what).help(help))
     }
 
-    /// Whether another class may have derived from this one unseen, and does not now. The schema
-    /// shows a base only through the attributes that it declares.
+    /// Whether another class may have derived from `base` and no longer does. A 0.2.0 schema
+    /// reveals a base class only through the attributes that the base declares.
     fn may_be_lost_base(&self, base: &Deployed<'_>, id: ClassId) -> bool {
         let (name, attributes) = (base.class.stored_name(), &base.class.attributes);
         let is_used = self.stored_as.contains(name) || self.passed_as.contains(name);
