@@ -53,10 +53,9 @@ fn no_main(project: &Project) -> Failure {
     );
     let whole = whole_program(&project.source);
     let help = match whole {
-        Some(folder) => format!(
-            "this file is part of the program in `{folder}`; use `cmsl run \
-                                 {folder}`"
-        ),
+        Some(folder) => {
+            format!("this file is part of the program in `{folder}`; use `cmsl run {folder}`")
+        }
         None => "write `void main () { … }`".to_owned(),
     };
     Failure::world_with_help(what, help)

@@ -115,8 +115,7 @@ fn clash(world: World<'_>, root: &Root, places: &Places, new_name: &str) -> Opti
             let is_same = entity == all || entity.and_then(same) == all.and_then(same);
             if entity.is_none() || !is_same {
                 return Some(format!(
-                    "`{new_name}` would refer to something else in at least one \
-                                     place"
+                    "`{new_name}` would refer to something else in some places"
                 ));
             }
             count += 1;
