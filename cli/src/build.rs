@@ -6,7 +6,7 @@
 //! to those, so it runs every time, which takes about a tenth of a second.
 
 use crate::cache::{self, Cache};
-use crate::cargo::{self, Job, Platform, Profile};
+use crate::cargo::{self, Job, Platform, Profile, Progress};
 use crate::failure::Failure;
 use crate::front::Generated;
 use crate::project::Project;
@@ -44,7 +44,8 @@ pub fn executable_for(
     if is_current() {
         return Ok(executable);
     }
-    let _lock = cache.build_lock()?;
+    let mut progress = Progress::new(&project.name);
+    let _lock = cache.build_lock(|| progress.waiting_for_lock())?;
     // Another `cmsl` process may have built it while we waited for the lock.
     if is_current() {
         return Ok(executable);
@@ -53,7 +54,7 @@ pub fn executable_for(
     remove_stale(&krate, generated)?;
     generated.write(&krate)?;
     cache::write_if_absent(&krate.join("Cargo.lock"), cache::packed_lock())?;
-    let built = cargo::build(&Job {
+    let job = Job {
         folder: &krate,
         name: &project.name,
         target: &cache.target(),
@@ -61,7 +62,8 @@ pub fn executable_for(
         platform,
         user_files: &generated.user_files,
         origin: generated.origin.as_deref(),
-    })?;
+    };
+    let built = cargo::build(&job, progress)?;
     let _ = fs::remove_file(&stamp);
     install(&built, &executable)?;
     let is_own = |sources: Vec<PathBuf>| sources.iter().all(|source| cache.holds(source));

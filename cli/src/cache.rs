@@ -8,6 +8,7 @@
 use crate::failure::Failure;
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// The environment variable that overrides the location of the cache.
 pub const HOME_VARIABLE: &str = "CMSL_HOME";
@@ -17,6 +18,9 @@ const PROGRAMS: &str = "programs";
 const TARGET: &str = "target";
 const RUNS: &str = "runs";
 const FOLDERS: [&str; 4] = [RUNTIMES, PROGRAMS, TARGET, RUNS];
+
+/// Polling interval while another process holds the build lock.
+const LOCK_POLL: Duration = Duration::from_millis(50);
 
 mod packed {
     //! Files embedded by `build.rs`: the runtime's sources and the workspace's lock file.
@@ -149,18 +153,17 @@ impl Cache {
 
     /// Takes the exclusive lock on the shared target folder, calling `on_wait` repeatedly while
     /// another process holds it. Dropping the returned file releases the lock.
-    pub fn build_lock(&self) -> Result<File, Failure> {
+    pub fn build_lock(&self, mut on_wait: impl FnMut()) -> Result<File, Failure> {
         let path = self.root.join("build.lock");
         let cannot = |why: std::io::Error| Failure::file("lock", &path, &why);
         let lock = lock_file(&path).map_err(cannot)?;
-        match lock.try_lock() {
-            Ok(()) => Ok(lock),
-            Err(TryLockError::WouldBlock) => {
-                crate::say::note("waiting", "another `cmsl` builds");
-                lock.lock().map_err(cannot)?;
-                Ok(lock)
+        loop {
+            match lock.try_lock() {
+                Ok(()) => return Ok(lock),
+                Err(TryLockError::WouldBlock) => on_wait(),
+                Err(TryLockError::Error(why)) => return Err(cannot(why)),
             }
-            Err(TryLockError::Error(why)) => Err(cannot(why)),
+            std::thread::sleep(LOCK_POLL);
         }
     }
 }

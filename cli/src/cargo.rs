@@ -1,5 +1,6 @@
-//! Cargo, run on a generated crate: its messages become a progress line, an executable, or errors.
+//! Runs cargo on a generated crate, shows its progress, and returns the executable or the errors.
 
+mod activity;
 mod lack;
 mod outcome;
 mod platform;
@@ -7,36 +8,37 @@ mod progress;
 
 use crate::failure::Failure;
 use crate::front::Origin;
+use activity::Status;
 use outcome::Outcome;
 pub use platform::Platform;
-use progress::Progress;
+pub use progress::Progress;
 use std::ffi::OsString;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 
-/// The most of cargo's own complaints that is kept for a report.
-const COMPLAINTS_BYTES_MAX: u64 = 64 * 1024;
+/// Maximum amount of cargo's error output that is kept for a report.
+const COMPLAINTS_BYTES_MAX: usize = 64 * 1024;
 
-/// How well generated code is optimised.
+/// The build profile of a generated crate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Profile {
-    /// `opt-level = 1`: quick to build and quick enough to run.
+    /// `opt-level = 1`: fast to build, and fast enough to run.
     Quick,
-    /// Fully.
+    /// Full optimisation.
     Release,
-    /// As quick, with the simulator in it.
+    /// Like `Quick`, with the simulator included.
     Simulation,
 }
 
 impl Profile {
-    /// The profile that a `--release` flag asks for.
+    /// Returns the profile that the `--release` flag selects.
     pub fn of_flag(release: bool) -> Self {
         if release { Self::Release } else { Self::Quick }
     }
 
-    /// A word for it in paths.
+    /// Returns the profile's folder name in the cache.
     pub fn name(self) -> &'static str {
         match self {
             Self::Quick => "quick",
@@ -45,7 +47,7 @@ impl Profile {
         }
     }
 
-    /// Where cargo puts what it builds so.
+    /// Returns the profile's subfolder in cargo's target folder.
     fn folder(self) -> &'static str {
         match self {
             Self::Quick | Self::Simulation => "debug",
@@ -57,27 +59,26 @@ impl Profile {
 /// A crate for cargo to build.
 #[derive(Debug)]
 pub struct Job<'a> {
-    /// Its folder.
+    /// The folder of the crate.
     pub folder: &'a Path,
     /// The program's name, for the progress line.
     pub name: &'a str,
     /// The target folder that all generated crates share.
     pub target: &'a Path,
-    /// How to optimise.
     pub profile: Profile,
-    /// For which machines; none for those like this one.
+    /// The cross-compilation target, or `None` for a native build.
     pub platform: Option<Platform>,
-    /// The user's own files: where they stand in the crate (relative), and where they come from.
+    /// The user's files, as pairs of the relative path in the crate and the original path.
     pub user_files: &'a [(String, PathBuf)],
-    /// What the crate was printed from.
+    /// The program that the crate was generated from.
     pub origin: Option<&'a Origin>,
 }
 
-/// Builds the crate's executable and says where cargo put it.
-pub fn build(job: &Job<'_>) -> Result<PathBuf, Failure> {
-    let mut progress = Progress::begin(job);
+/// Builds the crate and returns the path of its executable.
+pub fn build(job: &Job<'_>, mut progress: Progress) -> Result<PathBuf, Failure> {
+    progress.begin(job);
     let mut outcome = attempt(job, Network::Unused, &mut progress)?;
-    // What was fetched once is enough without a network; only when it is not, cargo may fetch.
+    // Cargo may use the network only if the crates that it has already downloaded do not suffice.
     if outcome.wants_network() {
         progress.fetching();
         outcome = attempt(job, Network::Allowed, &mut progress)?;
@@ -86,10 +87,10 @@ pub fn build(job: &Job<'_>) -> Result<PathBuf, Failure> {
     outcome.judge(job)
 }
 
-/// The files that an executable was made from: those of the crate, and of all crates that are not a
-/// registry's.
+/// Returns the source files of an executable, from cargo's dep-info file. Crates from a registry
+/// are not included.
 pub fn sources(executable: &Path) -> Option<Vec<PathBuf>> {
-    // A line as in a makefile, where a space within a name has a backslash.
+    // The file holds a makefile rule, in which spaces in names are escaped with a backslash.
     let rule = std::fs::read_to_string(executable.with_extension("d")).ok()?;
     let (_, files) = rule.lines().next()?.split_once(": ")?;
     let files = files.replace("\\ ", "\0");
@@ -107,26 +108,32 @@ enum Network {
     Allowed,
 }
 
+/// A line of cargo's output, including its line break.
+enum Line {
+    Stdout(String),
+    Stderr(String),
+}
+
+/// Runs cargo once.
 fn attempt(job: &Job<'_>, network: Network, progress: &mut Progress) -> Result<Outcome, Failure> {
+    progress.activity.start_cargo();
     let mut child = spawn(job, network)?;
-    let complaints = child.stderr.take().map(|stderr| {
-        std::thread::spawn(move || {
-            let mut kept = Vec::new();
-            let mut rest = BufReader::new(stderr);
-            let _ = rest
-                .by_ref()
-                .take(COMPLAINTS_BYTES_MAX)
-                .read_to_end(&mut kept);
-            // Cargo must never wait for a full pipe.
-            let _ = std::io::copy(&mut rest, &mut std::io::sink());
-            String::from_utf8_lossy(&kept).into_owned()
-        })
-    });
+    let (sender, lines) = channel();
+    forward(child.stdout.take(), Line::Stdout, sender.clone());
+    forward(child.stderr.take(), Line::Stderr, sender);
     let mut outcome = Outcome::default();
-    let lines = lines(&mut child);
+    let mut complaints = String::new();
     loop {
         match lines.recv_timeout(progress::TICK) {
-            Ok(line) => outcome.hear(job, &line, progress),
+            Ok(Line::Stdout(line)) => outcome.hear(job, &line, &mut progress.activity),
+            Ok(Line::Stderr(line)) => match Status::parse(&line) {
+                // Status lines stay out of the error report: `Downloading` is no network failure.
+                Some(status) => progress.activity.status(status),
+                None => {
+                    complaints.push_str(&line);
+                    complaints.truncate(complaints.floor_char_boundary(COMPLAINTS_BYTES_MAX));
+                }
+            },
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => break,
         }
@@ -134,28 +141,22 @@ fn attempt(job: &Job<'_>, network: Network, progress: &mut Progress) -> Result<O
     }
     let status = child
         .wait()
-        .map_err(|why| Failure::world(format!("cargo was lost: {why}")))?;
-    let complaints = complaints.and_then(|thread| thread.join().ok());
-    outcome.end(status, complaints.unwrap_or_default());
+        .map_err(|why| Failure::world(format!("cannot wait for cargo: {why}")))?;
+    outcome.end(status, complaints);
     Ok(outcome)
 }
 
-/// What cargo writes to stdout, as it comes.
-fn lines(child: &mut Child) -> Receiver<String> {
-    let (sender, receiver) = channel();
-    if let Some(stdout) = child.stdout.take() {
-        std::thread::spawn(move || {
-            for line in BufReader::new(stdout).split(b'\n').map_while(Result::ok) {
-                if sender
-                    .send(String::from_utf8_lossy(&line).into_owned())
-                    .is_err()
-                {
-                    return;
-                }
+/// Reads `pipe` on its own thread, so that cargo never blocks on a full pipe, and sends each line.
+fn forward(pipe: Option<impl Read + Send + 'static>, wrap: fn(String) -> Line, to: Sender<Line>) {
+    let Some(pipe) = pipe else { return };
+    std::thread::spawn(move || {
+        for line in BufReader::new(pipe).split(b'\n').map_while(Result::ok) {
+            let line = format!("{}\n", String::from_utf8_lossy(&line));
+            if to.send(wrap(line)).is_err() {
+                return;
             }
-        });
-    }
-    receiver
+        }
+    });
 }
 
 fn spawn(job: &Job<'_>, network: Network) -> Result<Child, Failure> {
@@ -164,14 +165,18 @@ fn spawn(job: &Job<'_>, network: Network) -> Result<Child, Failure> {
     command
         .args([
             "build",
-            "--quiet",
+            "--color=never",
             "--message-format=json",
             "--manifest-path",
         ])
         .arg(job.folder.join("Cargo.toml"))
         .arg("--target-dir")
         .arg(job.target)
-        // A setting of the user's own projects must not reach in here.
+        // The progress line needs cargo's plain status lines, whatever the user has configured.
+        .env("CARGO_TERM_QUIET", "false")
+        .env("CARGO_TERM_VERBOSE", "false")
+        .env("CARGO_TERM_PROGRESS_WHEN", "never")
+        // Settings meant for the user's own Rust projects must not apply here.
         .env_remove("CARGO_BUILD_TARGET")
         .env_remove("CARGO_TARGET_DIR")
         .current_dir(job.folder)
@@ -200,7 +205,7 @@ fn spawn(job: &Job<'_>, network: Network) -> Result<Child, Failure> {
                 "cannot start cargo ({}): {why}",
                 PathBuf::from(&cargo).display()
             ),
-            "cmsl builds programs with Rust: install it from https://rustup.rs",
+            "cmsl needs Rust to build programs; install it from https://rustup.rs",
         )
     })
 }
@@ -210,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_files_that_went_in_may_have_spaces_in_their_names() {
+    fn dep_info_paths_may_contain_spaces() {
         let folder = tempfile::tempdir().unwrap();
         let rule = "/t/debug/atc: /c/src/main.rs /my\\ own/table.csv\n";
         std::fs::write(folder.path().join("atc.d"), rule).unwrap();

@@ -6,8 +6,8 @@
 //! error is a bug in `cmsl`.
 
 use super::Job;
+use super::activity::Activity;
 use super::lack::lack;
-use super::progress::Progress;
 use crate::failure::Failure;
 use crate::say;
 use serde_json::Value;
@@ -35,7 +35,7 @@ pub struct Outcome {
 
 impl Outcome {
     /// Processes one line of cargo's JSON output.
-    pub fn hear(&mut self, job: &Job<'_>, line: &str, progress: &mut Progress) {
+    pub fn hear(&mut self, job: &Job<'_>, line: &str, activity: &mut Activity) {
         // Lines that are not JSON come from build scripts.
         let Ok(said) = serde_json::from_str::<Value>(line) else {
             return;
@@ -45,7 +45,7 @@ impl Outcome {
             "compiler-artifact" => {
                 let is_new = said.get("fresh").and_then(Value::as_bool) == Some(false);
                 if is_new && !is_kind(target, "custom-build") {
-                    progress.compiled(text(target, "name"));
+                    activity.finish(text(&said, "package_id"));
                 }
                 if let Some(executable) = said.get("executable").and_then(Value::as_str) {
                     self.executable = Some(PathBuf::from(executable));

@@ -1,94 +1,96 @@
-//! What is said while cargo builds: one changing line on a terminal, a plain line now and then in a
-//! log.
-//!
-//! How many crates are left is not said, for cargo does not tell: its lock file lists many that are
-//! never built.
+//! Displays the progress of a build: one updating line on a terminal, or a periodic plain line if
+//! stderr is redirected.
 
 use super::Job;
+use super::activity::Activity;
+use super::platform::Platform;
 use crate::say;
 use indicatif::{ProgressBar, ProgressStyle};
 use std::time::{Duration, Instant};
 
-/// How often the line on a terminal changes, and a log is looked after.
+/// Refresh interval of the progress line. Builds that take less time show no line.
 pub const TICK: Duration = Duration::from_millis(200);
-/// How often a log gets a line.
+/// Interval between progress lines if stderr is not a terminal.
 const LINE_EVERY: Duration = Duration::from_secs(15);
 
-/// A build as the user sees it.
+/// The progress display of one build, including its wait for the build lock.
 pub struct Progress {
+    pub(super) activity: Activity,
     bar: ProgressBar,
     started: Instant,
-    /// When a log got its last line.
+    /// The time of the last plain line.
     told: Instant,
-    /// The crates that were compiled, and not there already.
-    crates: u32,
-    /// What the line on a terminal ends with.
-    latest: String,
-    /// Something was said that wants an end.
+    /// Whether a `building` line was printed, which calls for a summary at the end.
     has_begun: bool,
 }
 
 impl Progress {
-    /// Begins; the first build also says why it takes long.
-    pub fn begin(job: &Job<'_>) -> Self {
-        let is_first = is_first(job);
-        if is_first {
-            let what = "with the runtime and the crates that it uses: about a minute on two cores, once; later builds \
-                        take seconds";
-            say::note("building", format!("{}, {what}", job.name));
-        }
-        let mut bar = ProgressBar::new_spinner().with_prefix(format!("building {}", job.name));
-        // The template is a constant; were it wrong, the default style would do.
-        let template = "{prefix:.green.bold} {elapsed}  {wide_msg:.dim}";
+    /// Starts the clock for a build of the program `name`. Prints nothing yet.
+    pub fn new(name: &str) -> Self {
+        let mut bar = ProgressBar::new_spinner().with_prefix(format!("building {name}"));
+        // The template is a constant. If it were invalid, the default style would do.
+        let template = "{prefix:.green.bold} {wide_msg:.dim}";
         if let Ok(style) = ProgressStyle::with_template(template) {
             bar = bar.with_style(style);
         }
         let now = Instant::now();
         Self {
+            activity: Activity::default(),
             bar,
             started: now,
             told: now,
-            crates: 0,
-            latest: String::new(),
-            has_begun: is_first,
+            has_begun: false,
         }
     }
 
-    /// Cargo may fetch what is not here yet.
-    pub fn fetching(&mut self) {
-        self.latest = "fetching crates".to_owned();
+    /// Shows that another `cmsl` holds the build lock. Call this repeatedly while waiting.
+    pub fn waiting_for_lock(&mut self) {
+        if self.activity.wait_for_lock() && self.bar.is_hidden() {
+            say::note("waiting", "another `cmsl` holds the build lock");
+        }
+        self.tick();
+    }
+
+    /// Explains why the build will be slow, if it is the first one.
+    pub(super) fn begin(&mut self, job: &Job<'_>) {
+        if is_first(job) {
+            let why = "the first build also compiles the runtime and its dependencies, which can \
+                       take a few minutes";
+            let text = format!("{} ({why})", job.name);
+            self.bar.suspend(|| say::note("building", text));
+            self.has_begun = true;
+        }
+    }
+
+    /// Reports that cargo is about to be run again, with network access.
+    pub(super) fn fetching(&self) {
         if self.bar.is_hidden() {
-            say::note("fetching", "crates that are not here yet");
+            say::note("downloading", "crates that are not cached yet");
         }
     }
 
-    /// A crate was compiled.
-    pub fn compiled(&mut self, name: &str) {
-        self.crates += 1;
-        self.latest = format!("{}, {name} last", crates(self.crates));
-    }
-
-    /// Some time may have gone by. What is done at once shows nothing.
-    pub fn tick(&mut self) {
-        if self.started.elapsed() < TICK {
+    /// Refreshes the display.
+    pub(super) fn tick(&mut self) {
+        let elapsed = self.started.elapsed();
+        if elapsed < TICK {
             return;
         }
-        self.bar.set_message(self.latest.clone());
-        if self.bar.is_hidden() && self.told.elapsed() >= LINE_EVERY {
-            let seconds = self.started.elapsed().as_secs();
-            let so_far = crates(self.crates);
-            say::note("building", format!("{so_far} after {seconds} s"));
+        let text = format!("[{} s] {}", elapsed.as_secs(), self.activity);
+        if !self.bar.is_hidden() {
+            self.bar.set_message(text);
+        } else if self.told.elapsed() >= LINE_EVERY {
+            say::note("building", text);
             self.told = Instant::now();
             self.has_begun = true;
         }
     }
 
-    /// Cargo has ended; there may be an executable.
-    pub fn end(self, is_success: bool) {
+    /// Clears the progress line, and prints a summary if the build was announced and succeeded.
+    pub(super) fn end(self, is_success: bool) {
         self.bar.finish_and_clear();
         if is_success && self.has_begun {
             let seconds = self.started.elapsed().as_secs();
-            let all = crates(self.crates);
+            let all = self.activity.compiled();
             say::note("compiled", format!("{all} in {seconds} s"));
         }
     }
@@ -100,16 +102,10 @@ impl Drop for Progress {
     }
 }
 
-fn crates(count: u32) -> String {
-    match count {
-        1 => "1 crate".to_owned(),
-        _ => format!("{count} crates"),
-    }
-}
-
-/// Whether the runtime was not built yet, optimised like this.
+/// Whether the runtime has not been built yet for the job's platform and optimisation level.
 fn is_first(job: &Job<'_>) -> bool {
-    let built = job.target.join(job.profile.folder()).join("deps");
+    let built = job.target.join(job.platform.map_or("", Platform::target));
+    let built = built.join(job.profile.folder()).join("deps");
     let mut files = built.read_dir().into_iter().flatten().flatten();
     !files.any(|file| {
         let name = file.file_name();
