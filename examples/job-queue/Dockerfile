@@ -2,7 +2,7 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /src
 COPY . .
-# In this workspace it is the profile `bench` that optimises dependencies, too.
+# In this workspace, `bench` is the profile that also optimises dependencies.
 RUN cargo build --locked --profile bench -p job-queue
 
 FROM debian:bookworm-slim

@@ -1,4 +1,4 @@
-// Fetches the pictures, and takes keys and pointers.
+// Polls the server for data, and handles keyboard and pointer input.
 
 import { Scope, isEmergency, miles, speedOf } from "./scope.js";
 import { count, element, isDown, item, show, showReports, showSystem } from "./system.js";
@@ -21,13 +21,13 @@ function redraw() {
   });
 }
 
-/** Fetches a file again and again; `take` may give a trouble to show. */
+/** Polls a file and passes its contents to `take`, which may return an error message to display. */
 async function follow(name, take) {
   const answer = await fetch(name, { signal: AbortSignal.timeout(5000) })
     .then((answer) => (answer.ok ? answer.json() : undefined))
     .catch(() => undefined);
   setTimeout(follow, POLL_MS, name, take);
-  troubles.set(name, answer === undefined ? "The program has ended or cannot be reached: this picture is old." : take(answer));
+  troubles.set(name, answer === undefined ? "The program has exited or cannot be reached, so this picture is old." : take(answer));
   show(element("trouble"), [...troubles.values()].find(Boolean) ?? "");
 }
 
@@ -43,7 +43,7 @@ function showPicture(picture) {
   element("alerts").replaceChildren(...(alerts.length ? alerts : [item("None")]));
   element("notes").replaceChildren(...picture.notes.map((note) => item(`Feed: ${note}`, "warn")));
   showReports(picture.sensors);
-  // A screen reader tells a new selection, not each change of it.
+  // A screen reader should announce a new selection, but not every update of the selected track.
   element("selected").ariaLive = "off";
   showSelected();
   redraw();
@@ -79,7 +79,7 @@ function select(track) {
   showSelected();
 }
 
-/** Selects the next aircraft or the one before, and brings it into view. */
+/** Selects the next or previous aircraft and brings it into view. */
 function step(by) {
   const tracks = scope.picture?.tracks ?? [];
   const at = tracks.findIndex((track) => track.number === view.selected);
@@ -119,7 +119,7 @@ for (const button of document.querySelectorAll("[data-key]")) {
   };
 }
 
-// One pointer moves the view, two zoom it, and one that hardly moved selects.
+// One pointer pans the view, two zoom it, and a tap selects an aircraft.
 const pointers = new Map();
 const apart = (a, b) => Math.hypot(a.clientX - b.clientX, a.clientY - b.clientY);
 let moved = 0;

@@ -1,8 +1,8 @@
-// Draws a picture on a canvas. Places are nautical miles east and north of the antenna.
+// Draws the tracks on a canvas. Positions are in nautical miles east and north of the antenna.
 
-const LINE = 13; // pixels of a line of a data block
+const LINE = 13; // line height of a data block, in pixels
 const LETTER = 7.3;
-const CELL = 6; // data blocks keep apart on a grid of such cells
+const CELL = 6; // cell size of the grid that keeps data blocks from overlapping, in pixels
 const CORNERS = [[1, -1], [1, 1], [-1, -1], [-1, 1]];
 const TRENDS = { climb: "↑", descent: "↓", level: " " };
 
@@ -14,13 +14,13 @@ const colours = Object.fromEntries(
 export const isEmergency = (track) => "emergency" in track;
 export const speedOf = (track) => Math.round(Math.hypot(track.east, track.north));
 
-/** Where a longitude and latitude are from the antenna of a picture. */
+/** Converts a longitude and latitude to nautical miles east and north of the antenna. */
 export function miles(picture, [lon, lat]) {
   const east = ((lon - picture.lon + 540) % 360) - 180;
   return [east * 60 * Math.cos(((lat + picture.lat) * Math.PI) / 360), (lat - picture.lat) * 60];
 }
 
-/** Name; flight level, trend and ground speed. A G marks a height by satellites. */
+/** Returns the lines of a data block: name, then flight level, trend and ground speed. G marks a GNSS altitude. */
 function dataBlock(track, alert) {
   const feet = track.alt_baro ?? track.alt_geom;
   const level = feet === undefined ? "---" : String(Math.max(0, Math.round(feet / 100))).padStart(3, "0");
@@ -34,7 +34,7 @@ function dataBlock(track, alert) {
 
 export class Scope {
   picture = null;
-  /** The corner at which each track had its data block, so that blocks do not jump about. */
+  /** The corner where each track's data block was last drawn, so that blocks do not jump around. */
   #corners = new Map();
   #taken = new Set();
 
@@ -44,7 +44,7 @@ export class Scope {
     new ResizeObserver(() => this.draw()).observe(canvas);
   }
 
-  /** The pixel of a longitude and latitude. */
+  /** Converts a longitude and latitude to canvas coordinates. */
   pixel(place) {
     const [east, north] = miles(this.picture, place);
     return [this.width / 2 + (east - this.view.east) * this.scale, this.height / 2 - (north - this.view.north) * this.scale];
@@ -96,7 +96,7 @@ export class Scope {
       this.#stroke(alert.tracks.map((number) => pixels.get(number)).filter(Boolean));
     }
     pen.setLineDash([]);
-    // What matters most gets room for its data block first.
+    // The most important tracks get space for their data blocks first.
     const order = ["chosen", "alarm", "warn", "track", "dim"];
     const shown = picture.tracks
       .map((track) => ({ track, at: pixels.get(track.number), colour: this.#colourOf(track, alerts.get(track.number)) }))
@@ -122,7 +122,7 @@ export class Scope {
     return track.state === "confirmed" ? "track" : "dim";
   }
 
-  /** The aircraft, where it will be in a minute, and where it was. */
+  /** Draws the aircraft, a line to its predicted position in one minute, and its trail. */
   #drawTarget(track, [x, y]) {
     const { pen, scale } = this;
     pen.strokeRect(x - 2.5, y - 2.5, 5, 5);
@@ -135,7 +135,7 @@ export class Scope {
     pen.globalAlpha = 1;
   }
 
-  /** At the first corner that has room. Without any it is left out, unless it is needed. */
+  /** Draws a data block at the first free corner. If no corner is free, omits the block unless `isNeeded` is set. */
   #drawBlock(track, [x, y], lines, last, isNeeded) {
     const [width, height] = [Math.max(...lines.map((line) => line.length)) * LETTER, lines.length * LINE];
     const box = ([dx, dy]) => [dx > 0 ? x + dx + 2 : x + dx - width - 2, y + dy - height / 2];
@@ -144,7 +144,7 @@ export class Scope {
       const isInside = left > 0 && top > 0 && left + width < this.width && top + height < this.height;
       return isInside && !cells(left, top, width, height).some((cell) => this.#taken.has(cell));
     };
-    // Away from the line that shows where it flies.
+    // Prefer the corners that point away from the velocity line.
     const ahead = ([dx, dy]) => 2 * dx * track.east - dy * track.north;
     const sides = CORNERS.toSorted((a, b) => ahead(a) - ahead(b));
     const corners = [16, 34].flatMap((length) => sides.map(([dx, dy]) => [dx * length, dy * length]));

@@ -1,13 +1,13 @@
-// The system beside the scope: hosts, reports, and a log of what changed between two looks.
+// The system panel next to the scope: hosts, report counters, and a log of the changes between polls.
 
 const LOG_LINES = 40;
-const FAILOVER_MS = 3000; // so long after a new ballot the sensors have told how long they waited
+const FAILOVER_MS = 3000; // time after a new ballot within which the sensors report their latency
 
 export const element = (id) => document.getElementById(id);
 export const count = (number) => number.toLocaleString("en");
 const milliseconds = (micros) => (micros / 1000).toFixed(micros < 10000 ? 1 : 0);
 
-/** All text goes through here, and never becomes markup. */
+/** Sets an element's text. All text goes through this function, so it is never interpreted as markup. */
 export function show(target, text, className = "") {
   if (target.textContent !== String(text)) target.textContent = text;
   target.className = className;
@@ -16,7 +16,7 @@ export function show(target, text, className = "") {
 
 export const item = (text, className) => show(document.createElement("li"), text, className);
 
-/** What the last look saw. */
+/** The state at the last poll. */
 const hosts = new Map();
 const sensors = new Map();
 let leading = null;
@@ -34,10 +34,10 @@ async function press(name) {
   const request = { method: "POST", headers: { "X-Token": location.hash.slice(1) } };
   const answer = await fetch(`/hosts/${name}/${act}`, request).catch(() => null);
   if (answer?.ok) log(`${name} ${act}ed`, "warn");
-  else log(`${name} was not ${act}ed: open the address that this run has printed`, "alarm");
+  else log(`${name} was not ${act}ed: open the address printed by this run`, "alarm");
 }
 
-/** Rows stay, so that a button keeps the focus. */
+/** Returns the table row of a host. Rows are reused so that a button keeps the focus. */
 function rowOf(name) {
   if (!hosts.has(name)) {
     const row = element("hosts").insertRow();
@@ -56,7 +56,7 @@ function roleOf(replica, { protocol, epoch }) {
 
 function showHost({ name, alive }, database, hasButtons) {
   const host = rowOf(name);
-  if (alive !== host.alive) log(alive ? `${name} is back` : `${name} is suspected: it does not answer`);
+  if (alive !== host.alive) log(alive ? `${name} is back` : `${name} is suspected: it does not respond`);
   host.alive = alive;
   const replica = database?.replicas.find((replica) => replica.host === name);
   const role = !alive ? "down" : !replica ? "no replica" : roleOf(replica, database);
@@ -68,7 +68,7 @@ function showHost({ name, alive }, database, hasButtons) {
   host.button.hidden = !hasButtons;
 }
 
-/** On `protocol logical` a member stands for the leader, and its ballot is the epoch. */
+/** Logs changes of leader. Under `protocol logical` a member takes the leader's place, and its ballot is the epoch. */
 function followLeader(leader, { protocol }) {
   const isLogical = protocol === "logical";
   if (leading && (leader.ballot !== leading.ballot || (!isLogical && leader.host !== leading.host))) {
@@ -82,21 +82,21 @@ function followLeader(leader, { protocol }) {
   leading = leader;
 }
 
-/** Shows system.json; gives what is wrong with the database, if anything. */
+/** Displays system.json. Returns an error message if the database is unavailable, or an empty string. */
 export function showSystem({ buttons, cluster }) {
   const database = cluster?.servers.find((server) => server.name === "database");
   const all = cluster?.hosts ?? [...hosts.keys()].map((name) => ({ name, alive: false }));
   for (const host of all) showHost(host, database, buttons && location.hash);
   const leader = database?.replicas.find((replica) => ["leader", "member"].includes(roleOf(replica, database)));
   if (leader) followLeader(leader, database);
-  let hint = buttons && !location.hash ? "To kill hosts, open the address that the run has printed." : "";
-  if (!database && !leading) hint = "No replicated database runs.";
+  let hint = buttons && !location.hash ? "To kill hosts, open the address printed by this run." : "";
+  if (!database && !leading) hint = "No replicated database is running.";
   show(element("hint"), hint);
   const isAway = leading && (database ? database.state === "unavailable" : !cluster);
-  return isAway ? "Too many hosts are down: the picture stands still until they are back." : "";
+  return isAway ? "Too many hosts are down: the display is frozen until they return." : "";
 }
 
-/** Compares what the sensors were ever acknowledged with what the database has now. */
+/** Compares the reports ever acknowledged to the sensors with those that the database holds now. */
 export function showReports(all) {
   const working = all.filter(({ sensor, sent }) => sent !== sensors.get(sensor)?.sent);
   for (const now of all) {

@@ -1,4 +1,4 @@
-# Prometheus reads the figures of the hosts, which `cmsl deploy … --metrics 0.0.0.0:4001` shows.
+# Scrapes the host metrics that `cmsl deploy … --metrics 0.0.0.0:4001` exposes.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -1,5 +1,5 @@
-//! What the program declares as `extern "rust"`: the feed, the journals, the final account, the
-//! terminal.
+//! The Rust code that the program declares as `extern "rust"`: the feed, the journals, the final
+//! audit and the terminal.
 
 mod audit;
 mod avr;
@@ -36,13 +36,13 @@ pub use web::Publisher;
 use cmsl_runtime::Outside;
 use std::io::{IsTerminal, Write};
 
-/// Microseconds since 1970: the wall clock, for pacing a recording. Reports carry times of their
-/// own.
+/// Returns the wall-clock time in microseconds since 1970, for pacing a recording. Reports carry
+/// their own times.
 pub fn wall_microseconds(outside: &mut Outside) -> i64 {
     source::now_microseconds(outside)
 }
 
-/// The number that a text is, or an error that names what it was for.
+/// Parses a finite number. The error message names the argument `what`.
 pub fn parse_number(what: &str, text: &str) -> Result<f64, String> {
     match text.trim().parse::<f64>() {
         Ok(number) if number.is_finite() => Ok(number),
@@ -50,18 +50,18 @@ pub fn parse_number(what: &str, text: &str) -> Result<f64, String> {
     }
 }
 
-/// The part of `text` before (`part` 0) or after (`part` 1) the first `separator`.
+/// Returns the part of `text` before (`part` 0) or after (`part` 1) the first `separator`.
 pub fn part_of(text: &str, separator: &str, part: i32) -> String {
     let (before, after) = text.split_once(separator).unwrap_or((text, ""));
     if part == 0 { before } else { after }.to_owned()
 }
 
-/// The recording that comes with the program.
+/// Returns the feed name that selects the built-in sample recording.
 pub fn sample() -> String {
     source::SAMPLE.to_owned()
 }
 
-/// A path that means the same in every process of this machine.
+/// Makes a path absolute, so that it is valid in every process on this machine.
 pub fn absolute(path: &str) -> String {
     std::path::absolute(path).map_or_else(
         |_| path.to_owned(),
@@ -69,7 +69,7 @@ pub fn absolute(path: &str) -> String {
     )
 }
 
-/// Why the feed cannot be opened; empty if it can.
+/// Returns the reason why the feed cannot be opened, or an empty string if it can.
 pub fn feed_trouble(outside: &mut Outside, place: &str, format: &str) -> String {
     if let Err(why) = frame::Format::named(format) {
         return why;
@@ -90,7 +90,7 @@ pub fn feed_trouble(outside: &mut Outside, place: &str, format: &str) -> String 
     })
 }
 
-/// A text as JSON has it.
+/// Formats a string as a JSON string literal.
 pub fn quoted(text: &str) -> String {
     let escaped = text.chars().map(|char| match char {
         '"' | '\\' | '\0'..' ' => format!("\\u{:04x}", u32::from(char)),
@@ -99,7 +99,7 @@ pub fn quoted(text: &str) -> String {
     format!("\"{}\"", escaped.collect::<String>())
 }
 
-/// A new folder for the journals of one run.
+/// Creates a folder for the journals of one run and returns its path.
 pub fn journal_folder(outside: &mut Outside) -> Result<String, String> {
     let base = outside
         .variable("CMSL_RUN_DATA")
@@ -107,29 +107,29 @@ pub fn journal_folder(outside: &mut Outside) -> Result<String, String> {
     let folder = base.join(format!("air-traffic-{:016x}", outside.random()));
     outside
         .create_folder(&folder)
-        .map_err(|why| format!("cannot make `{}`: {why}", folder.display()))?;
+        .map_err(|why| format!("cannot create `{}`: {why}", folder.display()))?;
     Ok(folder.to_string_lossy().into_owned())
 }
 
-/// Removes what `journal_folder` made.
+/// Removes a folder created by `journal_folder`.
 pub fn remove_folder(outside: &mut Outside, folder: &str) {
-    // What is left behind in the temporary folder does no harm.
+    // Leftovers in the temporary folder are harmless.
     let _ = outside.remove_folder(folder);
 }
 
-/// A line on the error output.
+/// Prints a line to standard error.
 pub fn warn(line: &str) {
     eprintln!("{line}");
 }
 
-/// Whether somebody is looking.
+/// Whether standard output is a terminal.
 pub fn on_terminal() -> bool {
     std::io::stdout().is_terminal()
 }
 
-/// Replaces what the terminal shows.
+/// Clears the terminal and prints `screen`.
 pub fn show(screen: &str) {
     let mut out = std::io::stdout().lock();
-    // A terminal that is gone ends the program elsewhere.
+    // Ignore errors: if the terminal is gone, the program is terminated elsewhere.
     let _ = write!(out, "\x1b[H\x1b[J{screen}").and_then(|()| out.flush());
 }

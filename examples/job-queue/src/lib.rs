@@ -1,4 +1,5 @@
-//! A job queue with leases. Its state is the class in `queue.cmsl`; [`web`] offers it over HTTP.
+//! A job queue with leases. The class in `queue.cmsl` holds its state, and [`web`] exposes it over
+//! HTTP.
 
 cmsl_runtime::include!("queue");
 

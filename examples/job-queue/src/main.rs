@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
 fn main() -> ExitCode {
-    // For `job-queue kernel status …`, `job-queue kernel backup …` and their like.
+    // Handles `job-queue kernel status …`, `job-queue kernel backup …` and similar commands.
     queue::host_if_asked();
     if let Err(why) = serve() {
         eprintln!("job-queue: {why}");

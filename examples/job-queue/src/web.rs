@@ -1,4 +1,5 @@
-//! The queue over HTTP. A request with an `Idempotency-Key` runs once, on whichever instance.
+//! The HTTP interface of the queue. A request with an `Idempotency-Key` runs once, even if it is
+//! retried on another instance.
 
 use crate::queue::{Call, QueueClient, QueueError};
 use axum::extract::{Path, State};
@@ -12,7 +13,7 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(2);
 const LEASE: Duration = Duration::from_secs(30);
 
-/// The routes of the service.
+/// Returns the routes of the service.
 pub fn routes(jobs: QueueClient) -> Router {
     Router::new()
         .route("/jobs", get(count).post(push))

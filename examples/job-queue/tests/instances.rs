@@ -1,4 +1,4 @@
-//! Three processes of the service, as the README starts them.
+//! Tests three real processes of the service, started as in the README.
 #![expect(clippy::unwrap_used, reason = "it is a test")]
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 struct Instance(Child);
 
 impl Instance {
-    /// Waits until it serves, and gives its address.
+    /// Waits until the instance is serving and returns its address.
     fn address(&mut self) -> String {
         let line = BufReader::new(self.0.stdout.as_mut().unwrap())
             .lines()
@@ -24,7 +24,8 @@ impl Drop for Instance {
     }
 }
 
-/// Status and body of the answer. As a client should, it asks again while the service cannot say.
+/// Returns the status and body of the response. Retries after status 503 or 504, as a client
+/// should.
 fn post(address: &str, path: &str, key: &str) -> String {
     let ask = |_| {
         let mut stream = TcpStream::connect(address).unwrap();
@@ -45,9 +46,9 @@ fn post(address: &str, path: &str, key: &str) -> String {
 }
 
 #[test]
-fn a_request_that_is_sent_twice_runs_once_whichever_instance_dies() {
+fn retried_request_runs_once_whichever_instance_dies() {
     let data = tempfile::tempdir().unwrap();
-    // An address of its own, so that nobody else takes a port while it is free.
+    // Use a dedicated loopback address, so that no other test takes a port while it is unbound.
     let ports = [(); 3].map(|()| TcpListener::bind("127.0.21.1:0").unwrap());
     let at = ports.map(|port| port.local_addr().unwrap().to_string());
     let start = |number: usize| {

@@ -1,4 +1,4 @@
-//! The queue on simulated hosts: no processes, no ports, no waiting.
+//! Tests the queue on simulated hosts, without processes, ports or real delays.
 
 use job_queue::queue::{self, QueueClient, QueueError};
 use std::error::Error;
@@ -7,7 +7,7 @@ use std::time::Duration;
 const LEASE: Duration = Duration::from_secs(30);
 
 #[tokio::test]
-async fn a_lease_outlives_the_leader_and_ends_in_time() -> Result<(), Box<dyn Error>> {
+async fn lease_survives_leader_failure_and_expires() -> Result<(), Box<dyn Error>> {
     let cluster = queue::testing::cluster(3).await;
     let jobs = QueueClient::find_or_create(&cluster, "queue")
         .tolerance(1)
@@ -29,7 +29,7 @@ async fn a_lease_outlives_the_leader_and_ends_in_time() -> Result<(), Box<dyn Er
 }
 
 #[tokio::test]
-async fn each_job_is_done_once_among_random_faults() -> Result<(), Box<dyn Error>> {
+async fn each_job_completes_once_under_random_faults() -> Result<(), Box<dyn Error>> {
     for seed in 1..=10 {
         let cluster = queue::testing::cluster(3).seed(seed).random_faults().await;
         let jobs = QueueClient::find_or_create(&cluster, "queue")

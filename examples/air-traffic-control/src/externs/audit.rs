@@ -1,8 +1,8 @@
-//! The account at the end of a run: what the sensors' journals say against what the replicas hold.
+//! The audit at the end of a run, which compares the sensors' journals with the replicas' state.
 //!
-//! The replicas are read by a process of its own (this executable's `inspect`), which fetches each
-//! replica's issued state and does not ask the database. Nothing here trusts a counter that the
-//! running program kept about itself.
+//! A separate process (this executable's `inspect` command) fetches the committed state of each
+//! replica, without calling the database. The audit trusts no counter that the running program kept
+//! about itself.
 
 use crate::data::AccountResult;
 use cmsl_runtime::Outside;
@@ -10,10 +10,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-/// How long replicas may take to reach the same number.
+/// Maximum time to wait for all replicas to reach the same log index.
 const SETTLING: Duration = Duration::from_secs(20);
 
-/// A journal, read back.
+/// A parsed journal.
 #[derive(Debug, Default, Clone, PartialEq)]
 struct Journal {
     sensor: i64,
@@ -36,7 +36,7 @@ struct Held {
     digest: i64,
 }
 
-/// One replica's state, as `database::audit` tells it.
+/// One replica's state, as reported by `database::audit`.
 #[derive(Debug, Default, Clone, PartialEq)]
 struct Replica {
     issued: i64,
@@ -45,11 +45,11 @@ struct Replica {
     sensors: BTreeMap<i64, Held>,
 }
 
-/// The digests are sums modulo this prime, as in the program.
+/// Digests are sums modulo this prime, which must equal the program's `hash_modulus`.
 const DIGEST_MODULUS: i64 = 2_147_483_647;
 
-/// Compares the journals in `folder` with the replicas of server `name`; `alive` are the sensors
-/// that reached their end.
+/// Compares the journals in `folder` with the replicas of server `name`. `alive` lists the sensors
+/// that reached the end of the feed.
 pub fn account_for(
     outside: &mut Outside,
     folder: &str,
@@ -61,8 +61,8 @@ pub fn account_for(
     Ok(compare(&journals, &replicas, alive))
 }
 
-/// The same for a database that lives in main, or whose replicas cannot be read: `state` is what
-/// its `audit` says.
+/// Like `account_for`, for a database that runs inside `main` or whose replicas cannot be read.
+/// `state` is the result of its `audit` method.
 pub fn account_of(
     outside: &mut Outside,
     folder: &str,
@@ -108,7 +108,7 @@ fn compare(journals: &[Journal], replicas: &[Replica], alive: &[i32]) -> Account
     account
 }
 
-/// The one text that all give, or a text that says they differ.
+/// Returns the common value of the strings, or a message that lists the differing values.
 fn same<'a>(texts: impl Iterator<Item = &'a str>) -> String {
     let distinct: std::collections::BTreeSet<&str> = texts.collect();
     match distinct.len() {
@@ -120,19 +120,18 @@ fn same<'a>(texts: impl Iterator<Item = &'a str>) -> String {
     }
 }
 
-/// Reports that the journal calls acknowledged and the state does not hold.
+/// Counts the reports that the journal records as acknowledged but the replica does not hold.
 fn lost(journal: &Journal, replica: &Replica) -> i64 {
     let held = replica
         .sensors
         .get(&journal.sensor)
         .cloned()
         .unwrap_or_default();
-    // After a gap, the state holds some that lie ahead; those that were never acknowledged do not
-    // count.
+    // The replica may hold reports beyond a gap. Those that were never acknowledged do not count.
     let unacknowledged = journal.sent - journal.acknowledged;
     let ahead = (held.ahead - unacknowledged).max(0);
     let missing = (journal.acknowledged - held.last - ahead).max(0);
-    // The numbers are there, but are they the same reports? A digest over all of them tells.
+    // Even if all sequence numbers are present, the reports could differ. Compare the digests.
     let comparable = journal.after == 0
         && journal.sent == journal.acknowledged
         && held.last == journal.sent
@@ -143,22 +142,24 @@ fn lost(journal: &Journal, replica: &Replica) -> i64 {
     missing
 }
 
-/// Reports that the state counted more often than their numbers allow.
+/// Counts the reports that the replica accepted more than once.
 fn twice(held: &Held) -> i64 {
     held.twice.max(held.count - held.last - held.ahead).max(0)
 }
 
-/// What happened to a batch, for the gaps.
+/// An event in the life of a batch, used to compute the longest gap.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Event {
     Sent,
-    /// Sent by a sensor that died before it heard anything: it waits until somebody is answered.
+    /// Sent by a sensor that died before the acknowledgement. The batch counts as waiting until the
+    /// next acknowledgement to any sensor.
     SentInVain,
     Answered,
 }
 
-/// The longest time, in seconds, that reports waited with nothing issued in between: from the
-/// sending of the first that waits, or from the last acknowledgement, to the next acknowledgement.
+/// Returns the longest time, in seconds, during which reports were waiting and nothing was
+/// committed. A gap starts when the first waiting batch is sent, or at the previous
+/// acknowledgement, and ends at the next acknowledgement.
 fn longest_gap(journals: &[Journal]) -> f64 {
     let mut events: Vec<(i64, Event)> = Vec::new();
     for journal in journals {
@@ -197,7 +198,7 @@ fn longest_gap(journals: &[Journal]) -> f64 {
             }
         }
     }
-    // Waiting is never free: a gap below the clock's step is one step.
+    // A gap is never zero: round one below the clock's resolution up to a microsecond.
     longest.max(1) as f64 / 1e6
 }
 
@@ -224,7 +225,8 @@ fn journals(outside: &Outside, folder: &str) -> Result<Vec<Journal>, String> {
     Ok(journals)
 }
 
-/// Reads a journal; a last line without its end was being written when the process died.
+/// Parses a journal. Ignores an unterminated last line, which was being written when the process
+/// died.
 fn journal(text: &str, generation: i64) -> Journal {
     let mut journal = Journal {
         generation,
@@ -257,7 +259,7 @@ fn journal(text: &str, generation: i64) -> Journal {
     journal
 }
 
-/// All reachable replicas, once they stand at the same number.
+/// Reads all reachable replicas once they have reached the same log index, or after `SETTLING`.
 fn settled_replicas(outside: &Outside, name: &str) -> Result<Vec<Replica>, String> {
     let begun = outside.monotonic();
     loop {
@@ -294,7 +296,7 @@ fn replicas(outside: &Outside, name: &str) -> Result<Vec<Replica>, String> {
     Ok(replicas)
 }
 
-/// Reads `tracks HASH|sensor NUMBER LAST AHEAD COUNT TWICE DIGEST|…`.
+/// Parses `tracks HASH|sensor NUMBER LAST AHEAD COUNT TWICE DIGEST|…`.
 fn replica(issued: i64, state_hash: String, text: &str) -> Result<Replica, String> {
     let mut replica = Replica {
         issued,
@@ -311,7 +313,7 @@ fn replica(issued: i64, state_hash: String, text: &str) -> Result<Replica, Strin
                 .collect();
             let [sensor, last, ahead, count, twice, digest] = numbers.as_slice() else {
                 return Err(format!(
-                    "a replica gave an audit that cannot be read: {part}"
+                    "cannot parse the audit result of a replica: {part}"
                 ));
             };
             let held = Held {
@@ -327,7 +329,7 @@ fn replica(issued: i64, state_hash: String, text: &str) -> Result<Replica, Strin
     Ok(replica)
 }
 
-/// How often the leader changed after the first election; -1 if nobody can tell.
+/// Returns the number of leader changes after the first election, or -1 if it is unknown.
 pub fn failovers(outside: &mut Outside, name: &str) -> i64 {
     let changes = inspected(outside, name).map(|lines| {
         lines
@@ -338,7 +340,7 @@ pub fn failovers(outside: &mut Outside, name: &str) -> i64 {
     changes.ok().flatten().unwrap_or(-1)
 }
 
-/// What this executable's `inspect` says of each replica: a line with one JSON object.
+/// Runs this executable's `inspect` command and returns one line of JSON per replica.
 fn inspected(outside: &Outside, name: &str) -> Result<Vec<String>, String> {
     let cluster = cluster(outside)?;
     let text = this_program(&[
@@ -354,9 +356,9 @@ fn inspected(outside: &Outside, name: &str) -> Result<Vec<String>, String> {
     Ok(lines.map(str::to_owned).collect())
 }
 
-/// The number or the text that such a line has under a key. Inside a text no quotation mark is
-/// without a backslash before it, so that the key is found nowhere else; the texts that are asked
-/// for have none.
+/// Extracts the number or string stored under `key` in a line of JSON. Quotation marks inside
+/// strings are escaped, so the key cannot match inside a value. The strings extracted here contain
+/// no quotation marks.
 fn value_of<'l>(line: &'l str, key: &str) -> Option<&'l str> {
     let (_, value) = line.split_once(&format!("\"{key}\":"))?;
     match value.strip_prefix('"') {
@@ -365,22 +367,22 @@ fn value_of<'l>(line: &'l str, key: &str) -> Option<&'l str> {
     }
 }
 
-/// Whether replicas can be read: in a cluster of processes. In a simulation it is the simulator
-/// that compares them.
+/// Whether the replicas can be read, which requires a cluster of real processes. In a simulation,
+/// the simulator compares the replicas instead.
 pub fn shows_replicas(outside: &mut Outside) -> bool {
     cluster(outside).is_ok()
 }
 
 fn cluster(outside: &Outside) -> Result<String, String> {
     outside.variable("CMSL_CLUSTER").ok_or_else(|| {
-        "the replicas can be read in a cluster only: start the program with `cmsl run`".to_owned()
+        "replicas can only be read in a cluster: start the program with `cmsl run`".to_owned()
     })
 }
 
-/// Runs this executable with other arguments, as a process of its own, and gives what it printed.
+/// Runs this executable in a child process and returns its standard output.
 #[expect(
     clippy::disallowed_types,
-    reason = "what accounts for the program does not trust it; a simulation does not come here"
+    reason = "the audit must be independent of the program, and a simulation never calls this"
 )]
 fn this_program(arguments: &[&str]) -> Result<String, String> {
     use std::process::{Command, Stdio};

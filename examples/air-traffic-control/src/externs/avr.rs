@@ -1,12 +1,14 @@
-//! A frame as a line of hexadecimal text: `*hex;`, its kin with a time, and `time,hex`.
+//! The AVR format, with one hexadecimal frame per line: `*hex;`, its timestamped variants, and
+//! `time,hex`.
 
 use super::frame::{Frame, Message, Stamp};
 use super::{beast, date};
 
-/// What stands before the digits. `@` and `%` have a time, `<` a time and a signal level.
+/// Characters that precede the digits. `@` and `%` lines have a timestamp; `<` lines have a
+/// timestamp and a signal level.
 pub const MARKS: [char; 5] = ['*', ':', '@', '%', '<'];
 
-/// Reads the fields of a line; `None` if it is none of this format.
+/// Parses the fields of a line. Returns `None` if the line is not in this format.
 pub fn parse(fields: &[&str]) -> Option<Frame> {
     let (first, rest) = fields.split_first()?;
     if rest.iter().all(|field| field.is_empty()) {
@@ -18,7 +20,7 @@ pub fn parse(fields: &[&str]) -> Option<Frame> {
     at(first, rest)
 }
 
-/// The Mode S frame in one of the fields, at that time.
+/// Returns the first Mode S frame among the fields, stamped with `time`.
 fn at(time: &str, fields: &[&str]) -> Option<Frame> {
     let stamp = Some(date::moment(time.trim())?);
     let mut frames = fields.iter().filter_map(|field| marked(field));
@@ -36,7 +38,7 @@ fn marked(text: &str) -> Option<Frame> {
         '@' | '%' => 6,
         '<' => 7,
         '*' | ':' => 0,
-        // Any four digits would be a Mode A/C frame.
+        // Without a mark, any four digits would parse as a Mode A/C frame.
         _ if digits.len() < 14 => return None,
         _ => 0,
     };
@@ -48,7 +50,7 @@ fn marked(text: &str) -> Option<Frame> {
     beast::timed(&bytes.collect::<Option<Vec<u8>>>()?, head)
 }
 
-/// The time in a line that dump1090 prints below a frame: `Time: 1234.50us`.
+/// Parses the time line that dump1090 prints below a frame, such as `Time: 1234.50us`.
 pub fn described_time(line: &str) -> Option<Stamp> {
     let (micros, _) = line.strip_prefix("Time:")?.split_once("us")?;
     let ticks = micros.trim().parse::<f64>().ok()? * 12.0;

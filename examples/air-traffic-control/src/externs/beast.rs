@@ -1,24 +1,26 @@
-//! Beast binary: an escape byte, a kind, and a body in which escape bytes are doubled.
+//! The Beast binary format: an escape byte, a record type, and a body in which escape bytes are
+//! doubled.
 
 use super::frame::{Frame, Message, Stamp};
 
 const ESCAPE: u8 = 0x1a;
-/// Six bytes of time and one of signal level stand before a frame.
+/// Length of the header before a frame: six bytes of timestamp and one of signal level.
 const HEAD_BYTES: usize = 7;
-/// In place of a time: 0xFF, 0, "MLAT". With another last byte, made-up frames of other origins.
+/// The timestamp that marks an MLAT result: 0xFF, 0, "MLAT". The same value with a different last
+/// byte marks synthetic frames of other origins.
 const MLAT: i64 = 0xff00_4d4c_4154;
-/// The kind of readsb's record that says which receiver the next frames are from.
+/// Type of the readsb record that identifies the receiver of the following frames.
 const RECEIVER_ID: u8 = 0xe3;
 
-/// What stands at the beginning of some bytes.
+/// The result of parsing the start of a buffer.
 pub enum Found {
-    /// A record of this length, and its frame if it is one.
+    /// A complete record: its length, and its frame if it has one.
     Frame(usize, Option<Frame>),
     Unfinished,
     Nothing,
 }
 
-/// Reads the first record.
+/// Parses the first record in `bytes`.
 pub fn read(bytes: &[u8]) -> Found {
     let (kind, length) = match bytes {
         [ESCAPE] => return Found::Unfinished,
@@ -33,7 +35,7 @@ pub fn read(bytes: &[u8]) -> Found {
         let (byte, size) = match bytes.get(at..).unwrap_or_default() {
             [] | [ESCAPE] => return Found::Unfinished,
             [ESCAPE, ESCAPE, ..] => (ESCAPE, 2),
-            // The next record begins inside this one: a piece was lost on the way.
+            // The next record starts inside this one, so some bytes were lost in transit.
             [ESCAPE, ..] => return Found::Nothing,
             [byte, ..] => (*byte, 1),
         };
@@ -48,7 +50,8 @@ pub fn read(bytes: &[u8]) -> Found {
     Found::Frame(at, frame)
 }
 
-/// The frame behind a head of this length, which begins with its time unless it is empty.
+/// Parses a frame that follows a header of `head` bytes. A non-empty header starts with the
+/// timestamp.
 pub fn timed(bytes: &[u8], head: usize) -> Option<Frame> {
     let (head, payload) = bytes.split_at_checked(head)?;
     let ticks = head
@@ -66,16 +69,17 @@ pub fn timed(bytes: &[u8], head: usize) -> Option<Frame> {
     Some(Frame { stamp, message })
 }
 
-/// A message as a record, with a time in microseconds; none if Beast has none for it.
+/// Encodes a message as a record; `time` is in microseconds. Returns `None` if Beast cannot
+/// represent the message.
 pub fn write(time: i64, message: &Message) -> Option<Vec<u8>> {
     let (ticks, payload) = match message {
-        // 0 would say that it has no time.
+        // A timestamp of 0 would mean that there is none.
         Message::ModeS(payload) => (time.saturating_mul(12).max(1), payload),
         Message::Mlat(payload) => (MLAT, payload),
         Message::Sbs(_) | Message::Other => return None,
     };
     let mut bytes = vec![ESCAPE, if payload.len() == 7 { b'2' } else { b'3' }];
-    // The low 48 bits of the time, a middling signal level, the frame.
+    // The low 48 bits of the time, a medium signal level, and the frame.
     for byte in ticks
         .to_be_bytes()
         .iter()

@@ -1,10 +1,10 @@
-//! Dates and times as recordings have them. Without a zone they count as UTC.
+//! Parses the dates and times found in recordings. Times without a zone are UTC.
 
 use super::frame::Stamp;
 
 const SECOND: i64 = 1_000_000;
 
-/// A number of seconds (or of their thousandths and so on, since 1970), or a date with a time.
+/// Parses a date and time, a number of seconds, or a Unix time in milli-, micro- or nanoseconds.
 pub fn moment(text: &str) -> Option<Stamp> {
     if text.contains(':') {
         let (date, time) = text.split_once(['T', ' ']).unwrap_or(("", text));
@@ -19,7 +19,7 @@ pub fn moment(text: &str) -> Option<Stamp> {
     }))
 }
 
-/// A date, which may be empty, and a time of day.
+/// Parses a date, which may be empty, and a time of day.
 pub fn stamp(date: &str, time: &str) -> Option<Stamp> {
     let time = time_of_day(time)?;
     if date.is_empty() {
@@ -39,7 +39,7 @@ pub fn stamp(date: &str, time: &str) -> Option<Stamp> {
     Some(Stamp::Micros(days * 86_400 * SECOND + time))
 }
 
-/// `23:59:30.250`, `11:59:30 PM` or `23:59:30+02:00`, as microseconds since midnight.
+/// Parses `23:59:30.250`, `11:59:30 PM` or `23:59:30+02:00` into microseconds since midnight.
 fn time_of_day(text: &str) -> Option<i64> {
     let (clock, rest) = text.split_at(
         text.find(|char| !matches!(char, '0'..='9' | ':' | '.' | ','))
@@ -73,7 +73,7 @@ fn digits(text: &str) -> Option<i64> {
         .then(|| text.parse().ok())?
 }
 
-/// The whole part of a number, and its millionths.
+/// Parses a decimal number into its integer part and its millionths.
 fn decimal(text: &str) -> Option<(i64, i64)> {
     let (whole, fraction) = text.split_once(['.', ',']).unwrap_or((text, ""));
     let is_plain = fraction.bytes().all(|byte| byte.is_ascii_digit());
@@ -83,12 +83,12 @@ fn decimal(text: &str) -> Option<(i64, i64)> {
     ))
 }
 
-/// Days since 1970 in the Gregorian calendar.
+/// Returns the days since 1970 in the Gregorian calendar.
 fn days(year: i64, month: i64, day: i64) -> Option<i64> {
     if !((1970..=9999).contains(&year) && (1..=12).contains(&month) && (1..=31).contains(&day)) {
         return None;
     }
-    // Years begin in March, so that a leap day is the last one.
+    // Count years from March, so that a leap day is the last day of its year.
     let (year, month) = if month > 2 {
         (year, month - 3)
     } else {

@@ -1,10 +1,10 @@
-//! Mode S extended squitters to what the database wants to know: identity, position, velocity,
-//! squawk.
+//! Decodes Mode S extended squitters into the facts that the database needs: identity, position,
+//! velocity and squawk.
 //!
-//! The bits are read in `squitter`. Here stands what a surveillance sensor adds: positions come
-//! from an even and an odd half at most ten seconds apart of which the newer decides, and none
-//! farther than 300 NM from the antenna is believed. Sines and their like are the runtime's, so
-//! that sensors on different machines report the same.
+//! The `squitter` module parses the bits. This module adds the rules of a surveillance sensor. A
+//! position needs an even and an odd half at most ten seconds apart, and is that of the newer half.
+//! Positions more than 300 NM from the antenna are rejected. Trigonometric functions come from the
+//! runtime, so that sensors on different machines produce identical reports.
 
 use super::frame::Message;
 use super::position::{self, Parity};
@@ -13,38 +13,39 @@ use super::squitter::{self, Origin, Squitter, Vertical, squitter};
 use cmsl_runtime::value::math;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The longest time between the two halves of a position, in microseconds.
+/// Maximum time between the two halves of a position, in microseconds.
 const PAIR_MICROSECONDS_MAX: i64 = 10_000_000;
 
-/// A position farther from the antenna is an error of the air, in nautical miles.
+/// Maximum distance from the antenna, in nautical miles. A position beyond it is treated as a
+/// transmission error.
 pub const RANGE_NM_MAX: f64 = 300.0;
 
-/// Sets addresses that are none of ICAO apart from those that are.
+/// Flag that distinguishes non-ICAO addresses from ICAO addresses.
 const NOT_ICAO: u32 = 1 << 24;
 
-/// One thing learnt from a message.
+/// One piece of information decoded from a message.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Fact {
-    /// Where the aircraft is: latitude and longitude, and how high where the message says so.
+    /// Latitude and longitude, and the altitude if the message has one.
     Fix((f64, f64), Option<Vertical>),
-    /// Only how high.
+    /// An altitude without a position.
     Height(Vertical),
-    /// What it is called.
+    /// The callsign.
     Identity(String),
-    /// Knots over ground and degrees; its climb; its geometric height above the barometric one.
+    /// Ground speed in knots and track in degrees; climb rate; geometric minus barometric altitude.
     Velocity((f64, f64), Option<Vertical>, Option<i32>),
-    /// Its transponder code, the four octal digits read as a decimal number.
+    /// The transponder code, with its four octal digits read as a decimal number.
     Squawk(i32),
 }
 
-/// What one message says about one aircraft.
+/// The contents of one message about one aircraft.
 pub struct Decoded {
     pub address: u32,
     pub origin: Origin,
     pub facts: Vec<Fact>,
 }
 
-/// What the feed held, counted once.
+/// Statistics of a feed.
 #[derive(Debug, Clone, Default)]
 pub struct Counts {
     /// Valid extended squitters.
@@ -61,19 +62,20 @@ pub struct Counts {
     pub out_of_range: Option<(f64, f64)>,
 }
 
-/// The newest half of a parity, and when it was heard.
+/// The newest half of one parity, and the time when it was received.
 type Half = Option<(i64, position::Half)>;
 
 /// The decoder of one feed.
 pub struct Decoder {
     antenna: Option<(f64, f64)>,
     halves: BTreeMap<u32, [Half; 2]>,
-    /// What the feed held so far.
+    /// Statistics of the messages decoded so far.
     pub counts: Counts,
 }
 
 impl Decoder {
-    /// A decoder for an antenna at this latitude and longitude; without one, for the whole earth.
+    /// Creates a decoder for an antenna at this latitude and longitude. Without an antenna, it
+    /// accepts positions anywhere.
     pub fn new(antenna: Option<(f64, f64)>) -> Self {
         Self {
             antenna,
@@ -82,7 +84,7 @@ impl Decoder {
         }
     }
 
-    /// What a message heard at `time` (microseconds) says.
+    /// Decodes a message received at `time` (microseconds).
     pub fn decode(&mut self, time: i64, message: &Message) -> Option<Decoded> {
         match message {
             Message::ModeS(frame) => self.squitter(time, frame),
@@ -120,7 +122,7 @@ impl Decoder {
                 climb,
                 above,
             } => Fact::Velocity((speed, angle), climb, above),
-            // 0000 is what a transponder sends that was never told a code.
+            // A transponder sends 0000 if no code has been set.
             squitter::Message::Squawk(0) | squitter::Message::Other => return None,
             squitter::Message::Squawk(code) => Fact::Squawk(code),
         };
@@ -131,7 +133,7 @@ impl Decoder {
         })
     }
 
-    /// Keeps a half, and gives the place if the other one was heard not long ago.
+    /// Stores a half, and returns the position if the other half is recent enough.
     fn place(&mut self, time: i64, address: u32, half: position::Half) -> Option<(f64, f64)> {
         let [even, odd] = self.halves.entry(address).or_default();
         let (same, other) = match half.parity {
@@ -165,7 +167,8 @@ impl Decoder {
         Some(Fact::Fix(place, altitude))
     }
 
-    /// A message that the receiver decoded. Whatever its type, each field counts that it has.
+    /// Converts a message that the receiver has already decoded. Every field present is used,
+    /// whatever the message type.
     fn decoded(&mut self, message: &SbsMessage) -> Decoded {
         let address = if message.is_icao {
             message.address
@@ -204,7 +207,7 @@ impl Decoder {
     }
 }
 
-/// A callsign without its padding and without what no callsign holds.
+/// Strips padding and invalid characters from a callsign.
 fn printable(callsign: &str) -> Option<String> {
     let text: String = callsign
         .chars()
@@ -214,7 +217,7 @@ fn printable(callsign: &str) -> Option<String> {
     (!text.is_empty()).then_some(text)
 }
 
-/// The distance on a sphere between two places (degrees), in nautical miles.
+/// Returns the great-circle distance between two positions (degrees), in nautical miles.
 pub fn distance_nm(from: (f64, f64), to: (f64, f64)) -> f64 {
     let (lat1, lat2) = (from.0.to_radians(), to.0.to_radians());
     let north = math::sin((lat2 - lat1) / 2.0);
@@ -223,7 +226,7 @@ pub fn distance_nm(from: (f64, f64), to: (f64, f64)) -> f64 {
     2.0 * math::asin(a.sqrt().min(1.0)).to_degrees() * 60.0
 }
 
-/// The bearing (degrees from north) of one place from another.
+/// Returns the bearing of `to` from `from`, in degrees from north.
 pub fn bearing_deg(from: (f64, f64), to: (f64, f64)) -> f64 {
     let (lat1, lat2) = (from.0.to_radians(), to.0.to_radians());
     let east = (to.1 - from.1).to_radians();

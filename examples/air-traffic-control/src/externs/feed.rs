@@ -1,7 +1,8 @@
-//! A sensor's view of a feed: numbered reports, each at its time.
+//! A sensor's view of a feed: numbered reports, each delivered when it is due.
 //!
-//! The same file gives the same reports with the same numbers, whoever reads it and however fast.
-//! That is what lets two sensors watch one feed, and a sensor take up the work of one that died.
+//! A given file always yields the same reports with the same sequence numbers, for any reader at
+//! any speed. This lets two sensors read one feed, and lets a sensor resume the work of one that
+//! died.
 
 use super::decode::{Decoded, Decoder, Fact, RANGE_NM_MAX, bearing_deg, distance_nm};
 use super::reader::{Heard, Reader};
@@ -12,7 +13,7 @@ use cmsl_runtime::Outside;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The kinds of reports, as the enum `report_kind` of the program has them.
+/// Report kinds. The values must match the program's enum `report_kind`.
 mod kind {
     pub const FIX: i32 = 0;
     pub const IDENTITY: i32 = 1;
@@ -24,24 +25,23 @@ mod kind {
     pub const HEIGHT: i32 = 7;
 }
 
-/// An altitude that is not known, as the program writes it.
+/// Marks an unknown altitude. Must equal the program's `no_altitude`.
 const NO_ALTITUDE: i32 = -100_000;
 
-/// How much of the feed one reading covers when nothing slows it down, in microseconds.
+/// Span of feed time that one read covers at maximum speed, in microseconds.
 const UNPACED_STEP: i64 = 2_000_000;
 
-/// The radar sees an aircraft once a rotation …
+/// Rotation period of the radar, in microseconds. It plots each aircraft once per rotation.
 const ROTATION: i64 = 5_000_000;
 
-/// … and says ten times a rotation how far it has turned.
+/// Interval between the radar's sector reports, in microseconds: ten per rotation.
 const SECTOR: i64 = 500_000;
 
 /// The radar measures range in sixteenths of a nautical mile and bearing in 4,096 steps.
 const RANGE_STEPS_PER_NM: f64 = 16.0;
 const BEARING_STEPS: f64 = 4096.0;
 
-/// The most frames that one reading covers. All sensors go through a dense feed at the same pace
-/// so.
+/// Maximum number of frames per read. This keeps all sensors at the same pace in a dense feed.
 const FRAMES_MAX: usize = 1024;
 
 /// An open feed with its decoder.
@@ -55,7 +55,7 @@ pub struct Feed {
     held: Option<Heard>,
     /// The time of the last message.
     latest: i64,
-    /// The last reading left frames that were due.
+    /// Whether the last read left frames that were already due.
     is_behind: bool,
     sequence: i64,
     plotted: BTreeMap<u32, i64>,
@@ -64,11 +64,11 @@ pub struct Feed {
 }
 
 impl Feed {
-    /// Opens a feed; reports up to number `options.after` are read and not handed out.
+    /// Opens a feed. Reports up to sequence number `options.after` are read but not returned.
     pub fn new(outside: &mut Outside, options: &FeedOptions) -> Result<Self, String> {
         let reader = Reader::open(outside, options)?;
         Ok(Self {
-            // Live reports have no past to read again: numbering goes on where it was.
+            // A live feed cannot be reread, so numbering continues after the last delivered report.
             sequence: if reader.is_live() { options.after } else { 0 },
             outside: outside.clone(),
             options: options.clone(),
@@ -85,7 +85,8 @@ impl Feed {
         })
     }
 
-    /// The reports that are due after `seconds` of waiting; the last of a feed is its end.
+    /// Waits up to `seconds` and returns the reports that are due. The last report of a feed marks
+    /// its end.
     pub fn read(&mut self, seconds: f64) -> Vec<Report> {
         let wait = Duration::try_from_secs_f64(seconds).unwrap_or_default();
         let deadline = self.outside.monotonic() + wait;
@@ -113,17 +114,17 @@ impl Feed {
         std::mem::take(&mut self.waiting)
     }
 
-    /// Whether the end has been handed out.
+    /// Whether the end-of-feed report has been returned.
     pub fn at_end(&self) -> bool {
         self.end_reported
     }
 
-    /// Whether more is due already.
+    /// Whether more reports are already due.
     pub fn is_behind(&self) -> bool {
         self.is_behind
     }
 
-    /// What the feed held so far.
+    /// Returns the statistics of the feed so far.
     pub fn facts(&self) -> FeedFacts {
         let counts = &self.decoder.counts;
         let length = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
@@ -138,23 +139,24 @@ impl Feed {
         }
     }
 
-    /// What there is to say about it since the last time.
+    /// Returns the notes added since the last call.
     pub fn notes(&mut self) -> Vec<Note> {
-        // Its rate is known, and what lies out of range in it is an error of the air.
+        // The sample needs no notes: its rate is known, and its out-of-range positions are
+        // transmission errors.
         if self.options.place == SAMPLE {
             return Vec::new();
         }
         if let Some((latitude, longitude)) = self.decoder.counts.out_of_range {
             let text = format_args!(
-                "positions more than {RANGE_NM_MAX} NM from the antenna are left out, the first at \
-                 {latitude:.2},{longitude:.2}; --antenna LAT,LON says where it stands"
+                "positions more than {RANGE_NM_MAX} NM from the antenna are ignored, the first at \
+                 {latitude:.2},{longitude:.2}; set the antenna position with --antenna LAT,LON"
             );
             self.reader.notes.add("range", text);
         }
         self.reader.notes.take()
     }
 
-    /// Decodes the next frame; false if none is due, or comes until `deadline`.
+    /// Decodes the next frame. Returns false if none is due, or if none arrives before `deadline`.
     fn advance(&mut self, due: i64, deadline: Duration) -> bool {
         match self.held.take().or_else(|| self.reader.next(deadline)) {
             Some(heard) if heard.played <= due => {
@@ -162,13 +164,14 @@ impl Feed {
                 return true;
             }
             Some(heard) => self.held = Some(heard),
-            // Real time passes under an empty sky, too.
+            // On a live feed, time advances even when no frames arrive.
             None => self.reader.now().into_iter().for_each(|now| self.turn(now)),
         }
         false
     }
 
-    /// Seconds since the common start of all sensors, if there is one.
+    /// Returns the seconds since the common start of all sensors or, if there is none, since the
+    /// feed was opened.
     fn elapsed_s(&self) -> f64 {
         if self.options.origin > 0 {
             (now_microseconds(&self.outside) - self.options.origin).max(0) as f64 / 1e6
@@ -206,7 +209,8 @@ impl Feed {
         }
     }
 
-    /// The radar turns: where it points is a report, so that silence is a silence of the sensor.
+    /// Advances the radar and reports each new sector, so that the database can distinguish an
+    /// empty sky from a dead sensor.
     fn turn(&mut self, time: i64) {
         self.latest = time;
         let sector = time / SECTOR;
@@ -225,7 +229,7 @@ impl Feed {
         });
     }
 
-    /// An echo: range and bearing, and nothing that tells whose it is.
+    /// Reports a radar echo, which has a range and a bearing but does not identify the aircraft.
     fn plot(&mut self, time: i64, address: u32, position: (f64, f64)) {
         if self
             .plotted
@@ -294,7 +298,7 @@ fn report_of(time: i64, fact: Fact) -> Report {
             speed,
             angle,
             climb: climb.map_or(0, |climb| climb.feet),
-            // The order of the program's enum `rate_kind`.
+            // Follows the order of the program's enum `rate_kind`.
             climb_kind: climb.map_or(0, |climb| 1 + i32::from(climb.is_geometric)),
             geometric: above.unwrap_or(NO_ALTITUDE),
             ..nowhere(kind::VELOCITY)

@@ -1,24 +1,24 @@
-//! Bytes of a feed to frames, in whichever of the formats that receivers speak.
+//! Splits the bytes of a feed into frames, in any of the supported receiver formats.
 //!
-//! A `Splitter` takes bytes in pieces of any size, from a file or from a socket, and gives one item
-//! for each frame. Whatever cannot be a frame is an item too, so that it is counted and shown; the
-//! splitter then goes on with the next one. The items do not depend on where the pieces end.
+//! A `Splitter` accepts chunks of any size, from a file or a socket, and yields one item per frame.
+//! Corrupt input also yields an item, so that it can be counted and displayed; the splitter then
+//! continues with the next frame. The items do not depend on the chunk boundaries.
 
 use super::avr;
 use super::beast::{self, Found};
 use super::sbs::{self, SbsMessage};
 
-/// A line longer than this is no frame of any format.
+/// Maximum line length. No format has longer frames.
 const LINE_BYTES_MAX: usize = 1024;
-/// So much is shown of what is no frame.
+/// Maximum length of the excerpt shown for corrupt input.
 const SHOWN_BYTES: usize = 40;
-/// What dump1090 prints below a frame begins with one of these.
+/// Prefixes of the description lines that dump1090 prints below a frame.
 const DESCRIPTIONS: [&str; 6] = ["CRC:", "RSSI:", "Score:", "Time:", "DF", "hex:"];
 
-/// How the frames are written down.
+/// The encoding of the frames in a feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
-    /// The first frame tells.
+    /// Detected from the first frame.
     Any,
     /// Frames as hexadecimal text; port 30002.
     Avr,
@@ -29,7 +29,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// The format with this name.
+    /// Parses the name of a format.
     pub fn named(name: &str) -> Result<Self, String> {
         match name.to_ascii_lowercase().as_str() {
             "auto" => Ok(Self::Any),
@@ -37,18 +37,18 @@ impl Format {
             "beast" => Ok(Self::Beast),
             "sbs" | "basestation" => Ok(Self::Sbs),
             _ => Err(format!(
-                "`{name}` is no feed format; avr, beast and sbs are"
+                "unknown feed format `{name}`; use avr, beast or sbs"
             )),
         }
     }
 }
 
-/// What a receiver heard.
+/// A message from a receiver.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Message {
     /// A Mode S frame of 7 or 14 bytes.
     ModeS(Vec<u8>),
-    /// One that was made up for a position which several receivers have measured.
+    /// A synthetic frame with a position that several receivers measured by multilateration.
     Mlat(Vec<u8>),
     /// A message that the receiver has decoded already.
     Sbs(SbsMessage),
@@ -56,18 +56,17 @@ pub enum Message {
     Other,
 }
 
-/// The time of a frame, as the feed has it.
+/// The timestamp of a frame, as it appears in the feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stamp {
-    /// 48 bits of a receiver: a count at 12 MHz, or a GPS time of day.
+    /// A receiver's 48-bit timestamp: a 12 MHz counter or a GPS time of day.
     Ticks(i64),
-    /// Microseconds: since 1970, or since any other beginning.
+    /// Microseconds since 1970, or since an arbitrary origin.
     Micros(i64),
-    /// Microseconds since midnight, on a date of which day and month cannot be told apart.
+    /// Microseconds since midnight, on a date whose day and month are ambiguous.
     Ambiguous(i64),
 }
 
-/// One frame.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Frame {
     pub stamp: Option<Stamp>,
@@ -75,20 +74,20 @@ pub struct Frame {
 }
 
 impl Frame {
-    /// One that says nothing about aircraft, and so nothing about the time either.
+    /// A frame without aircraft data. Its timestamp is ignored too.
     pub const OTHER: Self = Self {
         stamp: None,
         message: Message::Other,
     };
 }
 
-/// A piece of a feed.
+/// One unit of the splitter's output.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Item {
     Frame(Frame),
-    /// The time of the frame before.
+    /// The timestamp of the preceding frame.
     Stamp(Stamp),
-    /// What is no frame, as text to show.
+    /// Input that is not a frame, as a printable excerpt.
     Corrupt(String),
 }
 
@@ -98,20 +97,19 @@ pub struct Splitter {
     format: Format,
     buffer: Vec<u8>,
     position: usize,
-    /// The line so far; in Beast, the beginning of what is no frame.
+    /// The current partial line or, in Beast, the start of a run of corrupt bytes.
     line: String,
-    /// A line was a frame: this is text.
+    /// Whether a line has parsed as a frame, which shows that the feed is text.
     has_lines: bool,
-    /// A line was a frame or corrupt: no header follows.
+    /// Whether a frame or a corrupt line has been seen, after which no header is accepted.
     has_begun: bool,
     in_description: bool,
-    /// The fields of the longest SBS line.
+    /// Number of fields in the longest SBS line so far.
     fields_max: usize,
     is_finished: bool,
 }
 
 impl Splitter {
-    /// A splitter that has seen nothing.
     pub fn new(format: Format) -> Self {
         Self {
             format,
@@ -126,19 +124,19 @@ impl Splitter {
         }
     }
 
-    /// Takes the next bytes of the feed.
+    /// Appends the next bytes of the feed.
     pub fn push(&mut self, bytes: &[u8]) {
         self.buffer.drain(..self.position);
         self.position = 0;
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// Says that no bytes follow: an unfinished line is a line.
+    /// Marks the end of the input. An unterminated last line then counts as a line.
     pub fn finish(&mut self) {
         self.is_finished = true;
     }
 
-    /// The next item, if it is there as a whole.
+    /// Returns the next item if it is complete.
     pub fn next(&mut self) -> Option<Item> {
         while let Some(rest @ &[byte, ..]) = self.buffer.get(self.position..) {
             let may_be_beast =
@@ -168,7 +166,7 @@ impl Splitter {
         if !self.is_finished || self.line.is_empty() {
             return None;
         }
-        // A number that is cut is a number still.
+        // Reject a truncated SBS line, because a truncated number would still parse.
         let is_cut = self.fields_max >= sbs::FIELDS
             && self.line.starts_with("MSG")
             && fields(&self.line).len() < sbs::FIELDS;
@@ -179,8 +177,8 @@ impl Splitter {
         }
     }
 
-    /// Takes a byte that is no part of a Beast frame. All text that counts is ASCII: without zeros,
-    /// byte order marks and no-break spaces, UTF-8 and UTF-16 are alike.
+    /// Consumes a byte that is not part of a Beast frame. All meaningful text is ASCII, so dropping
+    /// zeros, byte order marks and no-break spaces handles both UTF-8 and UTF-16.
     fn take(&mut self, byte: u8) -> Option<Item> {
         match byte {
             b'\n' | b'\r' if self.format != Format::Beast => return self.end_line(),
@@ -218,7 +216,7 @@ impl Splitter {
         item
     }
 
-    /// The frame in a line, and how many fields that has.
+    /// Parses a line, and returns its frame and its number of fields.
     fn frame(&self, line: &str) -> Option<(Frame, usize)> {
         let fields = (line.len() <= LINE_BYTES_MAX).then(|| fields(line))?;
         let frame = match self.format {
@@ -235,14 +233,15 @@ impl Splitter {
     }
 }
 
-/// The names of columns.
+/// Whether the line consists of column names.
 fn is_header(line: &str) -> bool {
     let names = fields(line);
     let is_name = |name: &&str| name.starts_with(|first: char| first.is_ascii_alphabetic());
     names.len() > 1 && names.iter().all(is_name)
 }
 
-/// The fields of a line, without quotes. Between semicolons and tabs a comma is a decimal mark.
+/// Splits a line into unquoted fields. If the separator is a semicolon or a tab, a comma is a
+/// decimal mark.
 fn fields(line: &str) -> Vec<&str> {
     let inner = line.trim_end_matches([';', '"', ' ', ',']);
     let separator = ['\t', ';']

@@ -1,9 +1,8 @@
-//! What a sensor numbered and what was acknowledged, on the disk of its host.
+//! A sensor's journal: a file on its host that records which reports were sent and acknowledged.
 //!
-//! A line is appended with one write and not buffered, so that the journal of a sensor whose
-//! process was killed still tells all that it had done. Lines: `sensor NUMBER`,
-//! `sent FIRST LAST DIGEST TIME`, `acknowledged LAST TIME`, `ended TIME`; times are microseconds
-//! since 1970.
+//! Each line is appended with one unbuffered write, so the journal is complete even if the process
+//! is killed. The lines are `sensor NUMBER AFTER`, `sent FIRST LAST DIGEST TIME`, `resent FIRST
+//! LAST TIME`, `acknowledged LAST TIME` and `ended TIME`. Times are in microseconds since 1970.
 
 use super::source::now_microseconds;
 use crate::data::Tally;
@@ -13,20 +12,20 @@ use std::collections::VecDeque;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-/// The times of so many batches are kept.
+/// Number of batch latencies kept for the percentiles.
 const WAITS_KEPT: usize = 100;
 
 fn path_of(folder: &str, sensor: i32, generation: i32) -> PathBuf {
     Path::new(folder).join(format!("sensor-{sensor}-{generation}.journal"))
 }
 
-/// What a journal on this machine's disk says; empty if there is none.
+/// Returns the contents of a journal on this machine, or an empty string if there is none.
 pub fn journal_text(outside: &mut Outside, folder: &str, sensor: i32, generation: i32) -> String {
     let text = outside.read_text(path_of(folder, sensor, generation));
     text.unwrap_or_default()
 }
 
-/// Keeps on this machine's disk what a journal on another one says.
+/// Stores a local copy of a journal from another machine.
 pub fn keep_journal(
     outside: &mut Outside,
     folder: &str,
@@ -44,14 +43,15 @@ pub struct Journal {
     file: FileWriter,
     outside: Outside,
     tally: Tally,
-    /// When the last batch left, and how long those before it waited, in microseconds.
+    /// Time when the last batch was sent, in microseconds. `waits` holds the latencies of earlier
+    /// batches.
     left: i64,
     waits: VecDeque<i64>,
 }
 
 impl Journal {
-    /// Begins the journal of a sensor, the `generation`-th of its number. What an earlier one had
-    /// had acknowledged, up to number `after`, is taken over.
+    /// Starts the journal for the given generation of a sensor. Reports up to `after` were
+    /// acknowledged to an earlier generation and count as acknowledged.
     pub fn new(
         outside: &mut Outside,
         folder: &str,
@@ -79,20 +79,20 @@ impl Journal {
         Ok(journal)
     }
 
-    /// A batch leaves for the first time.
+    /// Records that a batch is sent for the first time.
     pub fn sent(&mut self, first: i64, last: i64, digest: i64) -> Result<(), String> {
         (self.tally.sent, self.left) = (last, now_microseconds(&self.outside));
         self.line(&format!("sent {first} {last} {digest} {}", self.left))
     }
 
-    /// A batch leaves once more.
+    /// Records that a batch is resent.
     pub fn resent(&mut self, first: i64, last: i64) -> Result<(), String> {
         let now = now_microseconds(&self.outside);
         self.tally.resent += last - first + 1;
         self.line(&format!("resent {first} {last} {now}"))
     }
 
-    /// All reports up to `last` are acknowledged.
+    /// Records that all reports up to `last` are acknowledged.
     pub fn acknowledged(&mut self, last: i64) -> Result<(), String> {
         let now = now_microseconds(&self.outside);
         self.tally.acknowledged = last;
@@ -101,7 +101,7 @@ impl Journal {
         self.line(&format!("acknowledged {last} {now}"))
     }
 
-    /// The sensor's own counts, and how long its last batches waited.
+    /// Returns the sensor's counters and the latencies of its recent batches.
     pub fn counts(&self) -> Tally {
         let mut waits = Vec::from(self.waits.clone());
         waits.sort_unstable();
@@ -119,7 +119,7 @@ impl Journal {
         }
     }
 
-    /// The sensor has done its work.
+    /// Records that the sensor has finished.
     pub fn ended(&mut self) -> Result<(), String> {
         let now = now_microseconds(&self.outside);
         self.line(&format!("ended {now}"))

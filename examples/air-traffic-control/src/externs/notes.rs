@@ -1,4 +1,4 @@
-//! What a user should know about a feed, said once for each subject.
+//! Warnings about a feed, reported to the user once per subject.
 
 use crate::data::Note;
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ pub struct Notes {
 }
 
 impl Notes {
-    /// Adds one, unless its subject had one.
+    /// Adds a note, unless its subject has already been reported.
     pub fn add(&mut self, subject: &'static str, text: impl ToString) {
         if self.subjects.insert(subject) {
             self.new.push(Note {
@@ -21,7 +21,7 @@ impl Notes {
         }
     }
 
-    /// Those that were added since the last time.
+    /// Returns the notes added since the last call.
     pub fn take(&mut self) -> Vec<Note> {
         std::mem::take(&mut self.new)
     }

@@ -1,33 +1,34 @@
-//! Compact position reporting: a place on earth from the two halves in which an aircraft sends it.
+//! Compact position reporting (CPR): computes a position from the two halves that an aircraft
+//! sends.
 //!
-//! A half says where in a zone the aircraft is, but not in which. Even halves divide the earth into
-//! other zones than odd ones do, so that two of them that are near in time and place fit together
-//! in one zone each. The result is the same to the last bit on every machine: the zones are found
-//! with whole numbers, and sines are the runtime's.
+//! A half gives the position within a zone, but does not identify the zone. Even and odd halves
+//! divide the earth into different zones, so two halves that are close in time and space match in
+//! exactly one pair of zones. The result is bit-identical on every machine, because zones are found
+//! with integer arithmetic and trigonometric functions come from the runtime.
 
 use cmsl_runtime::value::math;
 
-/// The steps into which a half divides a zone.
+/// Number of steps per zone.
 const STEPS: i32 = 1 << 17;
 
-/// The zones of latitude around the earth, over the poles.
+/// Number of latitude zones on a full circle through the poles.
 const EVEN_ZONES: i32 = 60;
 const ODD_ZONES: i32 = EVEN_ZONES - 1;
 
-/// At the equator there are so many even zones of longitude.
+/// Number of even longitude zones at the equator.
 const ZONES_MAX: i32 = 59;
 
-/// Nearer to a pole than this latitude, one zone of longitude goes all around.
+/// Latitude beyond which there is only one longitude zone.
 const POLAR: f64 = 87.0;
 
-/// Which zones a half means.
+/// The zone grid that a half refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Parity {
     Even,
     Odd,
 }
 
-/// Half a position: how many steps the aircraft is from the south and the west of its zone.
+/// Half of a position: the offset in steps from the southern and western edges of a zone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Half {
     pub parity: Parity,
@@ -35,8 +36,8 @@ pub struct Half {
     pub longitude: i32,
 }
 
-/// Where the aircraft was at the newer half, as latitude and longitude in degrees; `None` if the
-/// halves do not fit together.
+/// Returns the latitude and longitude, in degrees, at the time of the newer half. Returns `None` if
+/// the halves do not match.
 pub fn place(older: Half, newer: Half) -> Option<(f64, f64)> {
     let (even, odd) = match (older.parity, newer.parity) {
         (Parity::Even, Parity::Odd) => (older, newer),
@@ -48,7 +49,8 @@ pub fn place(older: Half, newer: Half) -> Option<(f64, f64)> {
     let odd_latitude = latitude(ODD_ZONES, zone, odd.latitude)?;
     let zones = zones_at(even_latitude);
     if zones != zones_at(odd_latitude) {
-        // The aircraft crossed an edge between the two: their longitudes do not compare.
+        // The aircraft crossed a latitude where the number of zones changes, so the two longitudes
+        // are not comparable.
         return None;
     }
     let zone = whole((zones - 1) * even.longitude - zones * odd.longitude);
@@ -65,30 +67,31 @@ pub fn place(older: Half, newer: Half) -> Option<(f64, f64)> {
     Some((latitude, longitude))
 }
 
-/// The whole number of zones that is nearest to a number of steps.
+/// Rounds a number of steps to the nearest whole number of zones.
 fn whole(steps: i32) -> i32 {
     (steps + STEPS / 2).div_euclid(STEPS)
 }
 
-/// The degrees from the beginning of zone 0 to a step in a zone, if the circle has so many zones.
+/// Returns the angle in degrees from the start of zone 0 to `step` in `zone`, on a circle divided
+/// into `zones` zones.
 fn degrees(zones: i32, zone: i32, step: i32) -> f64 {
     let passed = f64::from(zone.rem_euclid(zones)) + f64::from(step) / f64::from(STEPS);
     360.0 / f64::from(zones) * passed
 }
 
-/// The same as a latitude, unless it lies beyond a pole.
+/// Like `degrees`, but returns a latitude, or `None` if the angle lies beyond a pole.
 fn latitude(zones: i32, zone: i32, step: i32) -> Option<f64> {
     let north = degrees(zones, zone, step);
     let latitude = if north >= 270.0 { north - 360.0 } else { north };
     (-90.0..=90.0).contains(&latitude).then_some(latitude)
 }
 
-/// How many even zones of longitude there are at a latitude; of the odd ones there is one less, but
-/// at least one.
+/// Returns the number of even longitude zones at a latitude. There is one odd zone fewer, but at
+/// least one.
 ///
-/// So many that they are about as wide everywhere: n fit if sin (180° / n) · cos latitude is at
-/// least sin 3°. No latitude that can be sent is so near to where n changes that rounding would
-/// matter, but for 87° itself, where there are two.
+/// The number keeps zones about equally wide everywhere: n zones fit if sin (180° / n) · cos
+/// latitude is at least sin 3°. No encodable latitude is close enough to a change of n for rounding
+/// to matter, except 87° itself, which has two zones.
 fn zones_at(latitude: f64) -> i32 {
     let latitude = latitude.abs();
     if latitude > POLAR {

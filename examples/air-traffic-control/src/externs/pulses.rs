@@ -1,9 +1,10 @@
-//! What the pulses of a transponder say: its code of four octal digits, or its altitude.
+//! Decodes transponder pulses into a four-digit octal code or an altitude.
 //!
-//! Messages have them as thirteen bits, C1 A1 C2 A2 C4 A4 X B1 D1 B2 D2 B4 D4. The letter is the
-//! digit, the number what the pulse adds to it, and X is never used.
+//! Messages carry the pulses as thirteen bits: C1 A1 C2 A2 C4 A4 X B1 D1 B2 D2 B4 D4. The letter
+//! identifies the digit and the number is the weight of the pulse. X is unused.
 
-/// Where the pulses of each digit stand, counted from the last bit, the one of 4 first: A, B, C, D.
+/// Bit positions of the pulses of digits A, B, C and D, counted from the least significant bit. The
+/// pulse of weight 4 comes first.
 const DIGITS: [[u32; 3]; 4] = [[7, 9, 11], [1, 3, 5], [8, 10, 12], [0, 2, 4]];
 
 /// The pulses that count steps of 500 ft: D2 D4 A1 A2 A4 B1 B2 B4.
@@ -12,22 +13,22 @@ const FIVE_HUNDREDS: [u32; 8] = [2, 0, 11, 9, 7, 5, 3, 1];
 /// The pulses that count the steps of 100 ft between them: C1 C2 C4.
 const HUNDREDS: [u32; 3] = [12, 10, 8];
 
-/// Says of twelve bits that they are a plain number of 25 ft steps, without this one; it stands
-/// where D1 would.
+/// The Q bit, at the position of D1. If it is set, the other eleven bits of an altitude are a
+/// binary number of 25 ft steps.
 const PLAIN: i32 = 1 << 4;
 
-/// The lowest altitude that has a code, in feet.
+/// The lowest encodable altitude, in feet.
 const FEET_MIN: i32 = -1000;
 
-/// The code of thirteen bits, its octal digits read as a decimal number.
+/// Decodes thirteen bits into a squawk code, with its octal digits read as a decimal number.
 pub fn squawk(bits: i32) -> i32 {
     DIGITS
         .iter()
         .fold(0, |code, digit| code * 10 + number(bits, digit))
 }
 
-/// The altitude in feet that twelve bits say, which are the thirteen without X; `None` if they say
-/// none.
+/// Decodes twelve bits (the thirteen without X) into an altitude in feet. Returns `None` if they
+/// are not a valid altitude.
 pub fn altitude(bits: i32) -> Option<i32> {
     if bits & PLAIN != 0 {
         let steps = (bits >> 5 << 4) | (bits & 0xf);
@@ -40,7 +41,7 @@ pub fn altitude(bits: i32) -> Option<i32> {
         7 => 5,
         _ => return None,
     };
-    // They count up and down in turns, so that neighbouring altitudes differ in one pulse.
+    // The hundreds count up and down alternately, so that adjacent altitudes differ in one pulse.
     let hundreds = if five_hundreds % 2 == 0 {
         hundreds
     } else {
@@ -50,14 +51,14 @@ pub fn altitude(bits: i32) -> Option<i32> {
     (feet >= FEET_MIN).then_some(feet)
 }
 
-/// The number whose binary digits are the bits at these places.
+/// Assembles a number from the bits at these positions, most significant first.
 fn number(bits: i32, places: &[u32]) -> i32 {
     places
         .iter()
         .fold(0, |number, place| (number << 1) | ((bits >> place) & 1))
 }
 
-/// The place of a code of at most eight bits in the order in which neighbours differ in one bit.
+/// Converts a Gray code of at most eight bits to binary.
 fn from_gray(code: i32) -> i32 {
     (0..8).fold(0, |number, shift| number ^ (code >> shift))
 }

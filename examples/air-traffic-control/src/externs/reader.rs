@@ -1,8 +1,9 @@
-//! The messages of a feed, each with its time: for sensors, for a replay, and to find the antenna.
+//! Reads the messages of a feed and assigns a time to each. Used by sensors, by the replay, and to
+//! locate the antenna.
 //!
-//! A receiver is heard in real time, so its own clocks do not matter. A recording has the times of
-//! its frames, and so has a connection that is the whole feed (`once`). Without any, a frame of a
-//! file is at its number divided by the rate.
+//! A receiver is read in real time, so its timestamps are ignored. A recording uses the timestamps
+//! of its frames, and so does a connection opened with `once`. In a file without timestamps, the
+//! time of a frame is its index divided by the rate.
 
 use super::frame::{Format, Item, Message, Splitter};
 use super::notes::Notes;
@@ -12,13 +13,13 @@ use crate::data::{FeedFacts, FeedOptions};
 use cmsl_runtime::Outside;
 use std::time::Duration;
 
-/// A longer silence of a recording is played as if it were so long, in microseconds.
+/// Longer gaps in a recording are shortened to this during playback, in microseconds.
 const SILENCE_MAX: i64 = 10_000_000;
 
 /// A message and its time in microseconds.
 pub struct Heard {
     pub time: i64,
-    /// How far into the playing of the feed that is.
+    /// Playback position of the message, in microseconds.
     pub played: i64,
     pub message: Message,
 }
@@ -31,14 +32,14 @@ pub struct Reader {
     source: Source,
     splitter: Splitter,
     timeline: Timeline,
-    /// When the last bytes came; it grows with each frame.
+    /// Arrival time of the last bytes, incremented for each frame.
     arrival: i64,
-    /// The time of the last message, and how far into the playing it was.
+    /// Time and playback position of the last message.
     last: Option<(i64, i64)>,
     has_no_more_bytes: bool,
-    /// Whether the last message has been given.
+    /// Whether the last message has been returned.
     pub has_ended: bool,
-    /// The counts of frames.
+    /// Frame counters.
     pub facts: FeedFacts,
     pub notes: Notes,
 }
@@ -62,7 +63,7 @@ impl Reader {
         })
     }
 
-    /// Whether frames come at their own time, and not as fast as they are asked for.
+    /// Whether frames arrive at their own pace instead of being read on demand.
     pub fn is_live(&self) -> bool {
         self.source.is_live()
     }
@@ -71,12 +72,12 @@ impl Reader {
         self.is_live() && !self.options.once
     }
 
-    /// Whether times are those of this host, so that another sensor has slightly different ones.
+    /// Whether times come from this host's clock, and so differ slightly between sensors.
     pub fn has_own_times(&self) -> bool {
         self.is_live() && !self.timeline.has_clock()
     }
 
-    /// The present time of a feed that is heard in real time.
+    /// Returns the current time if the feed is read in real time.
     pub fn now(&mut self) -> Option<i64> {
         self.is_in_real_time().then(|| {
             self.arrival = self.arrival.max(now_microseconds(&self.outside));
@@ -84,20 +85,20 @@ impl Reader {
         })
     }
 
-    /// Ends the feed behind what was read so far.
+    /// Ends the feed after the bytes already read.
     pub fn stop(&mut self) {
         self.has_no_more_bytes = true;
     }
 
-    /// The next message; none at the end, or if none comes until the monotonic clock shows
-    /// `deadline`.
+    /// Returns the next message. Returns `None` at the end of the feed, or if no message arrives
+    /// before `deadline` on the monotonic clock.
     pub fn next(&mut self, deadline: Duration) -> Option<Heard> {
         let (time, message) = self.next_message(deadline)?;
         if self.last.is_none() && !self.is_live() && !self.timeline.has_clock() {
             let rate = self.options.rate;
             self.notes.add(
                 "rate",
-                format!("it has no times, so {rate} frames count as a second; --rate changes that"),
+                format!("the frames have no times; assuming {rate} frames per second (see --rate)"),
             );
         }
         let played = self.last.map_or(0, |(before, played)| {
@@ -143,7 +144,7 @@ impl Reader {
                     return timed;
                 }
                 None => {
-                    // A stream of what is no frame must not keep the caller either.
+                    // A stream of corrupt data must not hold the caller past the deadline either.
                     let has_more =
                         self.read(deadline) && self.facts.corrupted * 2 <= self.facts.frames;
                     if !has_more && self.outside.monotonic() >= deadline {
@@ -154,7 +155,7 @@ impl Reader {
         }
     }
 
-    /// Gives the splitter more bytes; false if there are none yet.
+    /// Passes more bytes to the splitter. Returns false if none are available yet.
     fn read(&mut self, deadline: Duration) -> bool {
         let piece = self
             .source
@@ -162,7 +163,7 @@ impl Reader {
             .unwrap_or_else(|why| {
                 self.notes.add(
                     "cut",
-                    format!("it breaks off ({why}); what came before is used"),
+                    format!("the input breaks off ({why}); using the data read so far"),
                 );
                 Piece::End
             });
@@ -174,10 +175,8 @@ impl Reader {
             Piece::Connected => self.splitter = Splitter::new(self.format),
             Piece::Unreachable => {
                 let place = &self.options.place;
-                self.notes.add(
-                    "unreachable",
-                    format!("{place} does not answer; trying again until it does"),
-                );
+                self.notes
+                    .add("unreachable", format!("{place} does not answer; retrying"));
             }
             Piece::Nothing => return false,
             Piece::End => {
@@ -195,14 +194,14 @@ impl Reader {
             self.facts.first_corrupted = self.facts.frames;
             self.facts.corrupted_text = shown;
         }
-        // A receiver has no end at which this would be said.
+        // This is normally reported at the end of the feed, but a live feed has no end.
         if self.is_in_real_time()
             && self.facts.corrupted == self.facts.frames
             && self.facts.frames > 4
         {
             self.notes.add(
                 "unreadable",
-                "what comes is no frame: leave out --format, and try port 30005",
+                "the input contains no valid frames: leave out --format, and try port 30005",
             );
         }
     }

@@ -1,7 +1,8 @@
-//! A recording played to other programs as a receiver's Beast stream.
+//! Replays a recording to other programs as a receiver's Beast stream.
 //!
-//! With `tcp://HOST:PORT` it connects there, as to the input port of a decoder; with `:PORT` or
-//! `listen://HOST:PORT` it waits for clients and plays the whole recording to each.
+//! With `tcp://HOST:PORT` the replay connects to that address, such as the input port of a decoder.
+//! With `:PORT` or `listen://HOST:PORT` it listens for clients and plays the whole recording to
+//! each.
 
 use super::beast;
 use super::reader::Reader;
@@ -11,13 +12,13 @@ use cmsl_runtime::outside::Connection;
 use std::io::{BufWriter, Write};
 use std::time::Duration;
 
-/// How long a decoder may take to open its port.
+/// Maximum time to wait for a decoder to open its port.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Frames are sent in groups of this much time.
+/// Frames due within this interval are sent together.
 const STEP: Duration = Duration::from_millis(5);
 
-/// Plays a feed and returns how many frames went out; as a server it returns never.
+/// Plays a feed and returns the number of frames sent. When listening, it returns only on an error.
 pub fn replay(outside: &mut Outside, options: &FeedOptions, to: &str) -> Result<i64, String> {
     if let Some(address) = to
         .strip_prefix("listen://")
@@ -65,13 +66,13 @@ pub fn replay(outside: &mut Outside, options: &FeedOptions, to: &str) -> Result<
 fn play(outside: &mut Outside, options: &FeedOptions, stream: Connection) -> Result<i64, String> {
     let mut reader = Reader::open(outside, options)?;
     let (mut stream, begun, mut sent) = (BufWriter::new(stream), outside.monotonic(), 0);
-    let gone = |why| format!("the client went away: {why}");
+    let gone = |why| format!("the client disconnected: {why}");
     while !reader.has_ended {
         let Some(heard) = reader.next(outside.monotonic() + STEP) else {
             stream.flush().map_err(gone)?;
             continue;
         };
-        // At full speed that is no duration.
+        // At maximum speed, `speed` is 0 and the conversion fails, so there is no delay.
         let due = Duration::try_from_secs_f64(heard.played as f64 / 1e6 / options.speed);
         let early = due
             .unwrap_or_default()

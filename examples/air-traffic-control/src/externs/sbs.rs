@@ -1,4 +1,5 @@
-//! One line of BaseStation text (SBS-1, port 30003): a message that the receiver has decoded.
+//! The BaseStation text format (SBS-1, port 30003). Each line is a message that the receiver has
+//! already decoded.
 //!
 //! `MSG,3,1,1,A4F1D0,1,2021/05/01,12:00:00.250,2021/05/01,12:00:00.260,,35000,,,33.9,-118.4,,,,,,`
 
@@ -6,7 +7,7 @@ use super::date;
 use super::frame::{Frame, Message};
 use super::squitter::Vertical;
 
-/// A whole `MSG` line has so many fields.
+/// Number of fields in a complete `MSG` line.
 pub const FIELDS: usize = 22;
 
 /// The fields that the sensor uses; absent ones are empty in the line.
@@ -16,27 +17,26 @@ pub struct SbsMessage {
     pub kind: u8,
     /// The aircraft's 24-bit address.
     pub address: u32,
-    /// Whether that is one which ICAO has given out.
+    /// Whether ICAO assigned the address.
     pub is_icao: bool,
-    /// Whether receivers have measured the position.
+    /// Whether the position comes from multilateration.
     pub is_mlat: bool,
-    /// Callsign.
     pub callsign: Option<String>,
-    /// Feet.
+    /// Altitude in feet.
     pub altitude: Option<Vertical>,
     /// Ground speed in knots.
     pub speed: Option<f64>,
     /// Track angle in degrees.
     pub angle: Option<f64>,
-    /// Position in degrees, if it is one in the air.
+    /// Position in degrees; `None` for an aircraft on the ground.
     pub place: Option<(f64, f64)>,
-    /// Feet a minute.
+    /// Climb rate in feet per minute.
     pub climb: Option<Vertical>,
     /// Four octal digits.
     pub squawk: Option<i32>,
 }
 
-/// Reads the fields of a line; `None` if it is none of this format.
+/// Parses the fields of a line. Returns `None` if the line is not in this format.
 pub fn parse(fields: &[&str]) -> Option<Frame> {
     let field = |index: usize| fields.get(index).copied().filter(|text| !text.is_empty());
     let name = field(0)?.to_ascii_uppercase();
@@ -47,7 +47,7 @@ pub fn parse(fields: &[&str]) -> Option<Frame> {
                 .parse()
                 .ok()
                 .filter(|kind| (1..=8).contains(kind))?;
-            // When it was heard, or else when it was written down.
+            // Use the time of reception, or else the time of logging.
             match [7, 9]
                 .into_iter()
                 .find_map(|at| Some((field(at - 1), field(at)?)))
@@ -56,7 +56,7 @@ pub fn parse(fields: &[&str]) -> Option<Frame> {
                 None => (kind, None),
             }
         }
-        // The times of these are those of a program that shows aircraft, not of the receiver.
+        // The times in these lines come from a display program, not from the receiver.
         "ID" | "SEL" => (0, None),
         "AIR" | "STA" | "CLK" => return Some(Frame::OTHER),
         _ => return None,
@@ -83,7 +83,7 @@ pub fn parse(fields: &[&str]) -> Option<Frame> {
         altitude: vertical(11).filter(|_| flies),
         speed: number(12).filter(|speed| (0.0..=4096.0).contains(speed)),
         angle: number(13).filter(|angle| (0.0..=360.0).contains(angle)),
-        // Some programs write 0 and 0 for no position.
+        // Some programs write 0, 0 for a missing position.
         place: place.filter(|place| flies && *place != (0.0, 0.0)),
         climb: vertical(16),
         squawk: number(17)
@@ -105,7 +105,7 @@ fn number(text: &str) -> Option<f64> {
 
 fn vertical(text: &str) -> Option<Vertical> {
     let digits = text.trim_end_matches('H');
-    // Nobody writes feet to the thousandth: `10,000` and `10.000` are ten thousand.
+    // Altitudes never have three decimals, so `10,000` and `10.000` both mean ten thousand.
     let parts = digits.trim_start_matches('-').split_once([',', '.']);
     let is_grouped = parts.is_some_and(|(high, low)| high.len() <= 2 && low.len() == 3);
     let feet = number(digits)? * if is_grouped { 1000.0 } else { 1.0 };

@@ -1,8 +1,7 @@
-//! Where a feed's bytes come from: a file, the copy of a pipe, or a receiver's TCP port.
+//! The byte source of a feed: a file, the spooled copy of a pipe, or a receiver's TCP port.
 //!
-//! A file is read as fast as it is asked for. A TCP feed is read by a thread of its own, which
-//! connects again whenever the receiver goes away, and hands on whole pieces with the time of their
-//! arrival.
+//! A file is read on demand. A TCP feed is read by a dedicated thread, which reconnects whenever
+//! the connection is lost and passes on each chunk with its arrival time.
 
 use super::spool::{SPOOL, end_of};
 use super::unpack::{Bytes, unpacked};
@@ -12,58 +11,57 @@ use std::io::{self, Read};
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::Duration;
 
-/// How much is read at once.
+/// Size of one read.
 const PIECE_BYTES: usize = 16 * 1024;
 
-/// How long a receiver may take to answer.
+/// Timeout for connecting to a receiver.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How many pieces may wait before the receiver is made to wait.
+/// Capacity of the chunk queue. The connection is not read while the queue is full.
 const PIECES_WAITING_MAX: usize = 256;
 
-/// The pause before connecting again grows from here …
+/// Initial delay before reconnecting. It doubles after each failure.
 const RECONNECT_MIN: Duration = Duration::from_millis(50);
 
-/// … to here.
+/// Maximum delay before reconnecting.
 const RECONNECT_MAX: Duration = Duration::from_secs(2);
 
-/// Between two looks whether the copy of a pipe has grown.
+/// Interval at which a spool file is polled for new data.
 const SPOOL_PAUSE: Duration = Duration::from_millis(10);
 
-/// A connection without a byte for so long is made anew: receivers send a heartbeat each minute.
+/// A connection that is idle for this long is reopened. Receivers send a heartbeat every minute.
 const SILENCE_MAX: Duration = Duration::from_secs(150);
 
-/// What the source has next.
+/// The result of reading from a source.
 pub enum Piece {
-    /// Bytes, and when they arrived (microseconds since 1970).
+    /// Bytes and their arrival time, in microseconds since 1970.
     Bytes(Vec<u8>, i64),
-    /// A connection begins: what was unfinished in the one before is lost.
+    /// A new connection was opened. Any partial frame from the previous one is lost.
     Connected,
-    /// The receiver does not answer.
+    /// An attempt to connect to the receiver failed.
     Unreachable,
-    /// Nothing yet.
+    /// No data is available yet.
     Nothing,
-    /// Nothing more.
+    /// The feed has ended.
     End,
 }
 
-/// Stands for the recording that is a part of this program.
+/// The feed name that selects the built-in sample recording.
 pub const SAMPLE: &str = "the sample";
 static SAMPLE_BYTES: &[u8] = include_bytes!("../../data/los-angeles-120s.avr.gz");
 
 /// An open feed.
 pub enum Source {
-    /// A file.
     File(Bytes),
-    /// One that still grows, until the file with this path is there.
+    /// A file that is still growing, and the path of the marker file that signals its end.
     Spool(Bytes, String),
     /// A receiver.
     Tcp(Receiver<Piece>),
 }
 
 impl Source {
-    /// Opens `FILE` or `tcp://HOST:PORT`. A receiver need not be there yet;
-    /// with `once` the end of its connection is the end of the feed.
+    /// Opens `FILE` or `tcp://HOST:PORT`. A receiver need not be reachable yet. With `once`, the
+    /// feed ends when its connection closes.
     pub fn open(outside: &Outside, place: &str, once: bool) -> Result<Self, String> {
         if let Some(address) = place.strip_prefix("tcp://") {
             let address = address.to_owned();
@@ -92,17 +90,17 @@ impl Source {
         unpacked(file).map(Self::File).map_err(failed)
     }
 
-    /// Whether frames come at their own time, and not as fast as they are asked for.
+    /// Whether frames arrive at their own pace instead of being read on demand.
     pub fn is_live(&self) -> bool {
         matches!(self, Self::Tcp(_))
     }
 
-    /// The next piece; a receiver is waited for until the monotonic clock shows `deadline`.
+    /// Returns the next chunk. Waits for a receiver until `deadline` on the monotonic clock.
     pub fn next(&mut self, outside: &Outside, deadline: Duration) -> Result<Piece, String> {
         match self {
             Self::File(file) => piece_of(file),
             Self::Spool(file, end) => {
-                // Before the file is read, or its last bytes could be missed.
+                // Check the end marker before reading the file, or its last bytes could be missed.
                 let end = outside.read_text(end).ok();
                 match (piece_of(file)?, end) {
                     (Piece::End, None) => {
@@ -136,18 +134,18 @@ fn piece_of(file: &mut Bytes) -> Result<Piece, String> {
     })
 }
 
-/// Microseconds since 1970 by this host's clock.
+/// Returns this host's time in microseconds since 1970.
 pub fn now_microseconds(outside: &Outside) -> i64 {
     outside.now() / 1000
 }
 
-/// Keeps a connection to the receiver until nobody wants its bytes any more.
+/// Reads from the receiver, reconnecting as needed, until the channel is closed.
 fn listen(outside: &Outside, address: &str, once: bool, pieces: &Sender<Piece>) {
     let mut pause = RECONNECT_MIN;
     loop {
         if let Ok(mut stream) = outside.connect(address, TIMEOUT) {
             pause = RECONNECT_MIN;
-            // Without it, only a receiver that loses its power goes unnoticed.
+            // If this fails, the only effect is that a receiver that loses power goes unnoticed.
             let _ = stream.set_timeout((!once).then_some(SILENCE_MAX));
             if pieces.send(Piece::Connected).is_err() {
                 return;

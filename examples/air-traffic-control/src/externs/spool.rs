@@ -1,12 +1,12 @@
-//! A pipe can be read once, and only by main. So main copies it to a file, which the sensors
-//! follow.
+//! Spools a pipe to a file. A pipe can be read only once, and only by `main`, so `main` copies it
+//! to a file that the sensors read as it grows.
 
 use super::unpack::{Bytes, unpacked};
 use cmsl_runtime::Outside;
 use std::io::{self, Read};
 use std::os::unix::fs::FileTypeExt;
 
-/// Stands before the path of such a file.
+/// Prefix that marks a feed name as the path of a spool file.
 pub const SPOOL: &str = "spool://";
 const BYTES_MAX: u64 = 4 << 30;
 
@@ -20,12 +20,14 @@ pub fn is_pipe(place: &str) -> bool {
     place == "-" || is_of_this_process || kind.is_ok_and(|kind| kind.is_fifo())
 }
 
-/// The file that is there when the copy is complete; it has the reason if that broke off.
+/// Returns the path of the marker file that is created when the copy ends. If the copy failed, the
+/// file contains the reason.
 pub fn end_of(path: &str) -> String {
     format!("{path}.end")
 }
 
-/// Where all sensors can read a feed: for a pipe, a file in this folder.
+/// Returns a feed name that all sensors can open. For a pipe, starts copying it to a file in
+/// `folder`.
 pub fn shared_place(outside: &mut Outside, place: &str, folder: &str) -> Result<String, String> {
     if !is_pipe(place) {
         return Ok(place.to_owned());
@@ -41,13 +43,13 @@ pub fn shared_place(outside: &mut Outside, place: &str, folder: &str) -> Result<
             .and_then(|pipe| io::copy(&mut pipe.take(BYTES_MAX), &mut file));
         let why = match copied {
             Ok(BYTES_MAX) => {
-                "a pipe may bring 4 GiB; use a file, or tcp:// for a receiver".to_owned()
+                "a pipe is limited to 4 GiB; use a file, or tcp:// for a receiver".to_owned()
             }
             Ok(_) => String::new(),
             Err(why) => why.to_string(),
         };
         let beside = format!("{end}.new");
-        // On a full disk an empty file still says that this is the end.
+        // If the disk is full, an empty marker file still signals the end.
         let _ = outside.write(&beside, why);
         let _ = outside.rename(&beside, &end);
     };

@@ -1,17 +1,17 @@
-//! Extended squitters, bit by bit: what aircraft say of themselves without being asked.
+//! Parses extended squitters, the messages that aircraft broadcast without being interrogated.
 //!
-//! One is 112 bits long: its format, the address of who sends it, a message of 56 bits whose first
-//! five say what it is about, and a checksum. Nothing here remembers anything: a position comes as
-//! the half of one that a message holds.
+//! A squitter has 112 bits: the format, the sender's address, a 56-bit message whose first five
+//! bits give its type, and a checksum. This module is stateless, so a position is returned as the
+//! single half that a message contains.
 
 use super::position::{Half, Parity};
 use super::pulses;
 use cmsl_runtime::value::math;
 
-/// The divisor of the checksum: x²⁴ + x²³ + … + x¹² + x¹⁰ + x³ + 1, without its first term.
+/// The CRC generator polynomial x²⁴ + x²³ + … + x¹² + x¹⁰ + x³ + 1, without its leading term.
 const DIVISOR: u32 = 0xff_f409;
 
-/// Who says what.
+/// A parsed squitter.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Squitter {
     /// The 24-bit address.
@@ -20,15 +20,15 @@ pub struct Squitter {
     pub message: Message,
 }
 
-/// Who sends, and what kind of address it uses. The program's enum `origin` has the same order.
+/// The kind of sender and of its address. The order must match the program's enum `origin`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
     AdsbIcao,
-    /// ADS-B of something that has no transponder.
+    /// ADS-B from equipment that is not a transponder.
     AdsbIcaoNt,
-    /// ADS-B of another link, repeated by a ground station.
+    /// ADS-B from another data link, rebroadcast by a ground station.
     AdsrIcao,
-    /// What a ground station's radar sees.
+    /// A radar target broadcast by a ground station.
     TisbIcao,
     Mlat,
     ModeS,
@@ -40,50 +40,50 @@ pub enum Origin {
 }
 
 impl Origin {
-    /// Whether the address is one which ICAO has given out.
+    /// Whether ICAO assigned the address.
     pub fn is_icao(self) -> bool {
         (self as u8) < Self::AdsbOther as u8
     }
 }
 
-/// A height in feet, or its change in a minute.
+/// An altitude in feet, or a climb rate in feet per minute.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Vertical {
     pub feet: i32,
-    /// By satellites, above the ellipsoid; otherwise by the pressure of the air.
+    /// Whether the value is geometric (GNSS, above the ellipsoid) instead of barometric.
     pub is_geometric: bool,
 }
 
-/// What a squitter says.
+/// The contents of a squitter.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Message {
-    /// Its callsign, without spaces; empty if it has none.
+    /// The callsign without spaces; empty if there is none.
     Identity(String),
-    /// Half of where it flies, and the altitude in feet.
+    /// Half of a position, and the altitude in feet.
     Position {
         half: Half,
         altitude: Option<Vertical>,
     },
-    /// Over ground: knots, degrees from north, and feet a minute.
+    /// Ground speed in knots, track in degrees from north, and climb rate in feet per minute.
     Velocity {
         speed: f64,
         angle: f64,
         climb: Option<Vertical>,
-        /// By how many feet the geometric height is above the barometric one.
+        /// Geometric minus barometric altitude, in feet.
         above: Option<i32>,
     },
-    /// Its transponder code, the four octal digits read as a decimal number.
+    /// The transponder code, with its four octal digits read as a decimal number.
     Squawk(i32),
-    /// What nobody here asks for, or a message that says that it does not know.
+    /// A message type that is not used here, or a message whose data is marked unavailable.
     Other,
 }
 
-/// Reads a Mode S frame; `None` if it is no extended squitter or arrived damaged.
+/// Parses a Mode S frame. Returns `None` if it is not an extended squitter or is corrupt.
 pub fn squitter(frame: &[u8]) -> Option<Squitter> {
     let &[format, a1, a2, a3, m1, m2, m3, m4, m5, m6, m7, _, _, _] = frame else {
         return None;
     };
-    // 17 is sent by transponders, 18 by everybody else.
+    // Transponders send downlink format 17; all other equipment sends 18.
     if !matches!(format >> 3, 17 | 18) || remainder(frame) != 0 {
         return None;
     }
@@ -98,7 +98,7 @@ pub fn squitter(frame: &[u8]) -> Option<Squitter> {
         (Some(5), _) => Origin::TisbOther,
         (Some(6), false) => Origin::AdsrIcao,
         (Some(6), true) => Origin::AdsrOther,
-        // Coarse TIS-B and the management of ground stations have other layouts.
+        // Coarse TIS-B and ground station management messages have different layouts.
         (Some(_), _) => Origin::Other,
     };
     Some(Squitter {
@@ -112,8 +112,7 @@ pub fn squitter(frame: &[u8]) -> Option<Squitter> {
     })
 }
 
-/// What is left of a frame after division by the checksum's divisor: nothing, if it arrived as it
-/// was sent.
+/// Returns the CRC remainder of a frame, which is zero if the frame is intact.
 fn remainder(frame: &[u8]) -> u32 {
     frame.iter().fold(0, |rest, byte| {
         let rest = rest ^ (u32::from(*byte) << 16);
@@ -128,18 +127,18 @@ fn remainder(frame: &[u8]) -> u32 {
     })
 }
 
-/// The 56 bits of a message, counted from 1 as the standard counts them.
+/// The 56 bits of a message, numbered from 1 as in the standard.
 struct Bits(u64);
 
 impl Bits {
-    /// The number in some of them, at most 31.
+    /// Returns bits `first` to `last` as a number. The range must not exceed 31 bits.
     fn number(&self, first: u32, last: u32) -> i32 {
         let number = (self.0 >> (56 - last)) & ((1 << (last + 1 - first)) - 1);
         number as i32
     }
 }
 
-/// The flag by which a ground station says that the address is none of ICAO.
+/// Whether a ground station has flagged the address as non-ICAO.
 fn has_other_address(bits: &Bits) -> bool {
     let flag = match bits.number(1, 5) {
         5..=8 => 21,
@@ -163,7 +162,7 @@ fn message(bits: &Bits) -> Message {
             }),
         },
         (19, 1) => velocity(bits, 1),
-        // Faster than sound.
+        // Supersonic.
         (19, 2) => velocity(bits, 4),
         (28, 1) => Message::Squawk(pulses::squawk(bits.number(12, 24))),
         _ => Message::Other,
@@ -177,7 +176,7 @@ fn callsign(bits: &Bits) -> String {
         .collect()
 }
 
-/// The letter or digit of which these are the last six bits in ASCII.
+/// Returns the letter or digit whose ASCII code ends in these six bits.
 fn letter(bits: i32) -> Option<char> {
     let code = match bits {
         1..=26 => bits + 0x40,
@@ -199,7 +198,7 @@ fn half(bits: &Bits) -> Half {
     }
 }
 
-/// A velocity over ground that is written in steps of so many knots.
+/// Decodes a ground velocity encoded in units of `step` knots.
 fn velocity(bits: &Bits, step: i32) -> Message {
     let east = signed(bits.number(14, 14), bits.number(15, 24));
     let north = signed(bits.number(25, 25), bits.number(26, 35));
@@ -219,7 +218,7 @@ fn velocity(bits: &Bits, step: i32) -> Message {
     }
 }
 
-/// A number with its sign before it; 0 says that it is not known, and 1 that it is 0.
+/// Decodes a sign and a magnitude. The magnitude is offset by one, and 0 means unknown.
 fn signed(sign: i32, number: i32) -> Option<i32> {
     let size = (number > 0).then_some(number - 1)?;
     Some(if sign == 0 { size } else { -size })

@@ -1,4 +1,4 @@
-//! Where a recording was made, by its first positions.
+//! Estimates where a recording was made from its first positions.
 
 use super::decode::{Decoder, Fact, distance_nm};
 use super::reader::Reader;
@@ -8,12 +8,12 @@ use std::time::Duration;
 
 const POSITIONS: usize = 100;
 const FRAMES_MAX: i64 = 200_000;
-/// So long a pipe is waited for.
+/// Maximum time to wait for data from a pipe.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Traffic so near to the antenna of the options was heard there.
+/// Traffic within this distance of the configured antenna is assumed to have been received there.
 const NEAR_NM: f64 = 100.0;
 
-/// The middle of the traffic, if that is far from the antenna of the options.
+/// Returns the centre of the traffic if it is far from the configured antenna.
 pub fn place_elsewhere(
     outside: &mut Outside,
     options: &FeedOptions,
@@ -32,7 +32,7 @@ pub fn place_elsewhere(
             places.push(*place);
         }
     }
-    // The one nearest to all others: neither wrong positions nor the date line move it.
+    // Use the position nearest to all others, which is robust against outliers and the date line.
     let spread = |one: &&(f64, f64)| {
         places
             .iter()

@@ -1,4 +1,5 @@
-//! The cluster itself: what its hosts say, and the way to kill them that `cmsl run` offers.
+//! Access to the cluster: the status of its hosts, and the `cmsl run` interface that kills and
+//! restarts them.
 
 use cmsl_runtime::Outside;
 use cmsl_runtime::contact::Contact;
@@ -8,13 +9,14 @@ use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What the hosts say; none if there are none, or none answers.
+/// Returns the cluster status, or `None` if there is no cluster or no host responds.
 pub fn status(outside: &Outside) -> Option<ClusterStatus> {
     let contact = Contact::named(&outside.variable("CMSL_CLUSTER")?).ok()?;
     status::ask_with(&contact.addresses, &contact.access()).ok()
 }
 
-/// The host that leads the server of this name, or its first member; empty if there is none.
+/// Returns the host of the named server's leader or, if it has no leader, of its first member.
+/// Returns an empty string if there is neither.
 pub fn leader_of(outside: &mut Outside, name: &str) -> String {
     let leader = status(outside).and_then(|status| {
         let server = status
@@ -29,7 +31,7 @@ pub fn leader_of(outside: &mut Outside, name: &str) -> String {
     leader.unwrap_or_default()
 }
 
-/// Whether the host of this name answers, and all others hear it.
+/// Whether the named host responds and is reachable from all other hosts.
 pub fn is_up(outside: &mut Outside, name: &str) -> bool {
     status(outside).is_some_and(|status| {
         let mut hosts = status.answered.iter();
@@ -37,7 +39,7 @@ pub fn is_up(outside: &mut Outside, name: &str) -> bool {
     })
 }
 
-/// Where `cmsl run` takes orders, and the token of this run.
+/// The control address of `cmsl run`, and the access token of this run.
 #[derive(Clone)]
 pub struct Control {
     address: String,
@@ -45,7 +47,7 @@ pub struct Control {
 }
 
 impl Control {
-    /// None unless `cmsl run` has started the hosts.
+    /// Returns `None` unless `cmsl run` started the hosts.
     pub fn of(outside: &Outside) -> Option<Self> {
         let named = outside.variable("CMSL_CONTROL")?;
         let (token, address) = named.split_once('@')?;
@@ -55,7 +57,8 @@ impl Control {
         })
     }
 
-    /// Passes an order on with the token that came with it; whether it was taken.
+    /// Forwards a control request with the token that the client supplied. Returns whether the
+    /// request was accepted.
     pub fn order(&self, outside: &Outside, token: &str, act: &str, host: &str) -> io::Result<bool> {
         let mut stream = outside.connect(&self.address, TIMEOUT)?;
         stream.set_timeout(Some(TIMEOUT))?;

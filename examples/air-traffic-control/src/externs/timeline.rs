@@ -1,8 +1,8 @@
-//! One time line for a recording, whatever clocks its frames were stamped by.
+//! Puts the frames of a recording on one timeline, whichever clocks stamped them.
 //!
-//! It is that of the first clock, and never goes back. A stamp that does not fit is judged by the
-//! frames behind it: a silence, another clock, or one stray time. The times depend on the frames
-//! alone, so all sensors find the same.
+//! The timeline follows the first clock and never goes backwards. When a timestamp does not fit,
+//! the following frames decide whether it is a gap, another clock or an outlier. The times depend
+//! only on the frames, so all sensors compute the same ones.
 
 use super::frame::{Frame, Message, Stamp};
 use super::notes::Notes;
@@ -11,64 +11,66 @@ use std::collections::{BTreeMap, VecDeque};
 
 const SECOND: i64 = 1_000_000;
 const DAY: i64 = 86_400 * SECOND;
-/// After this a count of 48 bits at 12 MHz begins again.
+/// Period after which a 48-bit counter at 12 MHz wraps around.
 const WRAP: i64 = (1 << 48) / 12;
-/// A stamp fits if it is so near to the time line.
+/// Maximum distance from the timeline at which a timestamp still fits.
 const NEAR: i64 = 5 * SECOND;
-/// Two stamps so near to each other are of one clock.
+/// Two timestamps within this distance are assumed to come from the same clock.
 const SAME_CLOCK: i64 = 60 * SECOND;
-/// So many frames tell which clock a feed has, and so many whether a stamp is a stray one.
+/// Number of frames examined to identify a feed's clock. `NEXT_FRAMES` is the number examined to
+/// decide whether a timestamp is an outlier.
 const FIRST_FRAMES: usize = 512;
 const NEXT_FRAMES: usize = 32;
-/// Of merged receivers, one may send so many frames in a row.
+/// Maximum number of consecutive frames from one of several merged receivers.
 const BURST_FRAMES: usize = 4096;
-/// A clock that was not heard for so long is forgotten.
+/// A clock that has stamped no frame for this long is forgotten.
 const CLOCK_SILENCE_MAX: i64 = 15 * SECOND;
 const CLOCKS_MAX: usize = 256;
 
-/// Frames that wait for their times.
+/// A queue of frames that have not been assigned a time yet.
 #[derive(Default)]
 pub struct Timeline {
-    /// Each with the time that it has if the feed has no clock.
+    /// Each frame with its fallback time, which is used if the feed has no clock.
     frames: VecDeque<(Frame, i64)>,
     is_finished: bool,
-    /// The latest time; none before the first frames were looked at.
+    /// The latest assigned time; `None` until the first frames have been examined.
     latest: Option<i64>,
     is_gps: bool,
-    /// What is added to the stamps of each clock, and when that was heard last.
+    /// Maps the offset of each clock from the timeline to the time when that clock was last seen.
     clocks: BTreeMap<i64, i64>,
 }
 
 impl Timeline {
-    /// Adds a frame, with the time that it has if the feed has no clock.
+    /// Adds a frame. `otherwise` is its time if the feed has no clock.
     pub fn push(&mut self, frame: Frame, otherwise: i64) {
         self.frames.push_back((frame, otherwise));
     }
 
-    /// The time of the last frame came behind it.
+    /// Sets the timestamp of the last frame, for formats in which it follows the frame.
     pub fn stamp_last(&mut self, stamp: Stamp) {
         if let Some((frame, _)) = self.frames.back_mut() {
             frame.stamp.get_or_insert(stamp);
         }
     }
 
-    /// No more frames come.
+    /// Marks the end of the input.
     pub fn finish(&mut self) {
         self.is_finished = true;
     }
 
-    /// Whether the times are the feed's own.
+    /// Whether the times come from the feed itself.
     pub fn has_clock(&self) -> bool {
         !self.clocks.is_empty()
     }
 
-    /// The next message with its time; none if more frames are needed for that.
+    /// Returns the next message with its time, or `None` if more frames are needed to determine the
+    /// time.
     pub fn next(&mut self, notes: &mut Notes) -> Option<(i64, Message)> {
         let stamp = self.frames.front()?.0.stamp.map(|stamp| self.micros(stamp));
         let needed = match (self.latest, stamp) {
             (None, _) => FIRST_FRAMES,
             (Some(latest), Some(stamp)) if self.fit(stamp, latest).is_none() => BURST_FRAMES,
-            // Its stamp may come behind it.
+            // The timestamp may still follow the frame.
             (Some(_), _) => 1,
         };
         if self.frames.len() <= needed && !self.is_finished {
@@ -79,7 +81,7 @@ impl Timeline {
         if let Some(Stamp::Ambiguous(_)) = frame.stamp {
             notes.add(
                 "dates",
-                "day and month cannot be told apart in its dates, so only the time of day is used",
+                "day and month are ambiguous in the dates, so only the time of day is used",
             );
         }
         let time = match frame.stamp {
@@ -90,11 +92,11 @@ impl Timeline {
         Some((*self.latest.insert(latest.max(time)), frame.message))
     }
 
-    /// Looks at the first frames, and gives the first time that another one bears out.
+    /// Examines the first frames and returns the first timestamp that a second one confirms.
     fn begin(&mut self, notes: &mut Notes) -> i64 {
         self.is_gps = is_gps(self.frames.iter().map(|(frame, _)| frame));
         if self.is_gps {
-            notes.add("gps", "its clock is read as the GPS time of a Radarcape");
+            notes.add("gps", "timestamps are read as the GPS time of a Radarcape");
         }
         let stamps = self.stamps(FIRST_FRAMES);
         let near = |one: &i64| {
@@ -117,7 +119,7 @@ impl Timeline {
         }
     }
 
-    /// Those of the next frames.
+    /// Returns the timestamps of the next `frames` frames.
     fn stamps(&self, frames: usize) -> Vec<i64> {
         let stamps = self
             .frames
@@ -127,32 +129,33 @@ impl Timeline {
         stamps.map(|stamp| self.micros(stamp)).collect()
     }
 
-    /// How far a stamp is ahead of the time line by each clock that is still heard.
+    /// Returns how far a timestamp is ahead of the timeline according to each known clock.
     fn steps(&self, stamp: i64, latest: i64) -> impl Iterator<Item = i64> {
         self.clocks
             .keys()
             .map(move |offset| stamp + offset - latest)
     }
 
-    /// The same by the clock that it fits best, if it fits one.
+    /// Returns how far a timestamp is ahead of the timeline according to the best-fitting clock, or
+    /// `None` if no clock fits.
     fn fit(&self, stamp: i64, latest: i64) -> Option<i64> {
         self.steps(stamp, latest)
             .filter(|step| step.abs() <= NEAR)
             .min_by_key(|step| step.abs())
     }
 
-    /// Whether the frames behind this stamp jump back to the time line.
+    /// Whether the frames after this timestamp jump back to the timeline.
     fn others_go_on(&self, stamp: i64, latest: i64) -> bool {
         let mut stamps = self.stamps(BURST_FRAMES);
         stamps.insert(0, stamp);
         let fits = |stamp: &i64| self.fit(*stamp, latest).is_some();
         let returns =
             |pair: &[i64]| matches!(pair, [from, to] if (to - from).abs() > NEAR && fits(to));
-        // One alone is a late line.
+        // Require two fitting timestamps, since a single one is only a delayed line.
         stamps.windows(2).any(returns) && stamps.iter().filter(|stamp| fits(stamp)).nth(1).is_some()
     }
 
-    /// Where a stamp is on the time line.
+    /// Maps a timestamp to a time on the timeline.
     fn place(&mut self, stamp: i64, latest: i64, notes: &mut Notes) -> i64 {
         if let Some(step) = self.fit(stamp, latest) {
             return self.heard(stamp, latest + step);
@@ -180,25 +183,28 @@ impl Timeline {
             _ if !follows(if others_go_on { NEAR } else { SAME_CLOCK }) => {
                 notes.add(
                     "stray",
-                    "frames whose times are far from those around them take the latest time",
+                    "frames with times far from the surrounding ones are assigned the latest time",
                 );
                 latest
             }
             _ if others_go_on => {
                 notes.add(
                     "clocks",
-                    "it has several clocks, as of merged receivers; they are put on one time line",
+                    "several clocks found, as from merged receivers; mapping them to one timeline",
                 );
                 self.heard(stamp, latest)
             }
             _ => {
-                notes.add("jump", "its clock jumps, as after a restart of the receiver; the time goes on where it was");
+                notes.add(
+                    "jump",
+                    "the clock jumps, as after a receiver restart; continuing from the latest time",
+                );
                 self.heard(stamp, latest)
             }
         }
     }
 
-    /// There is a clock that shows this stamp at that time.
+    /// Records a clock that shows `stamp` at `time`, and returns `time`.
     fn heard(&mut self, stamp: i64, time: i64) -> i64 {
         self.clocks
             .retain(|_, heard| time - *heard < CLOCK_SILENCE_MAX);
@@ -210,8 +216,8 @@ impl Timeline {
     }
 }
 
-/// Whether the ticks are seconds of the day and nanoseconds. An aircraft sends two positions a
-/// second: read as 12 MHz, they would be most of a minute apart.
+/// Whether the ticks encode seconds of the day and nanoseconds. An aircraft sends two positions per
+/// second; read as a 12 MHz counter, their GPS timestamps would be almost a minute apart.
 fn is_gps<'a>(frames: impl Iterator<Item = &'a Frame>) -> bool {
     let (mut last, mut gaps) = (BTreeMap::new(), Vec::new());
     for frame in frames {
@@ -231,7 +237,7 @@ fn is_gps<'a>(frames: impl Iterator<Item = &'a Frame>) -> bool {
             );
         }
     }
-    // Those are one frame, heard by two receivers.
+    // Very short gaps are the same frame from two receivers.
     gaps.retain(|gap| gap.abs() > 2_000_000);
     let fitting = gaps
         .iter()

@@ -1,4 +1,4 @@
-//! Compressed recordings, recognised by their first bytes.
+//! Decompresses recordings. The compression format is detected from the first bytes.
 
 use flate2::read::{DeflateDecoder, MultiGzDecoder};
 use lzma_rust2::XzReader;
@@ -7,14 +7,14 @@ use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use zip::{CompressionMethod, ZipArchive};
 
-/// A zip file has its table of contents at its end, so it is read into memory.
+/// Maximum size of a zip file. Its index is at the end, so the whole file is read into memory.
 const ZIP_BYTES_MAX: u64 = 256 << 20;
 const LAYERS_MAX: usize = 4;
 
-/// Any bytes.
+/// A byte stream.
 pub type Bytes = Box<dyn Read + Send>;
 
-/// What is in the bytes, if they are compressed.
+/// Decompresses a stream, or returns it unchanged if it is not compressed.
 pub fn unpacked(mut bytes: Bytes) -> io::Result<Bytes> {
     for _ in 0..LAYERS_MAX {
         let mut first = Vec::new();
@@ -33,12 +33,12 @@ pub fn unpacked(mut bytes: Bytes) -> io::Result<Bytes> {
             _ => return Ok(Box::new(all)),
         };
     }
-    Err(unpack_it("it is compressed several times over"))
+    Err(unpack_it("it has too many layers of compression"))
 }
 
 fn unpack_it(why: &str) -> io::Error {
     io::Error::other(format!(
-        "{why}; unpack it first, or into a pipe to `--feed -`"
+        "{why}; unpack it first, or pipe the unpacked data to `--feed -`"
     ))
 }
 
@@ -60,14 +60,14 @@ fn largest_of_zip(zip: impl Read) -> io::Result<Bytes> {
     let mut packed = Vec::new();
     file.read_to_end(&mut packed)?;
     match file.compression() {
-        _ if file.encrypted() => Err(unpack_it("the zip file has a password")),
+        _ if file.encrypted() => Err(unpack_it("the zip file is password-protected")),
         CompressionMethod::STORE => Ok(Box::new(Cursor::new(packed))),
         CompressionMethod::DEFLATE => Ok(Box::new(DeflateDecoder::new(Cursor::new(packed)))),
         _ => Err(unpack_it("the zip file is not compressed with deflate")),
     }
 }
 
-/// All frames of a zstd stream, one after the other.
+/// A reader over all the concatenated frames of a zstd stream.
 struct Zstd(BufReader<Bytes>, FrameDecoder);
 
 impl Read for Zstd {

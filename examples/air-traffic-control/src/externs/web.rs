@@ -1,8 +1,8 @@
-//! The page and its data over HTTP, and readsb's two files in a folder.
+//! Serves the page and its data over HTTP, and writes readsb's two files to a folder.
 //!
-//! The texts are made by the program; here they are only handed out, one request a connection.
-//! Hosts can be killed only through a page on loopback, with the token of the run. That is never
-//! served: it is in the address that is printed, behind the `#`.
+//! The CMSL program generates the documents; this module only serves them, one request per
+//! connection. Hosts can be killed only from a page served on loopback, and only with the token of
+//! the run. The token is never served: it is the `#` fragment of the printed address.
 
 use super::system::{self, Control};
 use cmsl_runtime::Outside;
@@ -14,14 +14,14 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// The longest request head that is read.
+/// Maximum size of a request head.
 const REQUEST_BYTES_MAX: u64 = 16 * 1024;
 const CONNECTIONS_MAX: usize = 64;
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The hosts are asked no more often, however many look.
+/// Lifetime of the cached cluster status, which limits host queries however many clients poll.
 const STATUS_AGE: Duration = Duration::from_millis(400);
 
-/// What viewers of readsb ask for, from any other page.
+/// The files that readsb viewers request. They are served to any origin.
 const READSB: [&str; 2] = ["aircraft.json", "receiver.json"];
 const JSON: &str = "application/json";
 const SCRIPT: &str = "text/javascript";
@@ -42,14 +42,14 @@ const FILES: [(&str, &str, &str); 6] = [
     ),
 ];
 
-/// What all connections share.
+/// State shared by all connections.
 #[derive(Default)]
 struct Site {
     texts: Mutex<BTreeMap<String, String>>,
-    /// Until when it holds, and its text.
+    /// The cached system.json: its expiry time and its contents.
     status: Mutex<(Duration, String)>,
     control: Option<Control>,
-    /// The line that tells the user where the page is.
+    /// The message that gives the user the URL of the page.
     address: String,
 }
 
@@ -57,7 +57,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Hands out the newest texts.
+/// Publishes the latest version of each document.
 pub struct Publisher {
     site: Arc<Site>,
     folder: Option<PathBuf>,
@@ -65,7 +65,7 @@ pub struct Publisher {
 }
 
 impl Publisher {
-    /// Serves on `address` and writes to `folder`; an empty text means neither.
+    /// Serves on `address` and writes to `folder`. An empty string disables the respective output.
     pub fn new(outside: &mut Outside, address: &str, folder: &str) -> Result<Self, String> {
         let site = match address {
             "" => Arc::default(),
@@ -86,7 +86,7 @@ impl Publisher {
         })
     }
 
-    /// The line that tells where the page is; empty if there is none.
+    /// Returns the message with the URL of the page, or an empty string if no page is served.
     pub fn address(&self) -> String {
         self.site.address.clone()
     }
@@ -96,10 +96,10 @@ impl Publisher {
         self.site.control.is_some()
     }
 
-    /// Replaces the text of this name.
+    /// Replaces the document with this name.
     pub fn publish(&mut self, name: &str, text: &str) -> Result<(), String> {
         if let Some(folder) = self.folder.as_ref().filter(|_| READSB.contains(&name)) {
-            // Beside and renamed, so that a viewer never reads half a file.
+            // Write a temporary file and rename it, so that a viewer never reads a partial file.
             let beside = folder.join(format!(".{name}.new"));
             let outside = &self.outside;
             outside
@@ -141,7 +141,7 @@ fn accept(outside: &Outside, listener: &Listener, site: &Arc<Site>) {
         match listener.accept() {
             Ok(stream) if Arc::strong_count(site) < CONNECTIONS_MAX => {
                 let site = Arc::clone(site);
-                // A client that gets no answer, or goes away in the middle, asks again.
+                // Errors are ignored: a client that gets no complete response polls again.
                 let _ = outside.spawn("request", move |outside| drop(site.answer(outside, stream)));
             }
             Ok(_) => {}
@@ -201,7 +201,7 @@ impl Site {
         })
     }
 
-    /// The media type and the text of this name.
+    /// Returns the media type and contents of the named document.
     fn text(&self, outside: &Outside, name: &str) -> Option<(&'static str, String)> {
         if let Some((_, kind, text)) = FILES.iter().find(|(file, ..)| *file == name) {
             return Some((kind, (*text).to_owned()));
