@@ -1,8 +1,8 @@
 //! `cmsl fmt`: files, folders, stdin, and what happens to files with errors.
 
-use cmsl_tests::Cmsl;
+use cmsl_tests::{Cmsl, repository};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 const UGLY: &str = "void   main( ){println(\"hi\");  // said\n}";
 const GOOD: &str = "void main () {\n    println (\"hi\"); // said\n}\n";
@@ -111,5 +111,71 @@ fn relations_to_classes_of_imported_files_are_called_so() {
     assert_eq!(
         text(folder.path(), "root.cmsl"),
         "import \"parts/a.cmsl\";\nimport \"none.cmsl\";\nclass x {\n    relation c one;\n    relation m::ds many;\n    attribute colour drawn;\n    attribute unknown kept;\n}\n"
+    );
+}
+
+/// Returns the paths of `README.md` and of all pages of the manual.
+fn documentation_pages() -> Vec<PathBuf> {
+    let mut pages = vec![repository().join("README.md")];
+    let mut folders = vec![repository().join("docs/book/src")];
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(folder).unwrap() {
+            let path = entry.unwrap().path();
+            if path.is_dir() {
+                folders.push(path);
+            } else if path.extension().is_some_and(|extension| extension == "md") {
+                pages.push(path);
+            }
+        }
+    }
+    pages.sort();
+    pages
+}
+
+/// Returns the line number and contents of each fenced block that is marked `cmsl` or, as in
+/// `README.md`, has no language.
+fn cmsl_blocks(markdown: &str) -> Vec<(usize, String)> {
+    let mut blocks = Vec::new();
+    let mut lines = markdown.lines().enumerate();
+    while let Some((index, line)) = lines.next() {
+        let Some(language) = line.strip_prefix("```") else {
+            continue;
+        };
+        let mut source = String::new();
+        for (_, line) in lines.by_ref().take_while(|(_, line)| *line != "```") {
+            source.push_str(line);
+            source.push('\n');
+        }
+        if matches!(language, "cmsl" | "") {
+            blocks.push((index + 1, source));
+        }
+    }
+    blocks
+}
+
+#[test]
+fn examples_in_the_documentation_are_formatted() {
+    let mut parsed = 0;
+    let mut unformatted = Vec::new();
+    for page in documentation_pages() {
+        for (line, source) in cmsl_blocks(&fs::read_to_string(&page).unwrap()) {
+            let folder = folder(&[("block.cmsl", source.as_str())]);
+            let outcome = Cmsl::new(["fmt", "block.cmsl"]).current_dir(&folder).run();
+            // Status 1 means a syntax error: the block is a fragment, or is not CMSL.
+            if outcome.status == Some(1) {
+                continue;
+            }
+            let _ = outcome.expect_status(0);
+            parsed += 1;
+            if text(folder.path(), "block.cmsl") != source {
+                unformatted.push(format!("{}:{line}", page.display()));
+            }
+        }
+    }
+    assert!(parsed > 30, "only {parsed} blocks were parsed");
+    assert!(
+        unformatted.is_empty(),
+        "these blocks differ from the output of `cmsl fmt`:\n{}",
+        unformatted.join("\n")
     );
 }
