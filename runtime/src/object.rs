@@ -1,13 +1,15 @@
-//! The state of a server: what a kernel holds, executes, undoes and ships, without knowing its
-//! class.
+//! The state of a server, and the interface through which the kernel executes, undoes and
+//! replicates calls without depending on the server's class.
 //!
-//! A [`Service`] is one object graph that runs methods. The driver (kernel or simulator) performs
-//! `execute`, `apply`, `undo` and `discard_undo` strictly in the order in which the protocol gives them.
-//! Invariant: the state after all *settled* records is the same on every replica, so `snapshot` and
-//! `hash` look at that state only, never at the live one that may run ahead of it.
+//! A [`Service`] is one object graph together with its methods. Executing a call yields a reply and
+//! a *delta*, the state change that the other replicas apply. The driver (kernel or simulator)
+//! calls `execute`, `apply`, `undo` and `discard_undo` in exactly the order that the protocol
+//! requests. Each execution or applied delta leaves an undo record, which is discarded on commit.
 //!
-//! Nothing here reads a clock, draws a random number or touches a socket: all of that comes in
-//! through [`Environment`].
+//! Invariant: the *committed* state is the same on every replica. `snapshot` and `hash` therefore
+//! use only that state, never the *live* state, which includes uncommitted changes.
+//!
+//! Methods get the time, random numbers and access to other servers through [`Environment`].
 
 mod access;
 mod arena;
@@ -90,65 +92,63 @@ use std::fmt;
 /// Maximum size of a call with its arguments.
 pub(crate) const ARGUMENT_BYTES_MAX: usize = 1 << 20;
 
-/// The change and the answer of a method that called servers may have so many bytes together: such
-/// a method must have its command.
+/// Maximum combined size of the delta and the reply of a method that called other servers. Those
+/// calls have taken effect, so the method's result must always fit into a command (a log entry).
 pub(crate) const EFFECT_BYTES_MAX: usize = Config::SIZE_FACTOR * ARGUMENT_BYTES_MAX;
 
-/// What one execution of a call gave: the command that replicas vote on.
+/// The result of executing one call. It becomes part of the command that the replicas vote on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Execution {
-    /// The change of the state, for [`Service::apply`] on the other replicas; empty if nothing
-    /// changed.
+    /// The state change, for [`Service::apply`] on the other replicas. Empty if nothing changed.
     pub delta: Vec<u8>,
-    /// The encoded reply or exception, for the caller; it says itself which of the two it is.
+    /// The encoded result or exception for the caller. Its first byte distinguishes the two.
     pub reply: Vec<u8>,
-    /// How it ended.
     pub verdict: Verdict,
 }
 
-/// How an execution ended.
+/// The way in which an execution ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
     /// The method returned; its changes are in the delta.
     Completed,
-    /// An exception left the method: the state is as before.
+    /// The method raised an exception. The state is unchanged.
     Raised,
-    /// The precondition of the called method failed: the state is as before, and the call may be
-    /// tried again after others of its intake group.
+    /// The method's precondition failed. The state is unchanged, and the leader may retry the call
+    /// after other requests that it dequeued together with this one.
     PreconditionFailed,
 }
 
-/// What a method sees of the world while it runs.
+/// The inputs of an execution other than the state and the call.
 ///
-/// Everything that could differ from one execution to the next is in here, so that the same call
-/// on the same state in the same environment gives the same execution.
+/// It holds everything that can vary between executions, so the same call on the same state in the
+/// same environment gives the same result.
 #[derive(Clone)]
 pub struct Environment {
     /// The clock for `now()`: nanoseconds since 1970 in UTC.
     pub now: i64,
-    /// The way in which `now()` is kept from going back.
+    /// Settings that keep `now()` monotonic.
     pub timing: Timing,
-    /// The id of the program that executes, if the state is to record it.
+    /// The id of the executing program, if it is to be recorded in the state.
     pub program: Option<u64>,
     /// The seed of `random()`.
     pub seed: u64,
-    /// The host that executes: `my_host()`.
+    /// The executing host, returned by `my_host()`.
     pub host: HostId,
-    /// The server that this service is.
+    /// The id of this server.
     pub server: ServerId,
-    /// Reaches other servers, with the chain of calls that wait already set; `None` where a method
-    /// may not do that (replicated servers).
+    /// The connector for calls to other servers, already holding the chain of waiting calls. `None`
+    /// if the method may not call other servers.
     pub connector: Option<Connector>,
-    /// What the call may take of this host.
     pub limits: CallLimits,
-    /// The names of the server's constructors and methods, with the numbers of their calls.
+    /// The names and numbers of the server's constructors and methods.
     pub calls: &'static [(&'static str, u64)],
     /// The hash of the call's request id, if it has one.
     pub request_id: Option<u128>,
 }
 
 impl Environment {
-    /// A world that stands still, without other servers: for tests, restores and inspection.
+    /// Returns an environment with a fixed clock and no other servers, for tests, restores and
+    /// inspection.
     #[must_use]
     pub fn isolated(now: i64, seed: u64) -> Environment {
         Environment {
@@ -177,17 +177,17 @@ impl fmt::Debug for Environment {
     }
 }
 
-/// Bytes that were to be a delta or a snapshot and are not.
+/// An error in decoding a delta, a snapshot or a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Damaged {
-    /// What does not fit.
+    /// A description of the problem.
     pub what: String,
-    /// The bytes are whole, and of a program with other classes.
+    /// Whether the bytes are intact, but were written by a program with incompatible classes.
     pub is_unfit: bool,
 }
 
 impl Damaged {
-    /// Damage described by `what`.
+    /// Returns the error for corrupt bytes.
     pub fn new(what: impl fmt::Display) -> Damaged {
         Damaged {
             what: format!("damaged state: {what}"),
@@ -195,7 +195,7 @@ impl Damaged {
         }
     }
 
-    /// A state that is whole, and does not fit this program.
+    /// Returns the error for intact bytes that are incompatible with this program.
     pub fn unfit(what: impl Into<String>) -> Damaged {
         Damaged {
             what: what.into(),
@@ -212,77 +212,82 @@ impl fmt::Display for Damaged {
 
 impl std::error::Error for Damaged {}
 
-/// Gives the settled state of a moment that is over.
+/// A closure that encodes the committed state as it was when the closure was created.
 pub type Frozen = Box<dyn FnOnce() -> Vec<u8> + Send>;
 
-/// Gives what identifies the settled state of a moment that is over.
+/// A closure that computes the digest of the committed state as it was when the closure was
+/// created.
 pub type Summary = Box<dyn FnOnce() -> Digest + Send>;
 
 /// One server's state and its methods.
 ///
-/// `execute` and `apply` push exactly one undo record each. Records form a queue: `discard_undo` drops
-/// the oldest, `undo` takes the newest back.
+/// `execute` and `apply` each push exactly one undo record. The records form a queue:
+/// `discard_undo` drops the oldest, and `undo` rolls back the newest.
 pub trait Service: Send {
-    /// The classes of its program, as states of the first release number them.
+    /// Returns the definitions of the program's classes, indexed by the class numbers that states
+    /// of release 0.1.0 use.
     fn classes(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// What the first release left was written by a program with these classes.
+    /// Sets the classes of the program that wrote the data left by release 0.1.0. That release
+    /// stored class numbers without definitions.
     fn was_written_with(&mut self, classes: &[String]) {
         let _ = classes;
     }
 
-    /// Runs one call on the live state: a method's number (u32, little-endian), then its encoded
-    /// arguments. Constructors are methods too: the first call of a blank server is one. A method
-    /// that raises has changed nothing when this returns; its undo record is empty.
+    /// Runs one call on the live state. `call` is the method number (u64, little-endian) followed
+    /// by the encoded arguments. The first call to a blank server is a constructor. If the method
+    /// raises an exception, the state is unchanged and the undo record is empty.
     fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution;
 
-    /// The reply that is stored under this request id, if there is one. `call` is the hash of the
-    /// method and its arguments. This pushes no undo record.
+    /// Returns the reply stored under this request id, if any. `call` is the hash of the method and
+    /// its arguments. Pushes no undo record.
     fn repeated(&self, request_id: u128, call: u64) -> Option<Execution> {
         let _ = (request_id, call);
         None
     }
 
-    /// Applies the delta of an execution made elsewhere.
+    /// Applies the delta of another replica's execution.
     ///
     /// # Errors
-    /// [`Damaged`] if the bytes are no delta of this state; the state is then as before and no
-    /// undo record was pushed.
+    /// [`Damaged`] if the bytes are not a valid delta for this state. The state is then unchanged,
+    /// and no undo record is pushed.
     fn apply(&mut self, delta: &[u8]) -> Result<(), Damaged>;
 
-    /// Checks the state as a whole against this program, if anything was applied or restored since
-    /// the last review. The driver calls this after loading a state and before each execution.
+    /// Checks that the whole state is compatible with this program, if anything was applied or
+    /// restored since the last check. The driver calls this after loading a state and before each
+    /// execution.
     ///
     /// # Errors
-    /// [`Damaged`], as unfit, if the state would have another meaning in this program.
+    /// [`Damaged`] with `is_unfit` set if the state would mean something else in this program.
     fn review(&mut self) -> Result<(), Damaged> {
         Ok(())
     }
 
-    /// From now on, attributes that a later program has added do not make a state unfit. They are
-    /// skipped, and the caller must heed [`Service::surplus`].
+    /// Makes the service skip stored attributes that a later program added, instead of rejecting
+    /// the state. The caller must then check [`Service::surplus`].
     fn skip_surplus(&mut self) {}
 
-    /// The stored attributes that were skipped. While there are any, the state here is incomplete:
-    /// no snapshot may be taken of it, and it executes nothing but the call that drops them.
+    /// Returns the stored attributes that were skipped. While there are any, the local state is
+    /// incomplete: it must not be snapshotted, and it executes only the call that drops them.
     fn surplus(&self) -> Option<Surplus> {
         None
     }
 
-    /// Lines for the host's log about data and calls of another version of the program. Each is
-    /// returned once.
+    /// Returns new warnings about data and calls from another version of the program, for the
+    /// host's log. Each warning is returned once.
     fn take_warnings(&mut self) -> Vec<String> {
         Vec::new()
     }
 
-    /// No later time than this has been returned by `now ()`; none if it never was called.
+    /// Returns an upper bound on all times that `now ()` has returned, or `None` if it was never
+    /// called.
     fn time_bound(&self) -> Option<i64> {
         None
     }
 
-    /// The id of the program that changed the state last; none if the state does not record it.
+    /// Returns the id of the program that last changed the state, if the state records it.
     fn last_program(&self) -> Option<u64> {
         None
     }
@@ -292,52 +297,57 @@ pub trait Service: Send {
         true
     }
 
-    /// Takes back the newest unsettled record. Without one it does nothing.
+    /// Rolls back the newest undo record. Does nothing if there is none.
     fn undo(&mut self);
 
-    /// The oldest unsettled record is final.
+    /// Discards the oldest undo record, which commits its changes.
     fn discard_undo(&mut self);
 
-    /// The settled state, complete.
+    /// Encodes the whole committed state.
     fn snapshot(&self) -> Vec<u8>;
 
-    /// The same, written down later and on any thread; what the service does meanwhile does not
-    /// change it. To take it must be quick, however large the state is.
+    /// Like `snapshot`, but defers the encoding to a closure that can run on any thread. Later
+    /// changes to the service do not affect the result. This call must be fast however large the
+    /// state is.
     fn freeze(&self) -> Frozen {
         let snapshot = self.snapshot();
         Box::new(move || snapshot)
     }
 
-    /// Becomes the state of `snapshot`; all undo records are dropped.
+    /// Replaces the state with `snapshot` and drops all undo records.
     ///
     /// # Errors
-    /// [`Damaged`] if the bytes are no snapshot of this class; the state is then as before.
+    /// [`Damaged`] if the bytes are not a snapshot of this class. The state is then unchanged.
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), Damaged>;
 
-    /// Identifies the settled state: equal on all replicas that settled the same records.
+    /// Returns a hash of the committed state. It is equal on all replicas that have committed the
+    /// same commands.
     fn hash(&self) -> [u8; 32];
 
-    /// What identifies the settled state, to be computed later and on any thread: what the service
-    /// does meanwhile does not change it. None if that cannot be had in next to no time.
+    /// Returns a closure that computes the digest of the committed state on any thread. Later
+    /// changes to the service do not affect the result. Returns `None` if the state cannot be
+    /// captured cheaply.
     fn summary(&self) -> Option<Summary> {
         None
     }
 
-    /// The settled state for a person who looks at it; empty if there is no text for it.
+    /// Returns the committed state in human-readable form, or an empty string if the service has no
+    /// such form.
     fn describe(&self) -> String {
         String::new()
     }
 }
 
-/// Restores `snapshot` into an object of this process and calls the parameterless method
-/// `method`, which returns a string.
+/// Restores `snapshot` into a local object and calls `method`, which takes no parameters and
+/// returns a string.
 ///
 /// # Errors
-/// Says what is wrong, for people: a damaged snapshot, an unknown method, an exception.
+/// A message for the user if the snapshot is damaged, the method is unknown or it raises an
+/// exception.
 pub fn inspect(class: &ServerClass, snapshot: &[u8], method: &str) -> Result<String, String> {
     let Some((_, number)) = class.queries.iter().find(|(name, _)| *name == method) else {
         return Err(format!(
-            "class {} has no method string {method} ()",
+            "class {} has no method `string {method} ()`",
             class.name
         ));
     };

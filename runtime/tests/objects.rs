@@ -1,4 +1,5 @@
-//! A small program as the compiler prints it, by hand: what a server's state does under commands.
+//! Tests of a server's state under execution, deltas, undo and snapshots. They use a small program
+//! written in the form that the compiler generates.
 #![expect(missing_docs, reason = "a program written for this test")]
 #![expect(clippy::unwrap_used, reason = "this is test code")]
 
@@ -241,7 +242,8 @@ fn run(leader: &mut dyn Service, call: &[u8]) -> Execution {
     leader.execute(call, &environment())
 }
 
-/// Runs and settles calls on one replica and applies them to another.
+/// Executes each call on `leader`, applies its delta to `follower`, commits both and compares their
+/// hashes.
 fn both(leader: &mut dyn Service, follower: &mut dyn Service, calls: &[Vec<u8>]) {
     for call in calls {
         let execution = run(leader, call);
@@ -267,7 +269,7 @@ fn followers_reach_the_leaders_state_from_deltas_alone() {
     let (mut leader, mut follower) = (replica(), replica());
     both(&mut *leader, &mut *follower, &opening());
     assert_ne!(leader.hash(), replica().hash());
-    // The roles change: ids go on where the deltas left them.
+    // Swap the roles: the new leader continues with the ids that follow those in the deltas.
     both(
         &mut *follower,
         &mut *leader,
@@ -280,7 +282,7 @@ fn followers_reach_the_leaders_state_from_deltas_alone() {
 }
 
 #[test]
-fn a_method_that_raises_changes_nothing_and_says_what_it_raised() {
+fn raising_method_changes_nothing_and_returns_its_exception() {
     let (mut leader, mut follower) = (replica(), replica());
     both(&mut *leader, &mut *follower, &opening());
     let before = leader.hash();
@@ -301,7 +303,7 @@ fn a_method_that_raises_changes_nothing_and_says_what_it_raised() {
 }
 
 #[test]
-fn undo_takes_back_the_newest_and_the_settled_state_never_runs_ahead() {
+fn undo_rolls_back_the_newest_and_committed_state_excludes_uncommitted_changes() {
     let (mut leader, mut follower) = (replica(), replica());
     both(&mut *leader, &mut *follower, &opening());
     let committed = leader.hash();
@@ -317,7 +319,7 @@ fn undo_takes_back_the_newest_and_the_settled_state_never_runs_ahead() {
     leader.undo();
     leader.undo();
     assert_eq!(leader.hash(), committed);
-    // Executed anew, the same commands come out as the same bytes.
+    // Executing the same command again produces the same bytes.
     assert_eq!(run(&mut *leader, &call(OPEN, &[&text("cyd")])), first);
     leader.undo();
     leader.apply(&first.delta).unwrap();
@@ -333,7 +335,7 @@ fn undo_takes_back_the_newest_and_the_settled_state_never_runs_ahead() {
 }
 
 #[test]
-fn a_summary_is_that_of_its_moment_and_tells_which_attribute_differs() {
+fn summary_captures_a_point_in_time_and_identifies_the_differing_attribute() {
     let (mut leader, mut follower) = (replica(), replica());
     both(&mut *leader, &mut *follower, &opening());
     let (hash, summary) = (leader.hash(), leader.summary().unwrap());
@@ -350,7 +352,7 @@ fn a_summary_is_that_of_its_moment_and_tells_which_attribute_differs() {
 }
 
 #[test]
-fn a_snapshot_makes_an_equal_replica_that_goes_on() {
+fn replica_restored_from_a_snapshot_is_equal_and_can_lead() {
     let (mut leader, mut follower) = (replica(), replica());
     both(&mut *leader, &mut *follower, &opening());
     let mut third = replica();
@@ -368,7 +370,7 @@ fn a_snapshot_makes_an_equal_replica_that_goes_on() {
 }
 
 #[test]
-fn damaged_bytes_are_refused_and_leave_the_state_as_it_was() {
+fn damaged_bytes_are_rejected_and_leave_the_state_unchanged() {
     let (mut leader, mut follower) = (replica(), replica());
     both(&mut *leader, &mut *follower, &opening());
     let before = follower.hash();
@@ -415,7 +417,7 @@ fn an_append_costs_one_element_however_long_the_list() {
 }
 
 #[test]
-fn garbage_goes_even_in_cycles_and_what_is_held_stays() {
+fn garbage_cycles_are_collected_and_referenced_objects_survive() {
     let mut cx = Context::of_main(
         &CODE,
         &[],
@@ -434,7 +436,7 @@ fn garbage_goes_even_in_cycles_and_what_is_held_stays() {
         most = most.max(cx.objects());
     }
     assert!(most < 15_000, "{most} objects at once");
-    // Only a Rust local holds the list, and it shares its nodes with what the heap had.
+    // Only a Rust local holds the list now, but it shares nodes with the list that the heap had.
     let account = list.at(0).unwrap();
     assert_eq!(account.read(&cx).unwrap().owner, Text::from("ann"));
 }
@@ -477,7 +479,7 @@ fn run_once(leader: &mut dyn Service, id: u128, call: &[u8]) -> Execution {
 
 #[test]
 fn a_request_id_is_known_after_a_delta_and_after_a_snapshot() {
-    // One completes, one raises.
+    // The first transfer completes, and the second raises an exception.
     for amount in [5, 500] {
         let (mut leader, mut follower, mut restored) = (replica(), replica(), replica());
         both(&mut *leader, &mut *follower, &opening());

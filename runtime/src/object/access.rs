@@ -1,7 +1,8 @@
-//! Reading and changing objects through references: what generated code does with them.
+//! The operations with which generated code reads and changes objects through references.
 //!
-//! A reference to several objects means its first one here. `null` raises `null_reference`; a
-//! server's attributes cannot be reached from outside, which the compiler refuses and this raises.
+//! Where one object is needed, a reference to several objects stands for the first. `null` raises
+//! `null_reference`. The attributes of another server are inaccessible: the compiler rejects such
+//! access, and this module raises an exception for it.
 
 use super::class::{Class, Field, Object};
 use super::context::Context;
@@ -11,7 +12,7 @@ use crate::value::{Edit, SET, Value};
 use std::any::TypeId;
 
 impl<T: Class> Ref<T> {
-    /// The object, to read its attributes.
+    /// Borrows the object for reading.
     ///
     /// # Errors
     /// `null_reference`
@@ -29,7 +30,7 @@ impl<T: Class> Ref<T> {
         }
     }
 
-    /// Gives an attribute a new value.
+    /// Assigns a value to an attribute.
     ///
     /// # Errors
     /// `null_reference`
@@ -52,7 +53,7 @@ impl<T: Class> Ref<T> {
     /// Changes a collection in place.
     ///
     /// # Errors
-    /// `null_reference`, and what the edit raises.
+    /// `null_reference`, or the exception that the edit raises.
     #[track_caller]
     pub fn edit<C: Class, V: Value>(
         &self,
@@ -95,8 +96,8 @@ impl<T: Class> Ref<T> {
         Ok(is_a::<D>(cx, handle))
     }
 
-    /// The reference as one to class `D`, if the object is of it: how a virtual method finds its
-    /// class.
+    /// Returns the reference as a `Ref<D>` if the object is of class `D`. Used to dispatch virtual
+    /// methods.
     #[must_use]
     pub fn as_class<D: Class>(&self, cx: &Context) -> Option<Ref<D>> {
         match self.first() {
@@ -157,7 +158,7 @@ impl<T> Ref<T> {
         }
     }
 
-    /// The object alone whose method is called, whatever the method does with it.
+    /// Returns a reference to only the first object, to be used as `this` in a method call.
     ///
     /// # Errors
     /// `null_reference`
@@ -169,7 +170,7 @@ impl<T> Ref<T> {
         }
     }
 
-    /// The server, if the reference names one.
+    /// Returns the server that the reference points to, or `None` for a local object.
     ///
     /// # Errors
     /// `null_reference`
@@ -182,7 +183,7 @@ impl<T> Ref<T> {
         }
     }
 
-    /// How many objects the reference names.
+    /// Returns the number of objects that the reference points to.
     ///
     /// # Errors
     /// `null_reference`
@@ -194,7 +195,7 @@ impl<T> Ref<T> {
         Ok(i32::try_from(self.items().len()).unwrap_or(i32::MAX))
     }
 
-    /// `x[i]`: a reference to the i-th object alone.
+    /// `x[i]`: returns a reference to the object at `index`.
     ///
     /// # Errors
     /// `null_reference`, `index_out_of_range`
@@ -212,7 +213,7 @@ impl<T> Ref<T> {
         }
     }
 
-    /// A reference to each object alone, in order: what a `for` takes.
+    /// Returns a separate reference to each object, in order, for a `for` loop.
     ///
     /// # Errors
     /// `null_reference`

@@ -1,25 +1,24 @@
-//! The objects of a heap by their places, so that a copy of all of them costs next to nothing.
+//! Copy-on-write storage for the objects of a heap, indexed by slot.
 //!
-//! Objects lie in blocks, and a copy shares blocks and objects with the original. Whoever changes
-//! an object that is shared changes a copy of it: at the first change after a copy was made that
-//! costs a block of counted pointers and one object, however many there are.
+//! Objects are grouped in blocks, and a clone of the arena shares both blocks and objects with the
+//! original, so cloning is cheap. The first write to an object after a clone copies one block of
+//! pointers and that object, regardless of the size of the heap.
 
 use super::class::Object;
 use std::sync::Arc;
 
-/// So many objects are in a block. More make copies of the whole cheaper, and first changes dearer.
+/// Number of objects per block. Larger blocks make clones cheaper and first writes more expensive.
 const BLOCK: usize = 256;
 
-/// An object that copies of the heap, and what undoes a command, may share.
+/// An object that may be shared with clones of the arena and with undo records.
 pub(crate) type Shared = Arc<dyn Object>;
 
-/// The objects.
 #[derive(Clone, Default)]
 pub(crate) struct Arena {
     blocks: Vec<Arc<Vec<Option<Shared>>>>,
 }
 
-/// The object, to change it: where others have it too, it is a copy from now on.
+/// Returns the object for writing, after replacing it with a private copy if it is shared.
 pub(crate) fn own(object: &mut Shared) -> Option<&mut (dyn Object + 'static)> {
     if Arc::get_mut(object).is_none() {
         *object = object.copied();
@@ -28,19 +27,18 @@ pub(crate) fn own(object: &mut Shared) -> Option<&mut (dyn Object + 'static)> {
 }
 
 impl Arena {
-    /// The object at this place, if there is one.
     pub(crate) fn at(&self, place: u32) -> Option<&Shared> {
         let place = place as usize;
         self.blocks.get(place / BLOCK)?.get(place % BLOCK)?.as_ref()
     }
 
-    /// The object at this place, to change it.
+    /// Returns the object in this slot for writing, copying it first if it is shared.
     pub(crate) fn change(&mut self, place: u32) -> Option<&mut dyn Object> {
         let object = own(self.place(place)?.as_mut()?)?;
         Some(object)
     }
 
-    /// Puts an object there, or nothing, and gives what was there.
+    /// Replaces the content of a slot, and returns the previous content.
     pub(crate) fn put(&mut self, place: u32, object: Option<Shared>) -> Option<Shared> {
         let blocks = self.blocks.len().max(place as usize / BLOCK + 1);
         self.blocks.resize_with(blocks, Arc::default);

@@ -1,7 +1,8 @@
-//! Calls and replies as bytes: arguments, results and exceptions, all by value.
+//! The encoding of calls and replies. Arguments, results and exceptions are all passed by value.
 //!
-//! A call is the method's number and the arguments; a reply says first whether it is a result or an
-//! exception. An exception keeps its dynamic class and the position where it was raised.
+//! A call is the method number followed by the arguments. A reply starts with a tag that marks it
+//! as a result or an exception. An exception keeps its dynamic class and the position at which it
+//! was raised.
 
 use super::Damaged;
 use super::context::Context;
@@ -13,16 +14,16 @@ use std::cell::Cell;
 
 /// The arguments of a call: a tuple of values, or [`Many`].
 pub trait Arguments {
-    /// Appends them in order.
+    /// Encodes the arguments in order.
     fn write_all(&self, out: &mut Encoder);
 }
 
-/// The parameters of a method, as it takes them: a tuple of values, or [`Many`].
+/// The parameters of a method, as the server decodes them: a tuple of values, or [`Many`].
 pub trait Parameters: Sized {
-    /// Takes them in order.
+    /// Decodes the parameters in order.
     ///
     /// # Errors
-    /// [`Damaged`] if the bytes are not these.
+    /// [`Damaged`] if the bytes do not match the parameter types.
     fn read_all(from: &mut Decoder<'_>) -> Result<Self, Damaged>;
 }
 
@@ -60,7 +61,7 @@ tuples! {
     (A.0, B.1, C.2, D.3, E.4, F.5, G.6, H.7, I.8, J.9, K.10, L.11);
 }
 
-/// More than twelve arguments, or parameters: some, and then the others.
+/// Concatenates two lists of arguments or parameters, for calls that have more than twelve.
 pub struct Many<First, Others>(pub First, pub Others);
 
 impl<First: Arguments, Others: Arguments> Arguments for Many<First, Others> {
@@ -99,8 +100,8 @@ impl<'a> Call<'a> {
         })
     }
 
-    /// The same call for a method that was found under no number: the caller's text may say
-    /// otherwise whether it only reads.
+    /// If no method matched the call's number, returns the call with the read-only bit flipped. The
+    /// caller's version of the program may disagree on whether the method is read-only.
     pub(crate) fn otherwise(&self) -> Option<Call<'a>> {
         let number = self.number ^ read_only(0);
         self.is_unknown.get().then_some(Call {
@@ -111,10 +112,10 @@ impl<'a> Call<'a> {
         })
     }
 
-    /// The arguments, copied into the objects of `cx`.
+    /// Decodes the arguments into the heap of `cx`.
     ///
     /// # Errors
-    /// `server_failed` if the bytes are not these.
+    /// `server_failed` if the bytes do not match the parameter types.
     pub fn arguments<P: Parameters>(&self, cx: &mut Context) -> Outcome<P> {
         cx.heap_mut().collect_if_due();
         let mut decoder = Decoder::copy(self.arguments, self.has_names, cx.heap_mut());
@@ -127,7 +128,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// The reason why no method was begun, for the host's log.
+    /// Returns the reason why the method was not started, if any, for the host's log.
     pub(super) fn refusal(&self) -> Option<&'static str> {
         let unreadable = self
             .is_unreadable
@@ -136,7 +137,7 @@ impl<'a> Call<'a> {
         unreadable.or(self.is_unknown.get().then_some(UNKNOWN))
     }
 
-    /// The exception for a number that the class does not have.
+    /// Marks the method number as unknown, and returns the exception for that.
     #[must_use]
     pub fn unknown(&self) -> Raised {
         self.is_unknown.set(true);
@@ -147,12 +148,12 @@ impl<'a> Call<'a> {
 const UNREADABLE: &str = "a call cannot be read";
 const UNKNOWN: &str = "the program that the hosts run has no such method, or one with other types";
 
-/// The exception for a call that is refused because its arguments would be misread.
+/// Returns the exception for a call that is refused because its arguments would be misinterpreted.
 pub(super) fn misread(why: &str) -> Raised {
     Raised::server_failed(format!("{UNREADABLE}: {why}")).of_the_runtime()
 }
 
-/// Whether a server says by this message that it has not begun the method.
+/// Whether this exception message means that the server did not start the method.
 pub(crate) fn is_refusal(message: &str) -> bool {
     message == UNKNOWN || message.starts_with(UNREADABLE)
 }
@@ -160,15 +161,16 @@ pub(crate) fn is_refusal(message: &str) -> bool {
 /// An encoded result.
 pub struct Answer(pub(crate) Vec<u8>);
 
-/// As the first release began replies: their values have no names.
+/// The result and exception tags of release 0.1.0, whose replies carry no class definitions or
+/// enumerator names.
 const FIRST: [u8; 2] = [0, 1];
 const RESULT: u8 = 2;
 const EXCEPTION: u8 = 3;
 
-/// The encoded result of a method.
+/// Encodes the result of a method.
 ///
 /// # Errors
-/// `resource_exhausted` if it cannot be copied to another process.
+/// `resource_exhausted` if the value cannot be copied to another process.
 #[track_caller]
 pub fn answer<T: Value>(value: &T, cx: &Context) -> Outcome<Answer> {
     let mut encoder = Encoder::copy(cx.heap());
@@ -189,7 +191,8 @@ pub(crate) fn encode_arguments(
     cx.heap().encode(encoder)
 }
 
-/// The encoded exception; one that cannot be copied goes as its class and message alone.
+/// Encodes an exception as a reply. An exception object that cannot be copied is sent as a
+/// `server_failed` that quotes its class name and message.
 pub(crate) fn encode_raised(raised: &Raised, cx: &Context) -> Vec<u8> {
     let begin = |tag: u8| {
         let mut encoder = Encoder::copy(cx.heap());
@@ -221,12 +224,12 @@ pub(crate) fn encode_raised(raised: &Raised, cx: &Context) -> Vec<u8> {
     }
 }
 
-/// The reply of a method that could not run: it raises `server_failed`.
+/// Encodes a reply that raises `server_failed`, for a method that could not run.
 pub(crate) fn raised(why: &str) -> Vec<u8> {
     described(Predefined::ServerFailed, why)
 }
 
-/// The reply that raises a predefined exception.
+/// Encodes a reply that raises a predefined exception.
 pub(super) fn described(kind: Predefined, why: &str) -> Vec<u8> {
     let mut out = crate::wire::Writer::new();
     out.u8(EXCEPTION);
@@ -237,13 +240,13 @@ pub(super) fn described(kind: Predefined, why: &str) -> Vec<u8> {
     out.into_bytes()
 }
 
-/// The result of a reply, or its exception.
+/// Decodes a reply into its result or exception.
 #[track_caller]
 pub(crate) fn decode_reply<T: Value>(reply: &[u8], cx: &mut Context) -> Outcome<T> {
     decode_reply_with(reply, T::read, cx)
 }
 
-/// The same for a result that `read` takes.
+/// Like `decode_reply`, but decodes the result with `read`.
 #[track_caller]
 pub(crate) fn decode_reply_with<T>(reply: &[u8], read: Read<T>, cx: &mut Context) -> Outcome<T> {
     cx.heap_mut().collect_if_due();
@@ -257,7 +260,7 @@ pub(crate) fn decode_reply_with<T>(reply: &[u8], read: Read<T>, cx: &mut Context
             Predefined::BadCast,
             format!("the method raised an exception that cannot be read here: {damaged}"),
         )),
-        // `server_failed` would say that it was not executed.
+        // Not `server_failed`, which would imply that the method was not executed.
         Err(damaged) => Err(Raised::predefined(
             Predefined::BadCast,
             format!("the method was executed, and its result cannot be read here: {damaged}"),
@@ -296,7 +299,7 @@ mod tests {
     use crate::object::Code;
 
     #[test]
-    fn an_exception_that_cannot_be_read_is_not_taken_for_a_result() {
+    fn unreadable_exception_is_not_reported_as_a_result() {
         static CODE: Code = Code {
             classes: &[],
             positions: &[],

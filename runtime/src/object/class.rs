@@ -1,8 +1,8 @@
-//! What a generated class tells the heap about itself: its name, its base, its attributes.
+//! Reflection for generated classes: their names, bases and attributes (state variables).
 //!
-//! From the attributes alone, listed in the order of declaration with those of the base first, the
-//! runtime derives encoding, decoding, edits by number, and tracing. Invariant: an attribute's
-//! number is its position in that order, so that a [`Field`]'s number means the same everywhere.
+//! The runtime derives encoding, decoding, edits and tracing from a class's attribute list, which
+//! is in declaration order with the base's attributes first. Invariant: an attribute's number is
+//! its index in that list, so a [`Field`] has the same number in every subclass.
 
 use super::Damaged;
 use super::graph::{Decoder, Encoder};
@@ -12,30 +12,29 @@ use std::any::{Any, TypeId};
 use std::fmt;
 use std::sync::Arc;
 
-/// A state variable, seen without its type.
+/// A type-erased attribute.
 pub trait Attribute: Send {
-    /// Appends the value.
     fn encode(&self, out: &mut Encoder);
 
-    /// Becomes the value that is read.
+    /// Replaces the value with a decoded one.
     ///
     /// # Errors
-    /// [`Damaged`] if the bytes are no such value.
+    /// [`Damaged`] if the bytes are not a value of this type.
     fn decode(&mut self, from: &mut Decoder<'_>) -> Result<(), Damaged>;
 
-    /// Performs an edit that another replica logged.
+    /// Applies an edit that another replica logged.
     ///
     /// # Errors
-    /// [`Damaged`] if the bytes are no edit of such a value.
+    /// [`Damaged`] if the bytes are not a valid edit for this type.
     fn edit(&mut self, from: &mut Decoder<'_>) -> Result<(), Damaged>;
 
-    /// Shows the references in the value.
+    /// Reports the references in the value to `tracer`.
     fn trace(&self, tracer: &mut Tracer<'_>);
 
-    /// Writes the value for a person who looks at a state.
+    /// Writes the value in human-readable form.
     ///
     /// # Errors
-    /// When the writer fails.
+    /// Fails if the formatter fails.
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
 }
 
@@ -62,61 +61,61 @@ impl<T: Value> Attribute for T {
     }
 }
 
-/// A class of the language: a struct with one field for each state variable, the base class
-/// embedded as `base`.
+/// A CMSL class: a struct with one field per attribute, and the base class embedded as `base`.
 pub trait Class: Clone + Default + Send + Sync + 'static {
-    /// The class as the program's tables know it.
+    /// The class's entry in the program's class table.
     const INFO: ClassInfo;
 
-    /// The embedded base, if the class has one.
+    /// Returns the embedded base, if the class has one.
     fn base(&self) -> Option<&dyn Object> {
         None
     }
 
-    /// The embedded base, to change it.
     fn base_mut(&mut self) -> Option<&mut dyn Object> {
         None
     }
 
-    /// Shows each state variable, those of the base first, in the order of declaration.
+    /// Visits the attributes in declaration order, starting with those of the base.
     fn attributes<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute)) {
         let _ = each;
     }
 
-    /// Shows each state variable in the same order, to change it.
+    /// Visits the attributes mutably, in the same order.
     fn attributes_mut<'a>(&'a mut self, each: &mut dyn FnMut(&'a mut dyn Attribute)) {
         let _ = each;
     }
 }
 
-/// What is known of a class without an object.
+/// The static description of a class.
 #[derive(Clone, Copy)]
 pub struct ClassInfo {
-    /// The name in the source, with its modules.
+    /// The name in the source code, qualified with its modules.
     pub name: &'static str,
-    /// An object with all state variables zero, empty or null.
+    /// Creates an object whose attributes are all zero, empty or null.
     pub blank: fn() -> Arc<dyn Object>,
-    /// The names and types of its state variables in order.
+    /// The name and type of each attribute, in order.
     pub attributes: &'static [(&'static str, &'static str)],
-    /// What they were called, and are now; nothing for those that are gone.
+    /// Pairs of an attribute's former and current name. The current name is empty if the attribute
+    /// was removed.
     pub former: &'static [(&'static str, &'static str)],
-    /// Its former names, with their modules, the oldest last.
+    /// The qualified former names of the class, newest first.
     pub was: &'static [&'static str],
-    /// The places of the state variables whose initial value is not zero.
+    /// The indices of the attributes whose initial value is not zero.
     pub initialised: &'static [usize],
-    /// Its relations that have an inverse: the place and the name of each, and the name of the
-    /// inverse. A name is `class::attribute`, with the stored name of the class.
+    /// The relations that have an inverse, each as attribute index, name, and name of the inverse.
+    /// A name has the form `class::attribute` and uses the stored name of the class.
     pub inverses: &'static [(usize, &'static str, &'static str)],
-    /// The fingerprints and texts of its invariants, including those of the bases.
+    /// The fingerprint and source code of each invariant, including those of the bases.
     pub invariants: &'static [(u64, &'static str)],
-    /// For a server class, the parameter names of each call that has at least two.
+    /// For a server class, the parameter names of each constructor or method that has at least two,
+    /// by method number.
     pub parameters: &'static [(u64, &'static [&'static str])],
     /// For a server class, the names of its constructors and public methods, with their numbers.
     pub calls: &'static [(&'static str, u64)],
 }
 
 impl ClassInfo {
-    /// The class `T`, called `name` in the source.
+    /// Describes the class `T`, whose CMSL name is `name`.
     #[must_use]
     pub const fn of<T: Class>(name: &'static str) -> ClassInfo {
         ClassInfo {
@@ -133,25 +132,25 @@ impl ClassInfo {
         }
     }
 
-    /// The same, with state variables of these names and types.
+    /// Sets the names and types of the attributes.
     #[must_use]
     pub const fn with(self, attributes: &'static [(&'static str, &'static str)]) -> ClassInfo {
         ClassInfo { attributes, ..self }
     }
 
-    /// The same, with names that state variables had before, or that are gone.
+    /// Sets the former names of renamed and removed attributes.
     #[must_use]
     pub const fn formerly(self, former: &'static [(&'static str, &'static str)]) -> ClassInfo {
         ClassInfo { former, ..self }
     }
 
-    /// The same, with these former names of the class.
+    /// Sets the former names of the class.
     #[must_use]
     pub const fn renamed(self, was: &'static [&'static str]) -> ClassInfo {
         ClassInfo { was, ..self }
     }
 
-    /// The same, with initial values at these places.
+    /// Sets the indices of the attributes that have initial values.
     #[must_use]
     pub const fn initialised(self, initialised: &'static [usize]) -> ClassInfo {
         ClassInfo {
@@ -160,7 +159,6 @@ impl ClassInfo {
         }
     }
 
-    /// The same, with these inverses.
     #[must_use]
     pub const fn with_inverses(
         self,
@@ -169,13 +167,11 @@ impl ClassInfo {
         ClassInfo { inverses, ..self }
     }
 
-    /// The same, with these invariants.
     #[must_use]
     pub const fn with_invariants(self, invariants: &'static [(u64, &'static str)]) -> ClassInfo {
         ClassInfo { invariants, ..self }
     }
 
-    /// The same, with these parameter names.
     #[must_use]
     pub const fn with_parameters(
         self,
@@ -184,7 +180,6 @@ impl ClassInfo {
         ClassInfo { parameters, ..self }
     }
 
-    /// The same, with these constructors and public methods.
     #[must_use]
     pub const fn with_calls(self, calls: &'static [(&'static str, u64)]) -> ClassInfo {
         ClassInfo { calls, ..self }
@@ -192,40 +187,40 @@ impl ClassInfo {
 }
 
 impl ClassInfo {
-    /// Its name in states, messages and the directory: the oldest one, which all versions of the
-    /// program know.
+    /// Returns the name used in states, messages and the directory. This is the oldest name,
+    /// because all versions of the program recognise it.
     #[must_use]
     pub fn stored_name(&self) -> &'static str {
         self.was.last().copied().unwrap_or(self.name)
     }
 
-    /// All names under which it may have been stored, the oldest first.
+    /// Returns all names under which the class may have been stored, oldest first.
     pub(crate) fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
         self.was.iter().rev().copied().chain([self.name])
     }
 
-    /// Whether its objects are also of class `D`.
+    /// Whether the class is `D` or derives from `D`.
     #[must_use]
     pub fn derives_from<D: Class>(&self) -> bool {
         (self.blank)().part(TypeId::of::<D>()).is_some()
     }
 }
 
-/// An object, seen without its class.
+/// A type-erased object.
 pub trait Object: Send + Sync {
-    /// The dynamic class's name.
+    /// Returns the name of the dynamic class.
     fn class_name(&self) -> &'static str;
-    /// Its class and those that it derives from, the first of them first.
+    /// Returns the inheritance chain, from the topmost base down to the dynamic class.
     fn line(&self) -> Vec<ClassInfo>;
-    /// The object as the struct `class`: itself or one of its bases.
+    /// Returns the part of the object that has the type `class`: the object itself or one of its
+    /// bases.
     fn part(&self, class: TypeId) -> Option<&dyn Any>;
-    /// The same, to change it.
     fn part_mut(&mut self, class: TypeId) -> Option<&mut dyn Any>;
-    /// A copy, field by field.
+    /// Returns a shallow copy.
     fn copied(&self) -> Arc<dyn Object>;
-    /// Shows all state variables, those of the base first.
+    /// Visits all attributes, starting with those of the base.
     fn all<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute));
-    /// Shows all state variables, to change them.
+    /// Visits all attributes mutably, in the same order.
     fn all_mut<'a>(&'a mut self, each: &mut dyn FnMut(&'a mut dyn Attribute));
 }
 
@@ -269,18 +264,15 @@ impl<T: Class> Object for T {
     }
 }
 
-/// A state variable of class `C`, of type `T`.
+/// Identifies an attribute of type `T` in class `C`.
 pub struct Field<C, T> {
-    /// Its number among all state variables of `C`, those of the bases first.
+    /// The index among all attributes of `C`, counting those of the bases first.
     pub number: u32,
-    /// Reads it.
     pub of: fn(&C) -> &T,
-    /// Changes it.
     pub of_mut: fn(&mut C) -> &mut T,
 }
 
 impl<C, T> Field<C, T> {
-    /// The state variable with this number and these accessors.
     #[must_use]
     pub const fn new(number: u32, of: fn(&C) -> &T, of_mut: fn(&mut C) -> &mut T) -> Field<C, T> {
         Field { number, of, of_mut }

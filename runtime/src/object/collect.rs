@@ -1,30 +1,33 @@
-//! Garbage collection by trial deletion: exact, cycles included, whatever Rust locals hold.
+//! Garbage collection by trial deletion. It is exact, collects cycles, and needs no list of the
+//! Rust locals that hold references.
 //!
-//! An object is held from outside the heap if its handle is counted more often than the heap's own
-//! objects account for. Those objects are the roots; what they do not reach is dropped. Collections
-//! may share nodes with copies that are not in the heap; a [`Lineage`](crate::value::Lineage) tells
-//! how many copies there are, and as long as some are outside, what the collection holds counts as
-//! held.
+//! An object is referenced from outside the heap if the reference count of its handle exceeds the
+//! number of references inside the heap. Those objects are the roots, and every object that is
+//! unreachable from them is dropped.
+//!
+//! A list, map or set in the heap may share nodes with a copy outside the heap, which the handle
+//! counts do not reveal. Its [`Lineage`](crate::value::Lineage) counts the copies. While any copy
+//! is outside the heap, all elements are treated as roots.
 
 use super::heap::Heap;
 use super::reference::Handle;
 use super::tracer::{Met, Tracer};
 use std::sync::Arc;
 
-/// Fewer new objects than this never cause a collection.
+/// Minimum number of new objects between two regular collections.
 pub(crate) const OBJECTS_MIN: usize = 4096;
 
-/// What is inside the heap.
+/// Counts of the references that are stored inside the heap.
 struct Inside {
-    /// How many handles there are of each object, by slot.
+    /// Number of handles to each object, by slot.
     handles: Vec<usize>,
-    /// Each lineage of collections, in order, with how many of them are inside and how many there
-    /// are at all.
+    /// For each lineage, sorted by address: the address, the number of copies inside the heap, and
+    /// the total number of copies.
     lineages: Vec<(usize, usize, usize)>,
 }
 
 impl Inside {
-    /// Whether somebody outside has a collection of this lineage.
+    /// Whether a copy with this lineage exists outside the heap.
     fn is_held(&self, lineage: usize) -> bool {
         let found = self
             .lineages
@@ -35,7 +38,7 @@ impl Inside {
 }
 
 impl Heap {
-    /// Collects if enough objects were made since the last time.
+    /// Collects garbage if enough objects were created since the last collection.
     pub(crate) fn collect_if_due(&mut self) {
         // Later commands may edit objects that only skipped values refer to.
         if self.made >= self.collect_at && self.surplus().is_none() {
@@ -43,7 +46,7 @@ impl Heap {
         }
     }
 
-    /// Drops every object that neither the outside nor the root reaches.
+    /// Drops every object that is reachable neither from the root nor from outside the heap.
     pub fn collect(&mut self) {
         let reached = self.reached(self.roots(&self.inside()));
         for (slot, is_reached) in (0..).zip(reached) {
@@ -54,7 +57,7 @@ impl Heap {
         self.collected();
     }
 
-    /// There is no garbage: the next collection is worth its time when as much was made again.
+    /// Records that the heap has no garbage. The next collection is due when the heap has doubled.
     pub(super) fn collected(&mut self) {
         self.made = 0;
         self.collect_at = OBJECTS_MIN.max(self.count());
@@ -75,7 +78,7 @@ impl Heap {
     }
 
     fn inside(&self) -> Inside {
-        // Shared nodes show the same ones several times: they count once, by where they are stored.
+        // The contents of shared nodes are reported several times, so deduplicate them by address.
         let (mut handles, mut collections) = (Vec::new(), Vec::new());
         self.walk(&mut |met| match met {
             Met::Handle { handle, stored_at } => handles.push((stored_at, handle.slot)),
@@ -112,10 +115,10 @@ impl Heap {
         }
     }
 
-    /// Which objects are held from outside, by slot.
+    /// Returns, by slot, whether each object is referenced from outside the heap.
     fn roots(&self, inside: &Inside) -> Vec<bool> {
         let handles = self.handles.iter().zip(&inside.handles);
-        // The heap's table holds one of the counted handles.
+        // One of the references is the heap's own table of handles.
         let is_held = |(handle, inside): (&Option<Handle>, &usize)| {
             let handle = handle.as_ref();
             handle.is_some_and(|handle| Arc::strong_count(handle) > 1 + inside)
@@ -138,7 +141,7 @@ impl Heap {
         roots
     }
 
-    /// The same with all that they lead to.
+    /// Extends the set `reached` with all objects reachable from it.
     fn reached(&self, mut reached: Vec<bool>) -> Vec<bool> {
         let roots = (0_usize..).zip(&reached);
         let mut waiting: Vec<usize> = roots.filter_map(|(slot, is)| is.then_some(slot)).collect();

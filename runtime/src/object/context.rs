@@ -1,7 +1,8 @@
-//! What generated code runs in: its objects, and its view of the world.
+//! The context of generated code: its heap, and its access to the clock, randomness and other
+//! servers.
 //!
-//! Every generated function takes a `&mut Context` as its last parameter. One context belongs to
-//! main or to one replica, and to one thread at a time.
+//! Every generated function takes a `&mut Context` as its last parameter. A context belongs to
+//! `main` or to one replica, and is used by one thread at a time.
 
 use super::class::{Class, ClassInfo};
 use super::exception::{Outcome, Position, Raised};
@@ -17,18 +18,17 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What the runtime must know of a program's generated code.
+/// The tables that the compiler generates for the runtime.
 pub struct Code {
-    /// All classes, in the order of their numbers.
+    /// The program's own classes, in the order of their numbers.
     pub classes: &'static [ClassInfo],
-    /// For each line of generated code that can raise, in ascending order, its position in the
-    /// source.
+    /// The CMSL source position of each generated line that can raise an exception, sorted by line.
     pub positions: &'static [(u32, &'static str)],
 }
 
 impl Code {
-    /// Where in the source a line of generated code comes from; the nearest earlier line that is
-    /// known.
+    /// Maps a line of generated code to its CMSL source position, using the nearest entry at or
+    /// before that line.
     #[must_use]
     pub fn position(&self, line: u32) -> Option<&'static str> {
         let after = self.positions.partition_point(|(known, _)| *known <= line);
@@ -37,30 +37,31 @@ impl Code {
     }
 }
 
-/// The world and the objects of running code.
+/// The heap and the environment of running code.
 pub struct Context {
     heap: Heap,
     code: &'static Code,
     connector: Option<Connector>,
-    /// The time of the whole call, for a method that cannot wait.
+    /// The fixed time of the whole call, if the method cannot block.
     now: Option<i64>,
-    /// `now ()` returns no earlier time.
+    /// Lower bound for `now ()`.
     time_floor: i64,
     /// Nanoseconds to add to the system clock.
     time_correction: i64,
-    /// The last time that `now ()` has returned in this call.
+    /// The last time that `now ()` returned in this call.
     latest_time: Cell<Option<i64>>,
     host: Option<HostId>,
     random: u64,
     arguments: List<Text>,
     globals: Option<super::reference::Handle>,
     stack: Stack,
-    /// The running call was stored by a release that sent no [parameter names](super::parameters).
+    /// Whether the running call was stored by a release that sent no [parameter
+    /// names](super::parameters).
     pub(super) is_legacy_call: bool,
 }
 
 impl Context {
-    /// The context of a main program.
+    /// Creates the context for `main`.
     #[must_use]
     pub fn of_main(
         code: &'static Code,
@@ -79,7 +80,7 @@ impl Context {
         }
     }
 
-    /// The context of a replica; each execution brings its environment.
+    /// Creates the context for a replica. `enter` supplies the environment of each execution.
     #[must_use]
     pub(crate) fn of_replica(code: &'static Code) -> Context {
         Context {
@@ -102,7 +103,7 @@ impl Context {
     pub(crate) fn enter(&mut self, environment: &Environment, time_floor: i64) {
         (self.time_floor, self.time_correction) = (time_floor, environment.timing.correction);
         self.connector.clone_from(&environment.connector);
-        // A method that calls servers takes time, and sees it pass.
+        // A method that calls other servers can block, so its clock must advance.
         self.now = environment.connector.is_none().then_some(environment.now);
         self.host = Some(environment.host);
         let server = environment.server;
@@ -128,7 +129,7 @@ impl Context {
         &mut self.heap
     }
 
-    /// Adds an object and gives the reference to it.
+    /// Moves an object into the heap and returns a reference to it.
     pub fn create<T: Class>(&mut self, object: T) -> Ref<T> {
         self.heap.collect_if_due();
         crate::limits::relieve(|| {
@@ -138,16 +139,16 @@ impl Context {
         Ref::local(self.heap.create(Arc::new(object)))
     }
 
-    /// How many objects there are, garbage included.
+    /// Returns the number of objects, including garbage.
     #[must_use]
     pub fn objects(&self) -> usize {
         self.heap.count()
     }
 
-    /// The object that holds the program's variables, made at the first use.
+    /// Returns the object that holds the program's global variables, creating it on first use.
     ///
     /// # Errors
-    /// None.
+    /// Never fails.
     pub fn globals<T: Class>(&mut self) -> Outcome<Ref<T>> {
         if let Some(handle) = &self.globals {
             return Ok(Ref::local(Arc::clone(handle)));
@@ -196,19 +197,19 @@ impl Context {
             .map(|now| now.max(floor))
             .or_else(drawn)
             .unwrap_or_else(live);
-        // `main` follows the system clock, also backwards.
+        // Only methods get a monotonic time. `main` follows the system clock, even backwards.
         if self.host.is_some() {
             self.latest_time.set(Some(now));
         }
         Timestamp(now)
     }
 
-    /// The last time that `now ()` has returned since this was last asked.
+    /// Returns and clears the last time that `now ()` returned.
     pub(super) fn take_latest_time(&mut self) -> Option<i64> {
         self.latest_time.take()
     }
 
-    /// `random ()`: the next double in [0, 1) of the seed's sequence (SplitMix64).
+    /// `random ()`: returns the next double in [0, 1) from the seeded generator (SplitMix64).
     pub fn random(&mut self) -> f64 {
         self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut bits = self.random;
@@ -252,9 +253,9 @@ impl Context {
     }
 }
 
-/// `sleep (seconds)`: negative ones and NaN do not wait.
+/// `sleep (seconds)`: returns immediately for a negative value or NaN.
 pub fn sleep(seconds: f64, cx: &mut Context) {
-    // What was invoked goes on meanwhile.
+    // Send pending `invoke` calls first, so that they run during the sleep.
     if let Some(connector) = &cx.connector {
         connector.let_leave();
     }

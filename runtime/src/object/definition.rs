@@ -1,16 +1,16 @@
-//! What the classes of a state were when it was written: the names and types of their attributes.
+//! Stored class definitions: the attribute names and types that a class had when it was written.
 //!
-//! A state outlives the text of its program. So it says once of each class, where an object of it
-//! is written first, what its attributes are; every later object and edit refers to that
-//! [`Definition`]. A program whose class is another one by now finds the attributes by their names:
-//! their order is of no matter, new ones are zero, and numbers may have become wider. What does not
-//! fit is refused, naming class, attribute and both types.
+//! A state outlives the version of the program that wrote it. It therefore stores a [`Definition`]
+//! of each class along with the first object of that class, and later objects and edits refer to
+//! that definition. If the class has changed since, the program matches attributes by name: their
+//! order does not matter, new attributes are zero, and numeric types may be wider. Any other change
+//! is rejected with an error that names the class, the attribute and both types.
 //!
-//! Messages say the same of the objects in them, because programs of different texts may talk. What
-//! the reader does not know of such a copy it leaves out.
+//! Messages carry definitions too, because different versions of a program may call each other. The
+//! reader of a message ignores attributes that it lacks.
 //!
-//! Invariant: [`Definitions`] are part of the replicated state, in the order in which deltas
-//! brought them, so that a number means the same on every replica.
+//! Invariant: [`Definitions`] are part of the replicated state, in the order in which deltas added
+//! them, so an index refers to the same definition on every replica.
 
 mod classes;
 mod origin;
@@ -29,62 +29,64 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 pub(super) use types::{convert, convert_edit, pass};
 
-/// The first line of a definition that holds the [rules](super::rules) of a program in place of a
-/// class. No object refers to it.
+/// The first line of a pseudo-definition that holds a program's [rules](super::rules) instead of a
+/// class. No object refers to such a definition.
 pub(super) const RULES_MARK: &str = "=";
 
-/// A class as some program had it.
+/// A class as some version of the program declared it.
 #[derive(Debug)]
 pub(super) struct Definition {
-    /// Its name, and a line for each attribute, with its name and type.
+    /// The class name, followed by one line per attribute with its name and type.
     text: String,
-    /// The text with the names that this program has for its classes, if they differ.
+    /// `text` with class names replaced by those that this program uses, if any differ.
     translated: Option<String>,
-    /// Its number in this program, or why it has none.
+    /// The class number in this program, or the error if this program lacks the class.
     number: Result<u32, String>,
-    /// How its objects are read, or why they cannot be; none if the class is as it was.
+    /// The conversion for its objects, or the error if they are incompatible. `None` if the class
+    /// is unchanged.
     reading: Result<Option<Reading>, String>,
-    /// The types of its attributes, if this program lacks the class.
+    /// The attribute types, if this program lacks the class.
     foreign: Option<Vec<Type>>,
 }
 
-/// How objects of a class are read that was another one.
+/// The conversion from a stored definition to this program's version of the class.
 #[derive(Debug)]
 pub(super) struct Reading {
-    /// What becomes of each stored attribute.
+    /// The action for each stored attribute.
     pub steps: Vec<Step>,
-    /// The attributes that are new.
+    /// The attributes that the stored class lacks, with their default values.
     pub new: Vec<Begun>,
-    /// The differences that the host logs if it meets such an object.
+    /// The warnings that the host logs if it finds an object with the stored definition.
     pub warnings: Vec<String>,
-    /// The attributes that this program lacks, if the stored class has all the others.
+    /// The attributes that this program lacks, if they are the only difference that needs
+    /// attention.
     pub surplus: Option<Surplus>,
 }
 
-/// Where objects come from.
+/// The origin of decoded objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Source {
-    /// The state of a server: nothing may be lost.
+    /// A server's state, from which no data may be lost.
     State,
-    /// A message.
+    /// A message, whose unknown attributes are ignored.
     Message,
 }
 
-/// The definitions that a state or a message has brought so far.
+/// The definitions that a state or a message has introduced so far.
 #[derive(Clone)]
 pub(super) struct Definitions {
     classes: Arc<Classes>,
     source: Source,
     all: Vec<Arc<Definition>>,
-    /// Those that are as in this program, by the numbers of their classes.
+    /// For each class number, the index of the definition that matches this program.
     own: BTreeMap<u32, usize>,
-    /// The last one of each class.
+    /// For each class number, the index of the latest definition.
     last: BTreeMap<u32, usize>,
-    /// The place of the rules that were recorded last.
+    /// The index of the latest rules.
     rules: Option<usize>,
 }
 
-/// The texts of all classes of the program with this schema, in the order of their numbers.
+/// Returns the definition strings of all classes of the program with this schema, by class number.
 pub(crate) fn texts_of(schema: &Schema) -> Vec<String> {
     let own = schema.classes.iter().map(|class| {
         let attributes = class.attributes.iter();
@@ -132,18 +134,18 @@ impl Definition {
         self.translated.as_deref().unwrap_or(&self.text)
     }
 
-    /// How its objects are read; none if the class is as it was.
+    /// Returns the conversion for its objects, or `None` if the class is unchanged.
     pub fn reading(&self) -> Result<Option<&Reading>, Damaged> {
         let reading = self.reading.as_ref().map(Option::as_ref);
         reading.map_err(|why| Damaged::unfit(why.as_str()))
     }
 
-    /// The types of its attributes, if this program lacks the class.
+    /// Returns the attribute types if this program lacks the class.
     pub fn foreign(&self) -> Option<&[Type]> {
         self.foreign.as_deref()
     }
 
-    /// What this program calls the class.
+    /// Returns the class number in this program.
     pub fn number(&self) -> Result<u32, Damaged> {
         let number = self.number.as_ref().copied();
         number.map_err(|why| Damaged::unfit(why.as_str()))
@@ -159,7 +161,8 @@ impl Reading {
         let steps = steps(&present(class), &stored(class.stored_name(), lines));
         let ignored = steps.iter().filter_map(|step| match step {
             Err(Misfit::Gone { class, name, .. }) => Some(format!(
-                "a message has the attribute `{name}` of class `{class}`, which this program lacks and ignores"
+                "ignoring attribute `{name}` of class `{class}` in a message: this program has no \
+                 such attribute"
             )),
             _ => None,
         });
@@ -199,7 +202,8 @@ impl Reading {
     }
 }
 
-/// The attributes that were added to a class; none if it was also changed in another way.
+/// Returns the stored attributes that `class` lacks, or `None` if the class also differs in an
+/// incompatible way.
 fn surplus(class: &ClassInfo, steps: &[Result<Step, Misfit>]) -> Option<Surplus> {
     let misfits: Vec<&Misfit> = steps.iter().filter_map(|it| it.as_ref().err()).collect();
     let first = misfits.first()?;
@@ -209,7 +213,7 @@ fn surplus(class: &ClassInfo, steps: &[Result<Step, Misfit>]) -> Option<Surplus>
         } => Some(format!("{was} {class}::{name}")),
         Misfit::Changed { .. } | Misfit::Unknown { .. } => None,
     });
-    // Otherwise an attribute may have been renamed.
+    // If this program also has an attribute that was not stored, the change may be a rename.
     let has_all = steps.iter().flatten().filter_map(Step::place).count() == class.attributes.len();
     has_all.then_some(Surplus {
         reason: format!("{}: {}", first.what(), first.advice()),
@@ -217,11 +221,11 @@ fn surplus(class: &ClassInfo, steps: &[Result<Step, Misfit>]) -> Option<Surplus>
     })
 }
 
-/// An attribute that begins anew: its place, and its value as it is written.
+/// An attribute to reset: its index and its encoded default value.
 pub(super) type Begun = (usize, Vec<u8>);
 
-/// What begins anew in the objects of a class when the second definition follows the first: what
-/// only one of them has. So a value does not depend on when its object was read last.
+/// Returns the attributes to reset when definition `after` replaces `before`: those that only one
+/// of the two has. This keeps a value independent of when its object was last decoded.
 fn begun(class: &'static ClassInfo, before: &str, after: &str) -> Vec<Begun> {
     let present = present(class);
     let [before, after] = [before, after].map(|text| {
@@ -242,8 +246,8 @@ fn begun(class: &'static ClassInfo, before: &str, after: &str) -> Vec<Begun> {
     begun.collect()
 }
 
-/// What becomes of an attribute of a message that a state would be refused for: one that the reader
-/// does not know is left out, and a number may be of a wider type, if it is small enough.
+/// Applies the looser rules for messages to a mismatch that a state would be rejected for. An
+/// unknown attribute is dropped, and a number of a wider type is accepted if its value fits.
 fn in_message(misfit: Misfit) -> Result<Step, String> {
     let known = |ty: &str| Type::parse(ty).ok_or_else(|| format!("`{ty}` is no type"));
     match misfit {
@@ -268,7 +272,7 @@ fn in_message(misfit: Misfit) -> Result<Step, String> {
 }
 
 impl Definitions {
-    /// None yet, for a state of a program with these classes.
+    /// Returns an empty table for a state of a program with these classes.
     pub fn none(classes: &Arc<Classes>) -> Self {
         Self {
             classes: Arc::clone(classes),
@@ -280,7 +284,7 @@ impl Definitions {
         }
     }
 
-    /// None yet, for a message of the same program.
+    /// Returns an empty table for a message of the same program.
     pub fn of_message(&self) -> Self {
         Self {
             source: Source::Message,
@@ -288,12 +292,11 @@ impl Definitions {
         }
     }
 
-    /// How many there are.
     pub fn count(&self) -> usize {
         self.all.len()
     }
 
-    /// Forgets what a command brought that is taken back.
+    /// Drops the definitions after the first `count`, when the command that added them is undone.
     pub fn truncate(&mut self, count: usize) {
         if count >= self.all.len() {
             return;
@@ -304,14 +307,16 @@ impl Definitions {
         all.into_iter().for_each(|definition| self.push(definition));
     }
 
-    /// The classes of the state that are others in this program, with their last definitions.
+    /// Returns the classes whose latest stored definition differs from this program's, each with
+    /// that definition.
     fn changed(&self) -> impl Iterator<Item = (u32, &Definition)> {
         let changed = self.last.iter();
         let changed = changed.filter(|(number, place)| self.own.get(number) != Some(place));
         changed.filter_map(|(number, place)| Some((*number, self.all.get(*place)?.as_ref())))
     }
 
-    /// The definitions of a class from the last one among the first `count` on, the newest first.
+    /// Returns the definitions of `class`, newest first, back to and including the one that was
+    /// current when the table had `count` entries.
     pub fn current(&self, class: u32, count: usize) -> Vec<&Definition> {
         let all = self.all.iter().enumerate().rev();
         let mut found = Vec::new();
@@ -329,8 +334,8 @@ impl Definitions {
         self.changed().next().is_none()
     }
 
-    /// What no definition has yet begins as in this program: another one may have left its own
-    /// start values in a snapshot.
+    /// Returns, per class, the attributes to reset because the latest stored definition and this
+    /// program differ in them. A snapshot may hold the default values of another program.
     pub fn unwritten(&self) -> Vec<(u32, Vec<Begun>)> {
         let changed = self.changed().filter_map(|(number, last)| {
             let (class, own) = (self.classes.at(number)?, self.classes.definition(number)?);
@@ -339,14 +344,14 @@ impl Definitions {
         changed.collect()
     }
 
-    /// Says which classes of the state are others in this program: their objects follow this
-    /// definition from here on.
+    /// Writes this program's definition of each class whose stored definition differs. From then
+    /// on, the objects of that class follow the new definition.
     pub fn write_changed(&mut self, mark: u8, to: &mut Writer) {
         let changed: Vec<u32> = self.changed().map(|(number, _)| number).collect();
         self.write_own(mark, &changed, to);
     }
 
-    /// The same for those of these classes that the state has not defined yet.
+    /// Writes this program's definition of each of `classes` that the state has not defined yet.
     pub fn write_undefined(&mut self, mark: u8, mut classes: Vec<u32>, to: &mut Writer) {
         classes.retain(|class| !self.last.contains_key(class));
         self.write_own(mark, &classes, to);
@@ -362,7 +367,8 @@ impl Definitions {
         }
     }
 
-    /// The warnings about the classes of the state that are others in this program.
+    /// Returns, by class number, the warnings for stored definitions that differ from this
+    /// program's.
     pub fn warnings(&self) -> BTreeMap<u32, Vec<String>> {
         let changed = self.changed().filter_map(|(number, last)| {
             let warnings = &last.reading().ok()??.warnings;
@@ -371,7 +377,8 @@ impl Definitions {
         changed.collect()
     }
 
-    /// The rules under which the state was last changed; none if release 0.2.0 wrote all of it.
+    /// Returns the rules under which the state was last changed, or `None` if release 0.2.0 wrote
+    /// the whole state.
     pub fn rules(&self) -> Option<&str> {
         Some(&self.all.get(self.rules?)?.text)
     }
@@ -385,8 +392,9 @@ impl Definitions {
         }
     }
 
-    /// Takes such a definition: the class, and what begins anew in its objects. What cannot be read
-    /// of it matters once there is an object.
+    /// Adds a definition written by `write_changed`, and returns the class number and the
+    /// attributes to reset in its objects. An incompatible definition is not an error until an
+    /// object uses it.
     pub fn read_changed(&mut self, text: &str) -> Option<(u32, Vec<Begun>)> {
         let definition = self.define(text);
         let number = definition.number().ok()?;
@@ -399,7 +407,8 @@ impl Definitions {
         ))
     }
 
-    /// Says which class of this program an object has.
+    /// Writes a reference to a class of this program: the index of its definition plus one, or on
+    /// first use 0 followed by the definition.
     pub fn write(&mut self, number: u32, to: &mut Writer) {
         if let Some(place) = self.own.get(&number) {
             to.length(place + 1);
@@ -418,7 +427,7 @@ impl Definitions {
         }
     }
 
-    /// Reads which class an object had.
+    /// Reads a class reference written by `write`, and returns its definition.
     pub fn read(&mut self, from: &mut Reader<'_>) -> Result<Arc<Definition>, Damaged> {
         let place = usize::try_from(from.varint()?).unwrap_or(usize::MAX);
         let Some(place) = place.checked_sub(1) else {
@@ -428,7 +437,7 @@ impl Definitions {
         known.ok_or_else(|| Damaged::new("a class that was not defined"))
     }
 
-    /// Takes a definition, and says what [`Definitions::write`] would write for it.
+    /// Adds a definition, and returns the number by which [`Definitions::write`] would refer to it.
     pub fn define_next(&mut self, text: &str) -> usize {
         self.define(text);
         self.all.len()
@@ -456,13 +465,13 @@ impl Definitions {
         self.all.push(definition);
     }
 
-    /// Appends the first ones.
+    /// Writes the first `count` definitions.
     pub fn write_first(&self, count: usize, to: &mut Writer) {
         let first = self.all.get(..count).unwrap_or(&self.all);
         to.sequence(first, |to, definition| to.str(&definition.text));
     }
 
-    /// Reads them again.
+    /// Reads the definitions written by `write_first`.
     pub fn read_first(classes: &Arc<Classes>, from: &mut Reader<'_>) -> Result<Self, Damaged> {
         let mut definitions = Self::none(classes);
         let count = from.count(1)?;
@@ -473,7 +482,7 @@ impl Definitions {
     }
 }
 
-/// Reads one attribute of another type, into bytes of the type that it has now.
+/// Reads a value or an edit of type `types.0`, and re-encodes it as type `types.1`.
 pub(super) fn converted(
     types: &(Type, Type),
     is_edit: bool,

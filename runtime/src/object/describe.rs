@@ -1,5 +1,4 @@
-//! A state as text, for a person who looks at it: the root's variables, then the objects that they
-//! lead to.
+//! A human-readable form of a state: the root's attributes, then the objects reachable from them.
 
 use super::class::Object;
 use super::heap::Heap;
@@ -9,12 +8,12 @@ use std::collections::{BTreeSet, VecDeque};
 use std::fmt::{self, Write as _};
 use std::sync::Arc;
 
-/// No more objects are described.
+/// Maximum number of objects shown.
 const OBJECTS_MAX: usize = 50;
 
 impl Heap {
-    /// The state, an object a line: the server without its class, the others by the ids under which
-    /// the values name them.
+    /// Formats the state with one object per line. The root comes first, without id or class. The
+    /// other objects are labelled with the ids that appear in references to them.
     pub(crate) fn describe(&self) -> String {
         let Some(root) = self.root() else {
             return "no state yet".to_owned();
@@ -49,7 +48,7 @@ impl Heap {
         text
     }
 
-    /// The variables of one object, with their names.
+    /// Formats the names and values of an object's attributes.
     fn variables<'a>(&'a self, object: &'a dyn Object) -> impl fmt::Display + 'a {
         let number = self.class_number(object.class_name());
         let names = number.and_then(|number| self.class_at(number));

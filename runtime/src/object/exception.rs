@@ -1,7 +1,7 @@
-//! What can be raised: the predefined exceptions, and objects of classes that derive from them.
+//! Exceptions: the predefined classes, and thrown objects of classes derived from them.
 //!
-//! A [`Raised`] travels as the error of [`Outcome`] through generated code, with `?`. The runtime's
-//! own errors are a kind and a message; they become objects only when something catches them.
+//! Generated code propagates a [`Raised`] with `?`, as the error of an [`Outcome`]. An exception
+//! raised by the runtime is only a kind and a message. It becomes a heap object when it is caught.
 
 use super::arena;
 use super::class::{Attribute, Class, ClassInfo, Field, Object};
@@ -13,10 +13,10 @@ use std::any::TypeId;
 use std::fmt;
 use std::panic::Location;
 
-/// What generated functions return.
+/// The result type of generated functions.
 pub type Outcome<T> = Result<T, Raised>;
 
-/// An exception on its way to whoever catches it.
+/// An exception that is being propagated.
 #[derive(Clone)]
 pub struct Raised(Box<Inner>);
 
@@ -26,31 +26,30 @@ struct Inner {
     position: Position,
 }
 
-/// What was raised.
+/// The content of an exception.
 #[derive(Clone)]
 pub(crate) enum Cause {
     Predefined(Predefined, String),
     Object(Ref<Exception>),
-    /// The execution is of no use any more: nothing catches this.
+    /// The execution was aborted because its result is no longer needed. This cannot be caught.
     Stopped,
 }
 
-/// Where it was raised.
+/// The location at which an exception was raised.
 #[derive(Clone)]
 pub(crate) enum Position {
-    /// In the generated code of this process.
+    /// A location in the generated code of this process.
     Code(&'static Location<'static>),
-    /// In the program's source, as another process translated it; may be empty.
+    /// A location in the CMSL source, already formatted, usually by another process. May be empty.
     Source(String),
 }
 
-/// A predefined class with its base and its name.
+/// Defines a predefined exception class, given its base class and its CMSL name.
 macro_rules! predefined_class {
     ($(#[$doc:meta])* $kind:ident: $base:ident = $name:literal) => {
         $(#[$doc])*
         #[derive(Clone, Default)]
         pub struct $kind {
-            /// The class that it derives from.
             pub base: $base,
         }
 
@@ -83,7 +82,7 @@ macro_rules! predefined_class {
             /// The constructor without a message.
             ///
             /// # Errors
-            /// None.
+            /// Never fails.
             pub fn new(cx: &mut Context) -> Outcome<Ref<$kind>> {
                 Ok(cx.create($kind::default()))
             }
@@ -91,7 +90,7 @@ macro_rules! predefined_class {
             /// The constructor with a message.
             ///
             /// # Errors
-            /// None.
+            /// Never fails.
             pub fn new_with_message(message: &Text, cx: &mut Context) -> Outcome<Ref<$kind>> {
                 Ok(cx.create($kind::with_message(message)))
             }
@@ -99,7 +98,7 @@ macro_rules! predefined_class {
             /// Runs the constructor without a message for an object of a derived class.
             ///
             /// # Errors
-            /// None.
+            /// Never fails.
             pub fn construct(_: &Ref<$kind>, _: &mut Context) -> Outcome<()> {
                 Ok(())
             }
@@ -107,7 +106,7 @@ macro_rules! predefined_class {
             /// Runs the constructor with a message for an object of a derived class.
             ///
             /// # Errors
-            /// None.
+            /// Never fails.
             pub fn construct_with_message(
                 this: &Ref<$kind>,
                 message: &Text,
@@ -125,10 +124,10 @@ macro_rules! predefined {
         /// The predefined exceptions that the runtime itself raises.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Predefined {
-            /// `exception` itself: what embedding Rust code reports.
+            /// The root class `exception`, used for errors from Rust code behind `extern`.
             Exception,
             $($(#[$doc])* $kind,)*
-            /// `outcome_unknown`: nobody says whether a call was executed.
+            /// `outcome_unknown`: a call may or may not have been executed.
             OutcomeUnknown,
         }
 
@@ -139,7 +138,7 @@ macro_rules! predefined {
                 Predefined::OutcomeUnknown,
             ];
 
-            /// The class's name in the source.
+            /// Returns the name of the class in CMSL.
             #[must_use]
             pub fn name(self) -> &'static str {
                 match self {
@@ -150,7 +149,7 @@ macro_rules! predefined {
             }
         }
 
-        /// The predefined classes: they come first in every program's table of classes.
+        /// The predefined classes. They come first in every program's class table.
         pub const PREDEFINED: &[ClassInfo] = &[Exception::INFO, $($kind::INFO),*];
 
         $(predefined_class! { $(#[$doc])* $kind: Exception = $name })*
@@ -160,41 +159,29 @@ macro_rules! predefined {
 predefined! {
     /// `arithmetic_error`: overflow, division by zero, a cast that does not fit.
     ArithmeticError = "arithmetic_error";
-    /// `assertion_failed`
     AssertionFailed = "assertion_failed";
     /// `bad_cast`: an object is not of the class it was cast to.
     BadCast = "bad_cast";
-    /// `index_out_of_range`
     IndexOutOfRange = "index_out_of_range";
-    /// `invariant_failed`
     InvariantFailed = "invariant_failed";
-    /// `no_such_element`
     NoSuchElement = "no_such_element";
-    /// `null_reference`
     NullReference = "null_reference";
-    /// `postcondition_failed`
     PostconditionFailed = "postcondition_failed";
-    /// `precondition_failed`
     PreconditionFailed = "precondition_failed";
-    /// `reentrant_call`: a call chain would re-enter a server that waits in it.
+    /// `reentrant_call`: a chain of calls would re-enter a server that is waiting for it.
     ReentrantCall = "reentrant_call";
-    /// `resource_exhausted`
     ResourceExhausted = "resource_exhausted";
-    /// `server_failed`
     ServerFailed = "server_failed";
-    /// `timeout_expired`
     TimeoutExpired = "timeout_expired";
 }
 
-/// `exception`: the root class of what can be thrown.
+/// `exception`: the base class of all exceptions.
 #[derive(Clone, Default)]
 pub struct Exception {
-    /// What happened, for people.
     pub message: Text,
 }
 
 impl Exception {
-    /// The attribute `message`.
     pub const MESSAGE: Field<Exception, Text> =
         Field::new(0, |this| &this.message, |this| &mut this.message);
 
@@ -206,7 +193,7 @@ impl Exception {
     /// The constructor without a message.
     ///
     /// # Errors
-    /// None.
+    /// Never fails.
     pub fn new(cx: &mut Context) -> Outcome<Ref<Exception>> {
         Ok(cx.create(Exception::default()))
     }
@@ -214,7 +201,7 @@ impl Exception {
     /// The constructor with a message.
     ///
     /// # Errors
-    /// None.
+    /// Never fails.
     pub fn new_with_message(message: &Text, cx: &mut Context) -> Outcome<Ref<Exception>> {
         Ok(cx.create(Exception::with_message(message)))
     }
@@ -222,7 +209,7 @@ impl Exception {
     /// Runs the constructor without a message for an object of a derived class.
     ///
     /// # Errors
-    /// None.
+    /// Never fails.
     pub fn construct(_: &Ref<Exception>, _: &mut Context) -> Outcome<()> {
         Ok(())
     }
@@ -230,7 +217,7 @@ impl Exception {
     /// Runs the constructor with a message for an object of a derived class.
     ///
     /// # Errors
-    /// None.
+    /// Never fails.
     pub fn construct_with_message(
         this: &Ref<Exception>,
         message: &Text,
@@ -253,7 +240,7 @@ impl Class for Exception {
 }
 
 impl Raised {
-    /// A predefined exception, raised by the caller's line.
+    /// Creates a predefined exception at the caller's location.
     #[must_use]
     #[track_caller]
     pub fn predefined(kind: Predefined, message: impl Into<String>) -> Raised {
@@ -267,7 +254,7 @@ impl Raised {
         Raised(Box::new(Inner { cause, position }))
     }
 
-    /// `throw object`: `null` raises `null_reference`.
+    /// `throw object`. Throwing `null` raises `null_reference`.
     #[must_use]
     #[track_caller]
     pub fn object<T: Class>(object: &Ref<T>) -> Raised {
@@ -280,7 +267,7 @@ impl Raised {
         )
     }
 
-    /// The end of a method that is of no use any more.
+    /// Creates the uncatchable exception that aborts a method whose result is no longer needed.
     #[must_use]
     #[track_caller]
     pub(crate) fn stopped() -> Raised {
@@ -304,7 +291,7 @@ impl Raised {
         )
     }
 
-    /// `index_out_of_range` of `new C [size]` and `server C [size]` with a size below 1.
+    /// The `index_out_of_range` for `new C [size]` or `server C [size]` with a size below 1.
     #[must_use]
     #[track_caller]
     pub fn no_objects(size: i64) -> Raised {
@@ -314,7 +301,6 @@ impl Raised {
         )
     }
 
-    /// `no_such_element`
     #[must_use]
     #[track_caller]
     pub fn no_such_element(message: impl Into<String>) -> Raised {
@@ -328,7 +314,7 @@ impl Raised {
         Raised::predefined(Predefined::NullReference, "null where an object is needed")
     }
 
-    /// What stands where the compiler has proved that control does not come.
+    /// Creates the exception for code that the compiler has proved unreachable.
     #[must_use]
     #[track_caller]
     pub fn unreachable() -> Raised {
@@ -338,27 +324,25 @@ impl Raised {
         )
     }
 
-    /// `resource_exhausted`
     #[must_use]
     #[track_caller]
     pub fn resource_exhausted(message: impl Into<String>) -> Raised {
         Raised::predefined(Predefined::ResourceExhausted, message)
     }
 
-    /// `server_failed`
     #[must_use]
     #[track_caller]
     pub fn server_failed(message: impl Into<String>) -> Raised {
         Raised::predefined(Predefined::ServerFailed, message)
     }
 
-    /// Whether the runtime itself raised that.
+    /// Whether the runtime raised this exception, and it is of the given kind.
     pub(crate) fn is_of(&self, kind: Predefined) -> bool {
         matches!(&self.0.cause, Cause::Predefined(known, _) if *known == kind)
     }
 
-    /// The same without a position, unless a server has sent one: lines of the runtime are no lines
-    /// of the program.
+    /// Removes the position, unless a server sent it. A line number in the runtime cannot be mapped
+    /// to the program's source.
     pub(crate) fn of_the_runtime(mut self) -> Raised {
         if let Position::Code(_) = self.0.position {
             self.0.position = Position::Source(String::new());
@@ -374,7 +358,8 @@ impl Raised {
         &self.0.position
     }
 
-    /// The exception as an object, if its class is `T` or derives from it: what a `catch` does.
+    /// Implements `catch`: returns the exception as an object if its class is `T` or derives from
+    /// `T`.
     #[must_use]
     pub fn caught<T: Class>(&self, cx: &mut Context) -> Option<Ref<T>> {
         let class = TypeId::of::<T>();
@@ -399,7 +384,7 @@ impl Raised {
         }
     }
 
-    /// The dynamic class's name and the message.
+    /// Returns the name of the dynamic class, and the message.
     #[must_use]
     pub fn describe(&self, cx: &Context) -> (String, String) {
         match &self.0.cause {
@@ -422,14 +407,14 @@ impl Raised {
     }
 }
 
-/// `throw object`: the exception on its way; `null` raises `null_reference`.
+/// `throw object`. Throwing `null` raises `null_reference`.
 #[must_use]
 #[track_caller]
 pub fn throw<T: Class>(object: &Ref<T>, _: &mut Context) -> Raised {
     Raised::object(object)
 }
 
-/// The exception as an object, if its class is `T` or derives from it.
+/// Returns the exception as an object if its class is `T` or derives from `T`.
 #[must_use]
 pub fn caught<T: Class>(raised: &Raised, cx: &mut Context) -> Option<Ref<T>> {
     raised.caught(cx)

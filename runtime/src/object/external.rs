@@ -1,4 +1,5 @@
-//! Objects of `extern` classes: handles of Rust values that stay in their process.
+//! Support for Rust code behind `extern`: handles to its objects, which cannot leave their process,
+//! and the conversion of its results, errors and panics.
 
 use super::call::{answer, decode_reply, encode_raised};
 use super::context::Context;
@@ -17,22 +18,20 @@ use std::sync::{Arc, Mutex, Once, PoisonError};
 pub struct Extern<T>(Option<Arc<Mutex<T>>>);
 
 impl<T> Extern<T> {
-    /// A handle of a new object.
     #[must_use]
     pub fn new(object: T) -> Extern<T> {
         Extern(Some(Arc::new(Mutex::new(object))))
     }
 
-    /// The handle of nothing.
     #[must_use]
     pub fn null() -> Extern<T> {
         Extern(None)
     }
 
-    /// Uses the object; one user at a time.
+    /// Runs `action` on the object while holding its lock.
     ///
     /// # Errors
-    /// `null_reference`, and `exception` if it panics.
+    /// `null_reference`, or `exception` if `action` panics.
     #[track_caller]
     pub fn with<R>(&self, action: impl FnOnce(&mut T) -> R) -> Outcome<R> {
         match &self.0 {
@@ -43,7 +42,6 @@ impl<T> Extern<T> {
         }
     }
 
-    /// Whether it is the handle of nothing.
     #[must_use]
     pub fn is_null(&self) -> bool {
         self.0.is_none()
@@ -72,7 +70,8 @@ impl<T> PartialEq for Extern<T> {
     }
 }
 
-/// State encodings of unreplicated servers carry null in its place; copies are refused.
+/// The state encoding of an unreplicated server stores null instead of the object. Copying a
+/// non-null handle fails.
 impl<T: Send + 'static> Value for Extern<T> {
     fn write(&self, out: &mut Encoder) {
         if self.0.is_some() {
@@ -93,10 +92,11 @@ impl<T: Send + 'static> Value for Extern<T> {
     }
 }
 
-/// The result of an extern function: in a method that may be executed again, the same again.
+/// Calls an extern function through `live`. In a journaled method the outcome is recorded, and a
+/// re-execution returns the recorded outcome instead of calling the function again.
 ///
 /// # Errors
-/// What the function reports.
+/// The exception that the function reports.
 #[track_caller]
 pub fn drawn<T: Value>(
     live: impl FnOnce(&mut Context) -> Outcome<T>,
@@ -121,17 +121,17 @@ pub fn drawn<T: Value>(
 }
 
 thread_local! {
-    /// Whether this thread runs embedding code.
+    /// Whether this thread is running Rust code behind `extern`.
     static IS_INSIDE: Cell<bool> = const { Cell::new(false) };
-    /// Where that code panicked.
+    /// The location of the last panic in that code.
     static PLACE: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
-/// Runs embedding code. A panic in it becomes an exception of the program: the method that called
-/// it is undone like any other that raises, and the process goes on.
+/// Runs Rust code behind `extern`, and converts a panic into a CMSL exception. The calling method
+/// is then rolled back like any other that raises, and the process keeps running.
 ///
 /// # Errors
-/// `exception` with the panic's message and where in that code it was.
+/// `exception` with the message and location of the panic.
 #[track_caller]
 pub fn embedded<R>(call: impl FnOnce() -> R) -> Outcome<R> {
     static HOOK: Once = Once::new();
@@ -148,12 +148,13 @@ pub fn embedded<R>(call: impl FnOnce() -> R) -> Outcome<R> {
     });
     crate::thread::waits();
     let was_inside = IS_INSIDE.replace(true);
-    // What the code leaves half done is its own; the program's state is not lent to it.
+    // The code has no access to the server's state, so a panic can only leave its own data
+    // inconsistent.
     let outcome = panic::catch_unwind(AssertUnwindSafe(call));
     IS_INSIDE.set(was_inside);
     match outcome {
         Ok(value) => Ok(value),
-        // It made a value beyond the limits of the call that runs.
+        // Not a real panic: the code exceeded a limit of the running call.
         Err(end) if limits::exceeded(&*end).is_some() => panic::resume_unwind(end),
         Err(panic) => {
             let place = PLACE.take();
@@ -163,13 +164,13 @@ pub fn embedded<R>(call: impl FnOnce() -> R) -> Outcome<R> {
     }
 }
 
-/// Whether the thread runs embedding code, so that a panic is that code's.
+/// Whether this thread is running Rust code behind `extern`, to which a panic is then attributed.
 pub(crate) fn is_inside_embedded() -> bool {
     IS_INSIDE.get()
 }
 
-/// ` at line 7`, ` at decode.rs:7`: the file behind `extern` has another name here than at the
-/// user's.
+/// Formats a panic location as ` at line 7` or ` at decode.rs:7`. The name `externs.rs` is omitted,
+/// because it is the generated crate's name for the user's file.
 fn place_of(location: &Location<'_>) -> String {
     let (file, line) = (location.file().replace('\\', "/"), location.line());
     if file.ends_with("/externs.rs") {
@@ -179,19 +180,19 @@ fn place_of(location: &Location<'_>) -> String {
     format!(" at {}:{line}", inside.unwrap_or(&file))
 }
 
-/// The message of a panic.
+/// Returns the message of a panic.
 fn said(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<&str>().copied();
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str))
         .unwrap_or("without a message")
 }
 
-/// What an extern function may return where the declaration says `T`.
+/// The return types allowed for an extern function whose declared result is `T`.
 pub trait ExternResult<T> {
-    /// The value, or the exception that stands for an error.
+    /// Returns the value, or converts an error into an exception.
     ///
     /// # Errors
-    /// `exception` with the text of the error.
+    /// `exception` with the error's message.
     fn outcome(self) -> Outcome<T>;
 }
 
@@ -211,7 +212,7 @@ impl<T, E: Display> ExternResult<T> for Result<T, E> {
     }
 }
 
-/// Where one object is declared, embedding code may give none.
+/// An extern function that is declared to return an object may return it with or without `Option`.
 impl<T> ExternResult<Option<T>> for T {
     fn outcome(self) -> Outcome<Option<T>> {
         Ok(Some(self))
@@ -225,10 +226,10 @@ impl<T, E: Display> ExternResult<Option<T>> for Result<T, E> {
     }
 }
 
-/// The value of an enumeration with a number, as embedding code gives it.
+/// Converts a number returned by Rust code into an enumerator.
 ///
 /// # Errors
-/// `bad_cast` if there is none.
+/// `bad_cast` if no enumerator has this number.
 #[track_caller]
 pub fn enumerator<T: Enumeration>(number: i32) -> Outcome<T> {
     let mut all = T::ALL.iter().copied();
@@ -241,10 +242,10 @@ pub fn enumerator<T: Enumeration>(number: i32) -> Outcome<T> {
     }
 }
 
-/// How deep objects may lie inside one another on their way to embedding code.
+/// Maximum nesting depth of objects that are copied to Rust code.
 const DEPTH_MAX: u32 = 64;
 
-/// Refuses objects that lie too deep, or form a cycle.
+/// Rejects objects that are nested too deeply, which also catches cycles.
 ///
 /// # Errors
 /// `bad_cast`

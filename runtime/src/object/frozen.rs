@@ -1,7 +1,8 @@
-//! The settled state of a heap at one moment, while the heap goes on.
+//! A point-in-time view of a heap's committed state.
 //!
-//! It shares all objects with the heap, which copies those that it changes from then on. So it is
-//! taken in next to no time, and written down or hashed on another thread.
+//! The view shares all objects with the heap, which copies an object before changing it. Creating a
+//! view is therefore cheap, and it can be encoded or hashed on another thread while the heap
+//! changes.
 
 use super::arena::{Arena, Shared};
 use super::class::Object;
@@ -16,12 +17,12 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// To write so many down takes about a tenth of a millisecond.
+/// Number of objects encoded between two yields of the thread. They take about 0.1 ms.
 const OBJECTS_EACH: u32 = 128;
-/// To hash so many bytes takes less.
+/// Number of bytes hashed between two yields of the thread. They take less than 0.1 ms.
 const HASHED_BYTES: usize = 256 << 10;
 
-/// The hash of what may be much.
+/// Hashes a possibly large buffer, yielding the thread at intervals.
 fn hash(bytes: &[u8]) -> [u8; 32] {
     let mut hasher = blake3::Hasher::new();
     for piece in bytes.chunks(HASHED_BYTES) {
@@ -31,22 +32,22 @@ fn hash(bytes: &[u8]) -> [u8; 32] {
     hasher.finalize().into()
 }
 
-/// The state, not yet as bytes.
+/// The committed state, not yet encoded.
 pub(crate) struct Committed {
     objects: Arena,
-    /// The objects that unsettled commands changed, as they were.
+    /// The committed values of the objects that uncommitted commands have changed, by slot.
     before: BTreeMap<u32, Shared>,
     root: Option<Handle>,
-    /// One past the highest id in it.
+    /// One more than the highest id in the state.
     next_id: u64,
-    /// The definitions to which later deltas refer; more may have come since.
+    /// The definitions that later deltas refer to. Only the first `defined` are committed.
     definitions: Definitions,
     defined: usize,
     classes: Arc<Classes>,
 }
 
 impl Heap {
-    /// The state without the commands that are not settled.
+    /// Captures the state without the uncommitted commands.
     pub(crate) fn committed(&self) -> Committed {
         let mut before = BTreeMap::new();
         for record in self.undo.iter().rev() {
@@ -69,7 +70,7 @@ impl Heap {
 }
 
 impl Committed {
-    /// Appends all of it, for [`Heap::with_snapshot`].
+    /// Appends a complete snapshot, for [`Heap::with_snapshot`].
     pub(crate) fn snapshot(&self, mut out: Writer) -> Vec<u8> {
         out.u8(DEFINED);
         out.varint(self.next_id);
@@ -77,12 +78,12 @@ impl Committed {
         self.write(out).0
     }
 
-    /// The objects alone: the same bytes on every replica.
+    /// Encodes only the objects. The bytes are the same on every replica.
     pub(crate) fn objects(&self) -> Vec<u8> {
         self.write(Writer::new()).0
     }
 
-    /// What identifies the objects.
+    /// Returns the hash, the size and the per-attribute checksums of the encoded objects.
     pub(crate) fn digest(&self) -> Digest {
         let (objects, parts) = self.write(Writer::new());
         Digest {
@@ -92,8 +93,8 @@ impl Committed {
         }
     }
 
-    /// Appends the objects. State that cannot be encoded (a class with Rust objects is never
-    /// replicated) has no bytes.
+    /// Appends the objects. Returns no bytes if the state cannot be encoded. A class that holds
+    /// Rust objects is never replicated.
     fn write(&self, out: Writer) -> (Vec<u8>, Parts) {
         let mut encoder = Encoder::state(0, Definitions::none(&self.classes));
         *encoder.out() = out;
@@ -123,19 +124,19 @@ impl Committed {
         object.map(AsRef::as_ref)
     }
 
-    /// One past the highest id in it.
+    /// Returns one more than the highest id in the state.
     pub(crate) fn next_id(&self) -> u64 {
         self.next_id
     }
 }
 
-/// Checksums of each attribute over all objects of its class, to find the one that differs where
-/// two states do.
+/// A checksum of each attribute over all objects of its class. If two states diverge, these
+/// identify the attribute that differs.
 #[derive(Default)]
 pub(super) struct Parts(BTreeMap<u32, Vec<u32>>);
 
 impl Parts {
-    /// Encodes the attributes of one more object.
+    /// Encodes the attributes of `object`, and adds them to the checksums.
     pub(super) fn with(mut self, class: u32, object: &dyn Object, out: &mut Encoder) -> Self {
         let sums = self.0.entry(class).or_default();
         let mut number = 0;
@@ -154,7 +155,7 @@ impl Parts {
         self
     }
 
-    /// With the names of the attributes, and of their classes.
+    /// Returns the checksums, labelled as `class.attribute`.
     fn named(self, classes: &Classes) -> Vec<(String, u64)> {
         let mut named = Vec::new();
         for (class, sums) in self.0 {

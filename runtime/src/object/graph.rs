@@ -1,14 +1,18 @@
-//! Values and object graphs as bytes.
+//! The encoding of values and object graphs.
 //!
-//! Two ways to name objects share one encoding. A **copy** (arguments, replies, exceptions) numbers
-//! the objects in the order in which they are met, so that sharing and cycles inside one message
-//! are kept and nothing of the sender's heap shows. A **state** encoding (deltas, snapshots) names
-//! objects by their lasting ids. Either way the objects that were met for the first time follow
-//! after the values, breadth first and without recursion, each with its dynamic class, as a
-//! [definition](super::definition): the reader may have another text of the program.
+//! The encoding has two modes, which identify objects differently:
 //!
-//! Reading never panics: what does not fit is [`Damaged`](super::Damaged), and no more memory is
-//! taken than a small multiple of the bytes that are there.
+//! - A **copy** (arguments, replies, exceptions) numbers objects in the order in which they are
+//!   first referenced. This preserves sharing and cycles within one message, and exposes nothing of
+//!   the sender's heap.
+//! - A **state** encoding (deltas, snapshots) identifies objects by their replicated ids.
+//!
+//! In both modes the values come first. The objects that are new to the reader follow, breadth
+//! first and without recursion. Each object carries its dynamic class as a
+//! [definition](super::definition), because the reader may run another version of the program.
+//!
+//! Decoding never panics: invalid input yields [`Damaged`](super::Damaged). It allocates at most a
+//! small multiple of the input size.
 
 mod decoder;
 
@@ -23,27 +27,27 @@ use crate::wire::Writer;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// The largest message that is made: what fits into a frame with room for its headers.
+/// Maximum size of an encoded message. It leaves room for headers within a frame.
 pub const MESSAGE_BYTES_MAX: usize = 15 << 20;
 
-/// A growing encoding of values.
+/// Encodes values and the objects that they refer to.
 pub struct Encoder {
     out: Writer,
-    /// What a copy calls the objects that were met.
+    /// In a copy, the number assigned to each referenced object, by id.
     names: BTreeMap<u64, u64>,
-    /// Which objects a state encoding has met, a bit for each id.
+    /// In a state encoding, a bitmap of the ids seen so far, in words of 64 bits.
     met: BTreeMap<u64, u64>,
-    /// Those that follow.
+    /// The objects that are referenced but not yet written.
     queue: VecDeque<Handle>,
     naming: Naming,
-    /// The values are written, and their objects follow.
+    /// Whether the values are complete, so that objects are now being written.
     has_values: bool,
-    /// What the encoding says of classes.
+    /// The class definitions that the reader will have at this point.
     pub(super) definitions: Definitions,
-    /// The object that is a server itself, by its id: a copy names it.
+    /// The id of the root object, and its server. A copy encodes the root as a server reference.
     served: Option<(u64, Server)>,
     refused: Option<String>,
-    /// What is known of the attributes, in a state that is written whole.
+    /// Per-attribute checksums, computed only when the whole state is encoded.
     pub(super) parts: Option<Parts>,
 }
 
@@ -57,7 +61,7 @@ enum Naming {
 }
 
 impl Encoder {
-    /// Encodes copies of objects of this heap, for another one.
+    /// Creates an encoder that copies objects of `heap` for another heap.
     #[must_use]
     pub(crate) fn copy(heap: &Heap) -> Encoder {
         let served = heap.served().map(|(root, server)| (root.id, server));
@@ -67,7 +71,8 @@ impl Encoder {
         }
     }
 
-    /// Encodes state, for a replica that has all objects below `new_from`, and these definitions.
+    /// Creates a state encoder for a reader that already has `definitions` and all objects with ids
+    /// below `new_from`.
     #[must_use]
     pub(super) fn state(new_from: u64, definitions: Definitions) -> Encoder {
         Encoder::new(Naming::State { new_from }, definitions)
@@ -88,13 +93,13 @@ impl Encoder {
         }
     }
 
-    /// The bytes so far, to append plain values.
+    /// Returns the output buffer, for appending plain values.
     pub fn out(&mut self) -> &mut Writer {
         &mut self.out
     }
 
-    /// Says that a value cannot leave this process: a copy is refused at its end. State may hold
-    /// such values (of unreplicated servers only), and they are left out.
+    /// Reports a value that cannot leave this process, which makes a copy fail in `finish`. A state
+    /// encoding omits the value instead. Only unreplicated servers can store such values.
     pub fn refuse(&mut self, what: &str) {
         if self.naming != Naming::Copy {
             return;
@@ -137,29 +142,31 @@ impl Encoder {
         self.class(server.class);
     }
 
-    /// Appends which class it is.
+    /// Appends a reference to a class, with its definition on first use.
     pub(super) fn class(&mut self, number: u32) {
         self.definitions.write(number, &mut self.out);
     }
 
-    /// Appends, each behind a mark, the classes of the state that are others in this program.
+    /// Appends this program's definition of each class whose stored definition differs. Each is
+    /// preceded by `mark`.
     pub(super) fn changed_classes(&mut self, mark: u8) {
         self.definitions.write_changed(mark, &mut self.out);
     }
 
-    /// Appends, each behind a mark, those of these classes that the state has not defined yet.
+    /// Appends the definitions of those `classes` that the state has not defined yet. Each is
+    /// preceded by `mark`.
     pub(super) fn undefined_classes(&mut self, mark: u8, classes: Vec<u32>) {
         self.definitions
             .write_undefined(mark, classes, &mut self.out);
     }
 
-    /// Appends, behind a mark, the rules of this program unless the state has them already.
+    /// Appends `mark` and this program's rules, unless the state already has them.
     pub(super) fn changed_rules(&mut self, mark: u8, rules: &str) {
         self.definitions.write_rules(mark, rules, &mut self.out);
     }
 
-    /// Appends a value of an enumeration. Inside an object its place is enough: the definition of
-    /// the class has the names.
+    /// Appends an enumerator. Inside an object its index is enough, because the class definition
+    /// lists the names.
     pub(crate) fn enumerator(&mut self, place: usize, name: &str) {
         if self.naming == Naming::Copy && !self.has_values {
             self.out.str(name);
@@ -186,7 +193,7 @@ impl Encoder {
         }
     }
 
-    /// Whether this object is met for the first time.
+    /// Marks the object as seen, and returns whether this is the first time.
     fn meets(&mut self, id: u64) -> bool {
         let bits = self.met.entry(id / 64).or_default();
         let bit = 1 << (id % 64);
@@ -195,10 +202,10 @@ impl Encoder {
         is_new
     }
 
-    /// Appends the objects that were met, and what they lead to, and ends the encoding.
+    /// Appends the referenced objects and all objects reachable from them, and returns the bytes.
     ///
     /// # Errors
-    /// Says which value cannot be encoded, or that the whole is too large.
+    /// A message if a value cannot be encoded or the encoding is too large.
     pub(crate) fn finish<'h>(
         &mut self,
         object: impl Fn(&Handle) -> Option<&'h dyn Object>,
@@ -234,5 +241,5 @@ impl Encoder {
     }
 }
 
-/// Ends the values of a state encoding; never the first byte of an edit.
+/// Terminates the values of a state encoding. No edit starts with this byte.
 pub(crate) const END_OF_VALUES: u8 = 0xff;

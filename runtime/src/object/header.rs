@@ -1,11 +1,14 @@
-//! The header of a server's state: a bound on the times that `now ()` has returned, and the program
-//! that changed the state last. It precedes the deltas that change it, and snapshots.
+//! The header of a server's state: an upper bound on the times that `now ()` has returned, and the
+//! id of the program that last changed the state. The header is prefixed to snapshots and to the
+//! deltas that change it.
 //!
-//! Invariant: `now ()` never returns less than before, and never more than the bound of the state
-//! on which its reply depends. Only the replica that wrote the bound knows the latest time that was
-//! returned below it. So that replica goes on from there, and may answer reads without a command.
-//! Any other goes on from the bound, and writes it again: that tells the former one that it knows
-//! the latest time no more.
+//! Invariant: `now ()` never decreases, and never exceeds the bound in the state on which the reply
+//! depends.
+//!
+//! Only the replica that wrote the bound has the latest time actually returned. That replica
+//! continues from this time, and can answer reads without a command until the clock passes the
+//! bound. Any other replica continues from the bound itself and writes the bound again, which
+//! invalidates the previous writer's latest time.
 
 use super::heap::DEFINED;
 use super::{Damaged, Environment};
@@ -13,44 +16,44 @@ use crate::wire::{Reader, Wire, WireError, Writer};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Begins a delta or snapshot with a header. No other begins so, because the last two bytes are an
-/// overlong encoding of a number.
+/// Marks a delta or snapshot that has a header. The marker is unambiguous, because its last two
+/// bytes are an overlong varint, which is never written otherwise.
 const WITH_HEADER: [u8; 3] = [DEFINED, 0x80, 0];
 
-/// The source of `now ()` in one execution.
+/// The settings that determine `now ()` in one execution.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Timing {
-    /// The replicas that execute the call.
     pub executors: Executors,
-    /// The bound of a state without one: the time of the last command that 0.2.0 or 0.1.0 stored.
+    /// The bound to use if the state has none: the time of the last command stored by release 0.2.0
+    /// or 0.1.0.
     pub inherited_bound: i64,
-    /// Nanoseconds to add to the system clock, if it is far ahead of those of most hosts.
+    /// Nanoseconds to add to the system clock if it is far ahead of the clocks of most hosts.
     pub correction: i64,
-    /// The distance by which a read puts the bound ahead of the clock.
+    /// The distance by which a read sets the bound ahead of the clock.
     pub lead: Duration,
 }
 
 /// The replicas that execute a call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Executors {
-    /// It makes no difference: the time is used as it is given, and the header stays as it is.
+    /// A replayed call of an earlier release: the time is used as given, and the bound is not
+    /// updated.
     #[default]
     Any,
-    /// This replica alone.
+    /// Only this replica.
     One,
-    /// All replicas, which must come to the same time.
+    /// All replicas, which must compute the same time.
     All {
-        /// Whether this replica has ordered the call since it was started.
+        /// Whether this replica ordered the call, and has not restarted since.
         is_origin: bool,
     },
 }
 
-/// The replicated facts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Header {
-    /// No later time has been returned, in nanoseconds since 1970.
+    /// Upper bound on the times returned so far, in nanoseconds since 1970.
     pub time_bound: Option<i64>,
-    /// The id of the program that changed the state last, where a leader executes.
+    /// The id of the program that last changed the state. Recorded only if a leader executes.
     pub program: Option<u64>,
 }
 
@@ -71,7 +74,7 @@ impl Wire for Header {
 }
 
 impl Header {
-    /// The header with which a delta or snapshot begins, and the rest.
+    /// Splits a delta or snapshot into its header, if any, and the remaining bytes.
     pub(super) fn split(bytes: &[u8]) -> Result<(Option<Self>, &[u8]), Damaged> {
         let Some(rest) = bytes.strip_prefix(&WITH_HEADER) else {
             return Ok((None, bytes));
@@ -80,7 +83,7 @@ impl Header {
         Ok((Some(Self::read(&mut reader)?), reader.rest()))
     }
 
-    /// The bytes that precede a delta or snapshot; none if the header is empty.
+    /// Encodes the header as the prefix of a delta or snapshot. An empty header takes no bytes.
     pub(super) fn prefix(self) -> Writer {
         let mut out = Writer::new();
         if self != Self::default() {
@@ -91,19 +94,20 @@ impl Header {
     }
 }
 
-/// The header at one replica. Like the heap, it has one undo record for each unsettled execution.
+/// A replica's committed and live headers. Like the heap, it keeps one undo record for each
+/// uncommitted execution.
 #[derive(Default)]
 pub(super) struct Headers {
     committed: Header,
     live: Header,
-    /// The header before and after each unsettled execution that wrote one.
+    /// For each uncommitted execution, the header before and after it, if it wrote one.
     unsettled: VecDeque<Option<(Header, Header)>>,
-    /// The latest time that was returned, if this replica wrote the bound.
+    /// The latest time returned, if this replica wrote the bound.
     returned: Option<i64>,
 }
 
 impl Headers {
-    /// Those of a replica that has restored a snapshot.
+    /// Returns the headers of a replica that has restored a snapshot.
     pub(super) fn restored(header: Header) -> Self {
         Self {
             committed: header,
@@ -120,7 +124,7 @@ impl Headers {
         self.committed
     }
 
-    /// The earliest time that an execution may see.
+    /// Returns the earliest time that `now ()` may return in the next execution.
     pub(super) fn floor(&self, timing: Timing) -> i64 {
         let bound = self.live.time_bound.unwrap_or(timing.inherited_bound);
         match timing.executors {
@@ -130,8 +134,9 @@ impl Headers {
         }
     }
 
-    /// Adds the record of an execution, and puts the header before its delta if it has changed.
-    /// `latest` is the last time that it saw, and `is_read` says whether its method only reads.
+    /// Pushes the undo record of a local execution, and prefixes the header to `delta` if it must
+    /// be written. `latest` is the last time that `now ()` returned in the execution, and `is_read`
+    /// is whether the method is read-only.
     pub(super) fn executed(
         &mut self,
         delta: &mut Vec<u8>,
@@ -165,7 +170,7 @@ impl Headers {
         }
     }
 
-    /// Lets the time go on from the clock, even if that is before the bound. Returns the delta.
+    /// Resets the bound to the clock, even if that moves it backwards, and returns the delta.
     pub(super) fn reset_time(&mut self, environment: &Environment) -> Vec<u8> {
         let header = Header {
             time_bound: Some(environment.now),
@@ -175,7 +180,7 @@ impl Headers {
         header.prefix().into_bytes()
     }
 
-    /// Adds the record of another replica's execution.
+    /// Pushes the undo record of another replica's execution.
     pub(super) fn applied(&mut self, header: Option<Header>) {
         self.returned.take_if(|_| header.is_some());
         self.push(header);
@@ -187,14 +192,14 @@ impl Headers {
         self.live = header.unwrap_or(self.live);
     }
 
-    /// Takes back the newest record.
+    /// Rolls back the newest undo record.
     pub(super) fn undo(&mut self) {
         if let Some((before, _)) = self.unsettled.pop_back().flatten() {
             (self.live, self.returned) = (before, None);
         }
     }
 
-    /// Makes the oldest record final.
+    /// Commits the oldest undo record.
     pub(super) fn discard_undo(&mut self) {
         if let Some((_, after)) = self.unsettled.pop_front().flatten() {
             self.committed = after;
@@ -208,7 +213,7 @@ mod tests {
 
     const SECOND: i64 = 1_000_000_000;
 
-    /// Executes a read of the time at this clock; returns the time and the delta.
+    /// Simulates a read-only call of `now ()` at time `clock`. Returns the time and the delta.
     fn read(headers: &mut Headers, clock: i64, executors: Executors) -> (i64, Vec<u8>) {
         let mut environment = Environment::isolated(clock, 0);
         environment.timing = Timing {
@@ -226,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_below_the_bound_need_no_delta_and_never_go_back() {
+    fn reads_below_the_bound_need_no_delta_and_are_monotonic() {
         let mut leader = Headers::default();
         assert!(!read(&mut leader, 10 * SECOND, Executors::One).1.is_empty());
         assert_eq!(
@@ -246,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_returns_does_not_go_back_behind_the_one_in_between() {
+    fn reelected_leader_continues_from_the_time_of_the_intermediate_leader() {
         let (mut first, mut second) = (Headers::default(), Headers::default());
         let (_, delta) = read(&mut first, 10 * SECOND, Executors::One);
         apply(&mut second, &delta);
@@ -260,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn all_replicas_come_to_one_time_and_only_the_origin_reads_without_a_command() {
+    fn replicas_agree_on_the_time_and_only_the_origin_reads_without_a_command() {
         let (mut origin, mut other) = (Headers::default(), Headers::default());
         for clock in [10 * SECOND, 10 * SECOND + 1] {
             let at_origin = read(&mut origin, clock, Executors::All { is_origin: true });
@@ -274,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_of_an_earlier_release_counts_until_a_reset() {
+    fn inherited_bound_applies_until_a_reset() {
         let mut environment = Environment::isolated(SECOND, 0);
         environment.timing = Timing {
             executors: Executors::One,

@@ -1,13 +1,17 @@
-//! The objects of one server, or of main: an arena behind counted handles, with a journal of
-//! changes.
+//! The objects of one server or of `main`: an arena with reference-counted handles and undo
+//! records.
 //!
-//! While a command runs, every change goes through [`Heap::change`], which saves the object as it
-//! was (once for each command) and logs the edit. From that come the delta for the other replicas
-//! and the undo record. Invariants: ids are given in order from a counter that undo sets back; an
-//! object that existed before a command is changed through the journal only; the settled state is
-//! the live one with the saved copies of all unsettled records laid over it, oldest winning.
+//! While a command runs, every write goes through [`Heap::change`], which saves the object's old
+//! value once per command, and `Heap::log` records the edit. The saved objects form the undo
+//! record, and the edits form the delta for the other replicas.
 //!
-//! No clock, randomness or network in here.
+//! Invariants:
+//! - Ids come from a counter, which undo resets.
+//! - An object that existed before the running command is never changed without being saved.
+//! - The committed state is the live state overlaid with the saved objects of all undo records. If
+//!   several records saved an object, the oldest one wins.
+//!
+//! This module uses no clock, randomness or network.
 
 use super::Damaged;
 use super::arena::{Arena, Shared, own};
@@ -26,57 +30,56 @@ use crate::wire::Reader;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// One unsettled command.
+/// The undo record of one uncommitted command.
 pub(super) struct Undo {
-    /// The handle keeps the object's place.
+    /// The old values of changed objects, by slot. The handle keeps the slot from being reused.
     pub(super) saved: BTreeMap<u32, (Handle, Shared)>,
     pub(super) first_new: u64,
     pub(super) root: Option<Handle>,
-    /// So many classes were defined before.
+    /// Number of class definitions before the command.
     pub(super) defined: usize,
 }
 
-/// The running command.
+/// The undo record and the edits of the running command.
 struct Recording {
     undo: Undo,
     edits: Encoder,
     changed: bool,
 }
 
-/// The objects of one server or of main.
 pub struct Heap {
-    /// By their slots.
+    /// Indexed by slot.
     pub(crate) handles: Vec<Option<Handle>>,
-    /// By the slots of their handles; one that is named but not read yet is not there.
+    /// Indexed by slot. An object that is referenced but not yet decoded is absent.
     pub(super) objects: Arena,
     pub(crate) free: Vec<u32>,
     ids: Ids,
     pub(super) next_id: u64,
     pub(super) classes: Arc<Classes>,
-    /// What the state says of its classes; with the running command while there is one.
+    /// The state's class definitions. While a command runs, its encoder holds them.
     pub(super) definitions: Definitions,
-    /// The classes of the program that wrote what the first release left, by their numbers; none if
-    /// it was this one.
+    /// The classes of the program that wrote the data of release 0.1.0, by class number. Empty if
+    /// this program wrote it.
     pub(super) first: Arc<[Arc<Definition>]>,
-    /// The class that was looked up last: most edits in a row are of one.
+    /// Cache of the last class lookup. Consecutive edits mostly concern the same class.
     last: (&'static str, u32),
     root: Option<Handle>,
-    /// The next object of this class that is made is the root.
+    /// The next object created of this class becomes the root.
     expected_root: Option<&'static str>,
-    /// The server whose objects these are, while it runs.
+    /// The server that owns the heap, once a method has run.
     server: Option<ServerId>,
     recording: Option<Recording>,
     pub(super) undo: VecDeque<Undo>,
-    /// Objects made since the last collection.
+    /// Number of objects created since the last collection.
     pub(crate) made: usize,
-    /// A collection is worth its time when `made` reaches this.
+    /// The value of `made` at which the next collection is due.
     pub(crate) collect_at: usize,
     pub(super) warnings: Warnings,
     pub(super) skipped: Skipped,
 }
 
 impl Heap {
-    /// An empty heap for objects of these classes (the predefined ones are added).
+    /// Creates an empty heap for these classes and the predefined ones.
     #[must_use]
     pub fn new(classes: &'static [ClassInfo]) -> Heap {
         Heap::with(Classes::of(classes))
@@ -105,12 +108,12 @@ impl Heap {
         }
     }
 
-    /// Drops all objects. No reference to them may be left.
+    /// Drops all objects. No references to them may remain.
     pub(crate) fn clear(&mut self) {
         *self = Heap::with(Arc::clone(&self.classes));
     }
 
-    /// How many objects there are, garbage included.
+    /// Returns the number of objects, including garbage.
     #[must_use]
     pub(crate) fn count(&self) -> usize {
         self.handles.len() - self.free.len()
@@ -120,18 +123,20 @@ impl Heap {
         self.root.as_ref()
     }
 
-    /// A constructor of this class is about to run: its object is the server, also to those to whom
-    /// it names itself before it ends. What its initial values make comes before it.
+    /// Makes the next object of this class the root. Called before a constructor runs, so that the
+    /// constructor can already pass `this` to other servers. Matching by class skips the objects
+    /// that initial values create first.
     pub(crate) fn expect_root(&mut self, class: &'static str) {
         self.expected_root = Some(class);
     }
 
-    /// Whose objects these are from now on.
+    /// Sets the server that owns the heap.
     pub(crate) fn belong_to(&mut self, server: Option<ServerId>) {
         (self.server, self.expected_root) = (server, None);
     }
 
-    /// The object that is a server, and which one: in messages it is never copied, but named.
+    /// Returns the root object and its server. Messages encode the root as a server reference,
+    /// never as a copy.
     pub(crate) fn served(&self) -> Option<(&Handle, Server)> {
         let (root, id) = self.root.as_ref().zip(self.server)?;
         let class = self.class_number(self.object(root)?.class_name())?;
@@ -143,22 +148,21 @@ impl Heap {
         self.definitions.are_all_own()
     }
 
-    /// The texts of all classes, in the order of their numbers.
+    /// Returns the definitions of all classes as strings, by class number.
     pub(crate) fn class_texts(&self) -> Vec<String> {
         self.classes.texts()
     }
 
-    /// No definitions yet, for a state of this program.
+    /// Returns an empty definition table for a state of this program.
     pub(super) fn no_definitions(&self) -> Definitions {
         Definitions::none(&self.classes)
     }
 
-    /// The class of this number.
     pub(crate) fn class_at(&self, number: u32) -> Option<&'static ClassInfo> {
         self.classes.at(number)
     }
 
-    /// The class of a predefined exception, in this program.
+    /// Returns the class that this program uses for a predefined exception.
     pub(crate) fn predefined(&self, kind: Predefined) -> Option<&'static ClassInfo> {
         let name = match kind {
             Predefined::OutcomeUnknown
@@ -179,7 +183,6 @@ impl Heap {
         }
     }
 
-    /// Adds an object.
     pub(crate) fn create(&mut self, object: Shared) -> Handle {
         limits::take_object(&*object);
         let handle = self.promise(None);
@@ -191,7 +194,7 @@ impl Heap {
         handle
     }
 
-    /// Reserves the place of an object that follows; with `id`, under that id.
+    /// Reserves a slot for an object that `keep_promise` supplies later. Uses `id` if given.
     pub(crate) fn promise(&mut self, id: Option<u64>) -> Handle {
         let id = id.unwrap_or(self.next_id);
         self.next_id = self.next_id.max(id.saturating_add(1));
@@ -212,7 +215,7 @@ impl Heap {
         self.objects.put(handle.slot, Some(object));
     }
 
-    /// An object of the class with this number, all zero.
+    /// Creates an object of this class with all attributes zero.
     pub(crate) fn blank(&self, class: u64) -> Option<Shared> {
         let object = (self.class_at(u32::try_from(class).ok()?)?.blank)();
         limits::take_object(&*object);
@@ -228,12 +231,12 @@ impl Heap {
         self.handles.get(slot as usize)?.clone()
     }
 
-    /// The object behind a handle. None only if the handle is of another heap or being read.
+    /// Returns `None` only if the handle belongs to another heap or its object is being decoded.
     pub(crate) fn object(&self, handle: &Handle) -> Option<&dyn Object> {
         self.objects.at(handle.slot).map(AsRef::as_ref)
     }
 
-    /// The object behind a handle, to change it; what it was is saved first.
+    /// Returns an object for writing, after saving its old value in the undo record.
     pub(crate) fn change(&mut self, handle: &Handle) -> Option<&mut dyn Object> {
         if let Some(recording) = &mut self.recording
             && handle.id < recording.undo.first_new
@@ -242,7 +245,7 @@ impl Heap {
             recording.changed = true;
             let saved = recording.undo.saved.entry(handle.slot);
             saved.or_insert_with(|| {
-                // It is shared from now on, and copied below.
+                // The undo record now shares the object, so it is copied below. Count the copy.
                 limits::take_object(&**object);
                 (Arc::clone(handle), Arc::clone(object))
             });
@@ -250,7 +253,8 @@ impl Heap {
         self.objects.change(handle.slot)
     }
 
-    /// The log of edits, if a command runs and the object existed before it.
+    /// Starts an edit in the delta, and returns the encoder for the rest of it. Returns `None` if
+    /// no command is running, or if the command created the object.
     pub(crate) fn log(&mut self, handle: &Handle, field: u32) -> Option<&mut Encoder> {
         let first_new = self.recording.as_ref()?.undo.first_new;
         if handle.id >= first_new {
@@ -262,7 +266,7 @@ impl Heap {
         }
         let edits = &mut self.recording.as_mut()?.edits;
         if edits.out().len() > MESSAGE_BYTES_MAX {
-            // It could not complete. One that never ends would take all memory for this.
+            // The delta can no longer be sent, and an endless loop would use up all memory.
             limits::end(Exceeded::Changes(MESSAGE_BYTES_MAX));
         }
         edits.out().u8(EDIT);
@@ -272,7 +276,7 @@ impl Heap {
         Some(edits)
     }
 
-    /// The record of a command that changes nothing yet.
+    /// Returns an empty undo record.
     fn unchanged(&self) -> Undo {
         Undo {
             saved: BTreeMap::new(),
@@ -282,7 +286,7 @@ impl Heap {
         }
     }
 
-    /// Starts a command: changes are recorded from here on, under these rules if they are given.
+    /// Starts recording a command. The delta includes `rules` if they differ from the stored ones.
     pub(crate) fn start(&mut self, rules: Option<&str>) {
         let undo = self.unchanged();
         let none = Definitions::none(&self.classes);
@@ -301,7 +305,7 @@ impl Heap {
         });
     }
 
-    /// Performs the command that drops the surplus, and gives its delta.
+    /// Executes the command that drops the surplus attributes, and returns its delta.
     pub(super) fn drop_surplus(&mut self, rules: &str) -> Result<Vec<u8>, String> {
         self.start(Some(rules));
         if let Some(recording) = &mut self.recording {
@@ -313,14 +317,13 @@ impl Heap {
         self.complete()
     }
 
-    /// Ends a command that completed and gives its delta.
+    /// Finishes a successful command and returns its delta.
     pub(crate) fn complete(&mut self) -> Result<Vec<u8>, String> {
         let Some(mut recording) = self.recording.take() else {
             return Ok(Vec::new());
         };
         if !recording.changed {
-            // What it made is garbage now; taking it back keeps the counter the same on all
-            // replicas.
+            // Its new objects are garbage. Undoing them keeps the id counter equal on all replicas.
             self.definitions = recording.edits.definitions;
             self.undo.push_back(recording.undo);
             self.undo_newest();
@@ -345,7 +348,7 @@ impl Heap {
         delta
     }
 
-    /// Ends a command that raised: everything is as before, and its undo record is empty.
+    /// Rolls back a command that raised an exception, and pushes an empty undo record.
     pub(crate) fn abandon(&mut self) {
         if let Some(recording) = self.recording.take() {
             self.definitions = recording.edits.definitions;
@@ -360,7 +363,7 @@ impl Heap {
         self.undo.push_back(record);
     }
 
-    /// Performs a delta that another replica made, as one record.
+    /// Applies another replica's delta and pushes one undo record.
     pub(crate) fn apply(&mut self, delta: &[u8]) -> Result<(), Damaged> {
         let undo = self.unchanged();
         self.recording = Some(Recording {
@@ -383,7 +386,7 @@ impl Heap {
     }
 
     fn perform(&mut self, delta: &[u8]) -> Result<(), Damaged> {
-        // What the first release wrote begins with the next id, which is never 0.
+        // A delta of release 0.1.0 begins with the next id, which is never 0.
         let rest = delta.strip_prefix(&[DEFINED]);
         let mut decoder = Decoder::state(rest.unwrap_or(delta), rest.is_some(), self);
         let first_new = decoder.reader().varint()?;
@@ -407,12 +410,12 @@ impl Heap {
                     let next_id = decoder.reader().varint()?;
                     decoder.heap().expect_new_from(next_id);
                 }
-                _ => return Err(Damaged::new("a delta with an unknown part")),
+                _ => return Err(Damaged::new("unknown tag in a delta")),
             }
         }
     }
 
-    /// Ids below are taken or never used: the maker of a delta stood at this id.
+    /// Advances the id counter to the writer's value. Lower ids are in use or were skipped.
     fn expect_new_from(&mut self, first_new: u64) {
         self.next_id = self.next_id.max(first_new);
     }
@@ -427,14 +430,16 @@ impl Heap {
         }
         class.map_or(Ok(()), |class| decoder.heap().skipped.note(class))?;
         let reading = class.map_or(Ok(None), Definition::reading)?;
-        let missing = || Damaged::new("an edit of an object that is not there");
+        let missing = || Damaged::new("a delta edits an object that does not exist");
         let handle = decoder.heap().object_with_id(id).ok_or_else(missing)?;
         decoder.heap().change(&handle).ok_or_else(missing)?;
-        // Taken out, because reading the edit's values needs the heap as well.
+        // Take the object out of the heap, because decoding the edit also borrows the heap.
         let taken = decoder.heap().objects.put(handle.slot, None);
         let mut taken = taken.ok_or_else(missing)?;
         let object = own(&mut taken).ok_or_else(missing)?;
-        let mut result = Err(Damaged::new("an edit of a field that is not there"));
+        let mut result = Err(Damaged::new(
+            "a delta edits an attribute that does not exist",
+        ));
         if let Some(reading) = reading {
             let mut attributes: Vec<&mut dyn Attribute> = Vec::new();
             object.all_mut(&mut |attribute| attributes.push(attribute));
@@ -452,7 +457,7 @@ impl Heap {
         result
     }
 
-    /// Takes back the newest record; without one does nothing.
+    /// Rolls back the newest undo record, if there is one.
     pub(crate) fn undo_newest(&mut self) {
         let Some(record) = self.undo.pop_back() else {
             return;
@@ -472,12 +477,11 @@ impl Heap {
         self.definitions.truncate(record.defined);
     }
 
-    /// Makes the oldest record final.
     pub(crate) fn discard_oldest_undo(&mut self) {
         self.undo.pop_front();
     }
 
-    /// What the first release left was written by a program with these classes.
+    /// Sets the classes of the program that wrote the data of release 0.1.0.
     pub(super) fn was_written_with(&mut self, classes: &[String]) {
         let definitions = classes
             .iter()
@@ -485,7 +489,7 @@ impl Heap {
         self.first = definitions.map(Arc::new).collect();
     }
 
-    /// A heap with a snapshot of the state; nothing is defined in one of the first release.
+    /// Builds a new heap from a snapshot. Snapshots of release 0.1.0 have no definitions.
     pub(crate) fn with_snapshot(&self, snapshot: &[u8]) -> Result<Heap, Damaged> {
         let rest = snapshot.strip_prefix(&[DEFINED]);
         let mut reader = Reader::new(rest.unwrap_or(snapshot));
@@ -501,8 +505,8 @@ impl Heap {
         Ok(heap)
     }
 
-    /// A heap with the objects of a [settled](Heap::settled) state, and these definitions for what
-    /// follows.
+    /// Builds a new heap from the encoded objects of a committed state. Later deltas refer to
+    /// `definitions`.
     pub(super) fn restored(
         &self,
         next_id: u64,
@@ -515,7 +519,9 @@ impl Heap {
         let mut decoder = Decoder::state(committed, definitions.is_some(), &mut heap);
         let root = decoder.reference::<()>()?;
         if decoder.reader().u8()? != END_OF_VALUES {
-            return Err(Damaged::new("a snapshot that does not start with its root"));
+            return Err(Damaged::new(
+                "a snapshot does not start with its root object",
+            ));
         }
         decoder.finish()?;
         heap.definitions = definitions.unwrap_or(Definitions::none(&self.classes));
@@ -527,7 +533,7 @@ impl Heap {
         Ok(heap)
     }
 
-    /// Drops an object that nothing reaches.
+    /// Removes an unreachable object and frees its slot.
     pub(crate) fn release(&mut self, slot: u32) -> Option<Shared> {
         let released = self.handles.get_mut(slot as usize)?.take()?;
         self.free.push(slot);
@@ -539,7 +545,7 @@ impl Heap {
         Some(object)
     }
 
-    /// All objects of a class, but not of those that derive from it.
+    /// Returns all objects of exactly this class, excluding subclasses.
     pub(super) fn objects_of(&self, class: u32) -> Vec<Handle> {
         let is_one = |object: &dyn Object| self.class_number(object.class_name()) == Some(class);
         let handles = self.handles.iter().flatten();
@@ -547,7 +553,7 @@ impl Heap {
         objects.map(Arc::clone).collect()
     }
 
-    /// The dynamic class of an item.
+    /// Returns the name of the dynamic class of a local object.
     pub(crate) fn class_of(&self, item: &Item) -> Option<&'static str> {
         match item {
             Item::Local(handle) => Some(self.object(handle)?.class_name()),
@@ -555,10 +561,10 @@ impl Heap {
         }
     }
 
-    /// Encodes copies of values for another heap.
+    /// Finishes an encoding of copies for another heap.
     ///
     /// # Errors
-    /// Says which value cannot leave, or that the whole is too large.
+    /// A message if a value cannot be copied or the encoding is too large.
     pub(crate) fn encode(&self, mut encoder: Encoder) -> Result<Vec<u8>, String> {
         encoder.finish(|handle| self.object(handle), |name| self.class_number(name))
     }
@@ -575,7 +581,7 @@ fn within_a_message(delta: Vec<u8>) -> Result<Vec<u8>, String> {
     ))
 }
 
-/// Begins a delta or snapshot that defines its classes.
+/// First byte of a delta or snapshot that carries class definitions.
 pub(super) const DEFINED: u8 = 0;
 const EDIT: u8 = 1;
 const ROOT: u8 = 2;

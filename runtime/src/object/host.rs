@@ -1,4 +1,4 @@
-//! `host`: a processor in the network, compared by identity.
+//! The CMSL type `host`: a member of the cluster, compared by id.
 
 use super::{Damaged, Decoder, Encoder};
 use crate::identity::{HostId, HostInfo};
@@ -6,7 +6,6 @@ use crate::value::{Text, Value};
 use std::cmp::Ordering;
 use std::fmt;
 
-/// A host of the cluster.
 #[derive(Debug, Clone)]
 pub struct Host {
     pub(crate) id: HostId,
@@ -35,7 +34,7 @@ impl Host {
     }
 }
 
-/// No host: what a variable holds that was not assigned to.
+/// The value of an unassigned variable. It matches no real host.
 impl Default for Host {
     fn default() -> Host {
         Host {

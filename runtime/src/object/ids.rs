@@ -1,26 +1,25 @@
-//! Where the object with an id is. Ids are given in order, so those of a block lie side by side.
+//! The map from object ids to heap slots. Ids are allocated sequentially, so the map stores them in
+//! blocks of consecutive ids.
 
 use std::collections::BTreeMap;
 
-/// So many ids are in a block.
+/// Number of ids per block.
 const BLOCK: u64 = 16;
-/// There is no such object.
+/// The slot value for an unused id.
 const NOWHERE: u32 = u32::MAX;
 
-/// The slots of objects, by their ids.
 #[derive(Default)]
 pub(super) struct Ids {
     blocks: BTreeMap<u64, [u32; BLOCK as usize]>,
 }
 
 impl Ids {
-    /// The slot of the object with this id.
     pub(super) fn at(&self, id: u64) -> Option<u32> {
         let slot = *self.blocks.get(&(id / BLOCK))?.get((id % BLOCK) as usize)?;
         (slot != NOWHERE).then_some(slot)
     }
 
-    /// Gives an id a slot, or takes it away.
+    /// Sets the slot of an id, or removes the id if `slot` is `None`.
     pub(super) fn put(&mut self, id: u64, slot: Option<u32>) {
         if slot.is_none() && !self.blocks.contains_key(&(id / BLOCK)) {
             return;
@@ -35,7 +34,7 @@ impl Ids {
         }
     }
 
-    /// Takes away all ids from this one on, and gives their slots in order.
+    /// Removes all ids from `first` upwards, and returns their slots in id order.
     pub(super) fn take_from(&mut self, first: u64) -> Vec<u32> {
         let later = self.blocks.split_off(&first.div_ceil(BLOCK));
         let mut taken = Vec::new();
@@ -55,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_are_found_until_they_are_taken_away() {
+    fn ids_are_found_until_they_are_removed() {
         let all = [1, 63, 64, 65, 127, 128, 1000];
         for first in 0..=1001 {
             let mut ids = Ids::default();

@@ -1,4 +1,4 @@
-//! Running main, and the small pieces of control flow that generated code shares.
+//! The runner for `main`, and control-flow helpers for generated code.
 
 use super::context::{Code, Context};
 use super::exception::{Outcome, Predefined, Raised};
@@ -6,11 +6,11 @@ use super::reference::Ref;
 use crate::program::Start;
 use std::io::Write as _;
 
-/// The exit status of a main that an exception left.
+/// The exit status after an uncaught exception in `main`.
 pub const STATUS_UNCAUGHT: i32 = 101;
 
-/// Runs `main` and gives the exit status. What nobody caught goes to stderr: class, message and
-/// position.
+/// Runs `main` and returns the exit status. Prints the class, message and position of an uncaught
+/// exception to standard error.
 pub fn run_main(
     code: &'static Code,
     start: Start,
@@ -23,7 +23,7 @@ pub fn run_main(
             let (class, message) = raised.describe(&cx);
             crate::world::uncaught(&class);
             let position = cx.position_text(&raised);
-            // Where nobody can read it, the status still tells.
+            // Ignore write errors: the exit status still reports the failure.
             let mut stderr = std::io::stderr().lock();
             let _ = writeln!(stderr, "uncaught {class}: {message}");
             if !position.is_empty() {
@@ -34,9 +34,10 @@ pub fn run_main(
     }
 }
 
-/// How a block that ran as a closure ended, if not by an exception.
+/// The way in which control left a block that was compiled to a closure, other than by an
+/// exception.
 pub enum Flow<T> {
-    /// At its end.
+    /// By reaching the end of the block.
     Next,
     /// By `return`.
     Return(T),
@@ -46,10 +47,10 @@ pub enum Flow<T> {
     Continue(u32),
 }
 
-/// Runs the body of a `try`: exceptions leave it as its value.
+/// Runs the body of a `try` as a closure, so that `?` leaves only the body.
 ///
 /// # Errors
-/// What the body raises.
+/// The exception that the body raises.
 pub fn attempt<T>(body: impl FnOnce() -> Outcome<T>) -> Outcome<T> {
     body()
 }
@@ -59,7 +60,8 @@ macro_rules! conditions {
         $(#[$doc])*
         ///
         /// # Errors
-        /// If it does not hold; the message is `what`.
+        /// Raises the exception for this kind of check, with the message `what`, if `holds` is
+        /// false.
         #[track_caller]
         pub fn $name(holds: bool, what: &str) -> Outcome<()> {
             if holds {
@@ -82,14 +84,14 @@ conditions! {
     invariant = InvariantFailed;
 }
 
-/// The most objects that one `new C[n]` makes.
+/// Maximum `n` in `new C[n]`.
 const OBJECTS_MAX: i64 = 1 << 24;
 
-/// `new C[n]`: a reference to `size` objects, each made by `new`.
+/// `new C[n]`: returns a reference to `size` objects, each created by `new`.
 ///
 /// # Errors
-/// What `new` raises; `index_out_of_range` for a size below 1, `resource_exhausted` beyond all
-/// bounds.
+/// The exception that `new` raises, `index_out_of_range` if `size` is below 1, or
+/// `resource_exhausted` if it exceeds `OBJECTS_MAX`.
 #[track_caller]
 pub fn several<T>(
     size: i64,

@@ -1,33 +1,34 @@
 //! The parameter names that a caller appends to its arguments.
 //!
 //! A method's number covers the types of its parameters but not their names, so that parameters can
-//! be renamed. To notice that two of them have changed places, a call ends with a trailer:
+//! be renamed. To detect that two parameters have been swapped, a call ends with a trailer:
 //!
 //! | bytes | content |
 //! | --- | --- |
 //! | 4 each | the checksums of the names in the caller's program; none for a single parameter |
-//! | 2 | their number |
+//! | 2 | the number of checksums |
 //! | 8 | [`MARK`] |
 //!
-//! Calls that releases 0.1.0 and 0.2.0 stored have no trailer. They must replay with the same
-//! bytes, so their execution appends none to nested calls and does not record the
-//! [rules](super::rules) of the program in the state.
+//! Calls stored by releases 0.1.0 and 0.2.0 have no trailer. Replaying them must produce the same
+//! bytes as before, so their execution appends no trailer to nested calls and does not record the
+//! program's [rules](super::rules) in the state.
 
 use super::class::ClassInfo;
 use crate::call::read_only;
 use crate::schema::moved_parameter;
 use crate::wire::checksum;
 
-/// The end of the trailer. It is arbitrary, so that the arguments of a stored call do not end so.
+/// The last bytes of the trailer. They are random, so that the arguments of an older stored call
+/// are unlikely to end with them.
 const MARK: [u8; 8] = [0xe7, 0x4a, 0x91, 0xd3, 0x0c, 0xb8, 0x5f, 0xa6];
 
 /// The checksums in a trailer.
 #[derive(Clone, Copy)]
 pub(super) struct Names<'a>(&'a [u8]);
 
-/// The parameter names of a call of this class; empty if there are fewer than two.
+/// Returns the parameter names of method `number`, or an empty slice if it has fewer than two.
 fn declared(class: &ClassInfo, number: u64) -> &'static [&'static str] {
-    // The programs may disagree on whether the method only reads.
+    // The programs may disagree on whether the method is read-only.
     let mut calls = class.parameters.iter();
     let call = calls.find(|(known, _)| read_only(*known) == read_only(number));
     call.map_or(&[], |(_, names)| names)
@@ -58,7 +59,8 @@ pub(super) fn split(call: &[u8]) -> (&[u8], Option<Names<'_>>) {
 }
 
 impl Names<'_> {
-    /// A parameter that this program has at another position than the caller's program.
+    /// Returns a parameter whose position in this program differs from that in the caller's
+    /// program.
     pub(super) fn moved(self, class: &ClassInfo, number: u64) -> Option<&'static str> {
         let names = declared(class, number);
         let own: Vec<[u8; 4]> = names.iter().map(|name| hashed(name)).collect();
@@ -75,7 +77,7 @@ mod tests {
         Service, Verdict, answer,
     };
 
-    /// A server with one method, which returns its two numbers.
+    /// A server with one method, which returns its two arguments as the digits of one number.
     #[derive(Clone, Default)]
     struct Bank;
 
@@ -105,7 +107,8 @@ mod tests {
         ServerObject::blank(&CODE)
     }
 
-    /// The call of a program that declares the class so, or of release 0.2.0.
+    /// Encodes a call from a program that declares the class as `caller`, or from release 0.2.0 if
+    /// that is `None`.
     fn call(caller: Option<&ClassInfo>) -> Vec<u8> {
         let mut call = [&TRANSFER.to_le_bytes()[..], &[1, 2]].concat();
         if caller.is_some() {
@@ -115,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_of_release_0_2_0_has_the_delta_that_it_had_then() {
+    fn call_of_release_0_2_0_produces_its_original_delta() {
         let delta = |caller| {
             bank()
                 .execute(&call(caller), &Environment::isolated(0, 0))
@@ -127,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_id_is_used_up_by_an_execution_whatever_the_trailer_and_not_by_a_refusal() {
+    fn request_id_ignores_the_trailer_and_is_not_used_up_by_a_refusal() {
         let mut bank = bank();
         let mut environment = Environment::isolated(0, 0);
         bank.execute(&call(None), &environment);
@@ -142,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_without_a_whole_trailer_is_left_as_it_is() {
+    fn call_without_a_complete_trailer_is_unchanged() {
         let too_many = [&[1, 2, 3, 9, 0][..], &MARK].concat();
         for call in [&[][..], &MARK, &too_many, &[7; 30]] {
             assert!(matches!(split(call), (rest, None) if rest == call));

@@ -1,8 +1,8 @@
-//! References of the language: null, one object, several objects, or running servers.
+//! CMSL references. A reference is null, or points to one or more local objects or running servers.
 //!
-//! A reference to a local object is a *counted* handle: as long as one exists anywhere, in a Rust
-//! local too, the object stays. Equality is identity. Nothing here looks into objects; the
-//! [`Heap`](super::heap::Heap) does.
+//! A reference to a local object is a reference-counted handle: the object stays alive as long as a
+//! handle exists anywhere, including in a Rust local. References compare by identity. Only the
+//! [`Heap`](super::heap::Heap) accesses the objects themselves.
 
 use super::class::Class;
 use crate::identity::ServerId;
@@ -12,50 +12,44 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-/// Where an object is: its lasting id and its place in the heap of this process.
+/// An object's id, which is the same on all replicas, and its slot in the local heap.
 #[derive(Debug)]
 pub struct Cell {
     pub(crate) id: u64,
     pub(crate) slot: u32,
 }
 
-/// A counted handle of a local object.
+/// A reference-counted handle to a local object.
 pub type Handle = Arc<Cell>;
 
 /// A running server.
 #[derive(Debug, Clone, Copy)]
 pub struct Server {
-    /// Which one.
     pub(crate) id: ServerId,
-    /// The number of its class.
+    /// The class number.
     pub(crate) class: u32,
 }
 
 /// One element of a reference.
 #[derive(Debug, Clone, Default)]
 pub enum Item {
-    /// Nothing.
     #[default]
     Null,
     /// An object of this heap.
     Local(Handle),
-    /// A running server.
     Server(Server),
 }
 
-/// What distinguishes items: equal for equal items only.
+/// A key that is equal for two items exactly if they refer to the same object or server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Identity {
-    /// Of null.
     Null,
-    /// Of a local object.
+    /// The id of a local object.
     Local(u64),
-    /// Of a server.
     Server(ServerId),
 }
 
 impl Item {
-    /// The item's identity.
     #[must_use]
     pub fn identity(&self) -> Identity {
         match self {
@@ -72,7 +66,7 @@ impl PartialEq for Item {
     }
 }
 
-/// What a reference names.
+/// The item or items that a reference points to.
 #[derive(Debug, Clone)]
 pub(crate) enum Target {
     One(Item),
@@ -86,7 +80,6 @@ pub struct Ref<T> {
 }
 
 impl<T> Ref<T> {
-    /// The reference that names nothing.
     #[must_use]
     pub const fn null() -> Ref<T> {
         Ref::of(Target::One(Item::Null))
@@ -107,7 +100,7 @@ impl<T> Ref<T> {
         Ref::of(Target::One(Item::Server(server)))
     }
 
-    /// One reference that names all of `items`, in order; a single item gives a plain reference.
+    /// Returns a reference to all of `items`, in order. A single item gives a plain reference.
     #[must_use]
     pub fn group(items: Vec<Item>) -> Ref<T> {
         match <[Item; 1]>::try_from(items) {
@@ -116,7 +109,7 @@ impl<T> Ref<T> {
         }
     }
 
-    /// Writes what it names: an object by its id.
+    /// Formats the targets of the reference. Local objects are shown by id.
     pub(crate) fn write_targets(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let item = |item: &Item, f: &mut fmt::Formatter<'_>| match item {
             Item::Null => f.write_str("null"),
@@ -134,7 +127,7 @@ impl<T> Ref<T> {
         }
     }
 
-    /// The items that the reference names; a plain null names one null item.
+    /// Returns the targets of the reference. A null reference has one null item.
     #[must_use]
     pub fn items(&self) -> &[Item] {
         match &self.target {
@@ -143,19 +136,18 @@ impl<T> Ref<T> {
         }
     }
 
-    /// The first item: what a reference means where one object is used.
+    /// Returns the first item, which is used wherever a single object is required.
     #[must_use]
     pub fn first(&self) -> &Item {
         self.items().first().unwrap_or(&Item::Null)
     }
 
-    /// Whether it names nothing.
     #[must_use]
     pub fn is_null(&self) -> bool {
         matches!(&self.target, Target::One(Item::Null))
     }
 
-    /// The same objects, seen as a class that `T` derives from.
+    /// Converts to a reference to `B`, a base class of `T`.
     #[must_use]
     pub fn upcast<B: Class>(&self) -> Ref<B> {
         Ref::of(self.target.clone())
@@ -192,7 +184,7 @@ impl<T> PartialOrd for Ref<T> {
     }
 }
 
-/// By identity: an order for tables, without meaning in the language.
+/// Orders by identity, for lookup tables. The language does not expose this order.
 impl<T> Ord for Ref<T> {
     fn cmp(&self, other: &Ref<T>) -> Ordering {
         let others = other.items().iter().map(Item::identity);

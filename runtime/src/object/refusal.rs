@@ -1,7 +1,7 @@
-//! The messages of calls that exceed a limit. They name the method, the size and the limit.
+//! Exception messages for calls that exceed a limit. They name the method, the size and the limit.
 //!
-//! A call that is replayed from a `logical` log of release 0.2.0 keeps the shorter messages of that
-//! release. Its reply can be part of the state, and must come out the same at every replica.
+//! A call that is replayed from a `logical` log of release 0.2.0 gets the shorter messages of that
+//! release, because its reply can be part of the state and must be identical on every replica.
 
 use super::call::described;
 use super::class::ClassInfo;
@@ -16,16 +16,15 @@ use crate::call::{Call, REFUSE, WITH_REQUEST_ID};
 use crate::limits::Exceeded;
 use std::fmt::Display;
 
-/// Beginning of the message of a copy that was stopped for its size.
+/// Prefix of the error for arguments or a reply whose encoding is too large.
 const TOO_LONG: &str = "a message of more than";
 
-/// Beginning of the message for changes that exceed a message.
+/// Prefix of the error for a delta that does not fit into a message.
 const CHANGES: &str = "the changes of one command";
 
-/// Beginnings of the messages that are raised where the running method is not known.
+/// Prefixes of the errors that are raised by code without access to the method's name.
 const UNNAMED: [&str; 3] = [TOO_LONG, CHANGES, "a method that calls servers may learn"];
 
-/// The name of the method with this number.
 pub(crate) fn method_name(calls: &[(&'static str, u64)], number: u64) -> &'static str {
     let (number, _) = crate::call::with_names(number);
     let known = calls.iter().find(|(_, known)| *known == number);
@@ -43,11 +42,12 @@ fn is_legacy(environment: &Environment) -> bool {
     environment.limits.is_counted && environment.timing.executors == Executors::Any
 }
 
-/// Checks that the encoded arguments of a call fit into a message. The server refuses smaller ones
-/// that exceed its limit.
+/// Checks that the encoded arguments of a call fit into a message. The server enforces its own,
+/// lower limit.
 ///
 /// # Errors
-/// A message that names the method if they are too large, and otherwise that of `encoded`.
+/// A message that names the method if the arguments are too large. Other errors in `encoded` are
+/// passed on.
 pub(crate) fn checked_arguments(
     class: Option<&ClassInfo>,
     number: u64,
@@ -66,7 +66,7 @@ pub(crate) fn checked_arguments(
     }
 }
 
-/// The message for a call whose arguments have this size.
+/// Returns the message for a call whose arguments are too large.
 pub(crate) fn arguments_too_large(class: &str, method: &str, bytes: impl Display) -> String {
     format!(
         "{class}: {method} was called with {bytes} bytes of arguments; the limit of one call is {} MiB",
@@ -74,7 +74,7 @@ pub(crate) fn arguments_too_large(class: &str, method: &str, bytes: impl Display
     )
 }
 
-/// The message for a method whose result and changes have this size together.
+/// Returns the message for a method whose result and delta are together too large.
 pub(crate) fn effects_too_large(method: &str, bytes: usize) -> String {
     format!(
         "{method} returned and changed {bytes} bytes; the limit of one call is {} MiB",
@@ -82,7 +82,7 @@ pub(crate) fn effects_too_large(method: &str, bytes: usize) -> String {
     )
 }
 
-/// The reply of a call whose result and changes have this size together.
+/// Returns the encoded reply for a call whose result and delta are together too large.
 pub(crate) fn too_large(call: &[u8], bytes: usize, environment: &Environment) -> Vec<u8> {
     let why = if is_legacy(environment) {
         "the method changes, or returns, more than one command may hold".to_owned()
@@ -92,7 +92,7 @@ pub(crate) fn too_large(call: &[u8], bytes: usize, environment: &Environment) ->
     described(Predefined::ResourceExhausted, &why)
 }
 
-/// The exception of a call that was stopped at a limit.
+/// Returns the exception for a call that was aborted at a limit.
 pub(super) fn stopped(
     class: &str,
     exceeded: Exceeded,
@@ -110,7 +110,8 @@ pub(super) fn stopped(
     })
 }
 
-/// Adds the method to an exception that leaves it, if that is about a limit and does not name it.
+/// Prefixes the class and method to the message of an escaping exception, if the exception reports
+/// a limit without naming the method.
 pub(super) fn named(class: &str, raised: Raised, call: &[u8], environment: &Environment) -> Raised {
     match raised.cause() {
         Cause::Predefined(kind @ Predefined::ResourceExhausted, why)
@@ -120,7 +121,7 @@ pub(super) fn named(class: &str, raised: Raised, call: &[u8], environment: &Envi
                 .split_once("; at most")
                 .filter(|_| why.starts_with(CHANGES))
             {
-                // That limit is not the one to stay below.
+                // Report the limit of a call, which is lower than the limit of a message.
                 Some((size, _)) => format!(
                     "{size}; the limit of one call is {} MiB",
                     EFFECT_BYTES_MAX >> 20
@@ -134,8 +135,8 @@ pub(super) fn named(class: &str, raised: Raised, call: &[u8], environment: &Envi
     }
 }
 
-/// The call that stands for a refusal of `call`: [`REFUSE`], the hash of that call, and the
-/// message.
+/// Encodes the call that replaces a refused `call`: [`REFUSE`], the hash of the original call, and
+/// the message.
 pub(crate) fn refusing(call: &Call<'_>, why: &str) -> Vec<u8> {
     let with_id = |id: u128| [&WITH_REQUEST_ID.to_le_bytes()[..], &id.to_le_bytes()].concat();
     let id = call.request_id.map(with_id).unwrap_or_default();
@@ -143,11 +144,12 @@ pub(crate) fn refusing(call: &Call<'_>, why: &str) -> Vec<u8> {
     Call::encode(&[], &[&id, &REFUSE.to_le_bytes(), &hash, why.as_bytes()])
 }
 
-/// Executes such a call. A request id that has a reply gets that, and any other stays unused.
+/// Executes a call built by `refusing`. If its request id already has a stored reply, returns that
+/// reply. Otherwise the request id stays unused.
 pub(crate) fn refused(service: &mut dyn Service, call: &Call<'_>) -> Execution {
     let arguments = call.body.get(size_of::<u64>()..).unwrap_or_default();
     let (hash, why) = arguments.split_first_chunk().unwrap_or((&[0; 8], &[]));
-    // An empty delta fits every state, and pushes the record that belongs to the execution.
+    // Applying an empty delta always succeeds, and pushes the undo record for this execution.
     let _ = service.apply(&[]);
     let repeated = |id| service.repeated(id, u64::from_le_bytes(*hash));
     call.request_id
@@ -159,7 +161,7 @@ pub(crate) fn refused(service: &mut dyn Service, call: &Call<'_>) -> Execution {
         })
 }
 
-/// `resource_exhausted` of no line of the program: of the method as a whole.
+/// Returns a `resource_exhausted` without a source position, for the method as a whole.
 pub(super) fn nowhere(why: String) -> Raised {
     let cause = Cause::Predefined(Predefined::ResourceExhausted, why);
     Raised::at(cause, Position::Source(String::new()))
@@ -189,7 +191,7 @@ mod tests {
         let environment = environment(limits, executors);
         let message = |raised: Raised| match raised.cause() {
             Cause::Predefined(_, why) => why.clone(),
-            Cause::Object(_) | Cause::Stopped => panic!("it is predefined"),
+            Cause::Object(_) | Cause::Stopped => panic!("expected a predefined exception"),
         };
         let reply = too_large(&CALL, 5_000_000, &environment);
         let journal = nowhere(UNNAMED[2].to_owned());

@@ -1,7 +1,7 @@
-//! Relations with an inverse: a change of one side changes the other.
+//! Relations with an inverse: changing one side also updates the other.
 //!
-//! Invariant, kept by every change through [`Ref::relate`] and [`Ref::relate_by`]: for local
-//! objects a and b, b is a member of a's side exactly if a is a member of b's.
+//! Invariant, maintained by [`Ref::relate`] and [`Ref::relate_by`]: for local objects a and b, b is
+//! a member of a's side if and only if a is a member of b's side.
 
 use super::class::{Class, Field};
 use super::context::Context;
@@ -11,25 +11,24 @@ use super::reference::{Identity, Item, Ref};
 use crate::value::{Bag, BagEdit, Edit, List, ListEdit, SET, Set, SetEdit, Value};
 use std::collections::BTreeMap;
 
-/// A side of a relation: a reference, or a collection of references.
+/// One side of a relation: a reference, or a collection of references.
 pub trait Related<D: Class>: Value {
-    /// How a member is added and taken away.
+    /// The edit that adds or removes a member.
     type Change: Edit<Self>;
 
-    /// Whether it holds one object at most, so that a new member takes the place of the old.
+    /// Whether the side holds at most one object, so that a new member replaces the old one.
     const ONE: bool;
 
-    /// The objects that it relates to.
     fn members(&self) -> List<Ref<D>>;
 
-    /// The change that adds a member; `None` if it is there.
+    /// Returns the edit that adds `member`, or `None` if it is already present.
     fn adding(&self, member: &Ref<D>) -> Option<Self::Change>;
 
-    /// The change that takes a member away; `None` if it is not there.
+    /// Returns the edit that removes `member`, or `None` if it is absent.
     fn removing(&self, member: &Ref<D>) -> Option<Self::Change>;
 }
 
-/// A whole value in the place of another, as an edit.
+/// An edit that replaces the whole value.
 pub struct Replace<T>(T);
 
 impl<T: Value> Edit<T> for Replace<T> {
@@ -136,7 +135,7 @@ where
 type Members<D> = BTreeMap<Identity, Ref<D>>;
 
 impl<T: Class> Ref<T> {
-    /// Gives one side of a relation a new value, and changes the other sides accordingly.
+    /// Assigns a value to one side of a relation, and updates the inverse sides.
     ///
     /// # Errors
     /// `null_reference`
@@ -157,10 +156,10 @@ impl<T: Class> Ref<T> {
         self.relate_by(field, inverse, Replace(value), cx)
     }
 
-    /// Changes one side of a relation in place, and the other sides accordingly.
+    /// Edits one side of a relation in place, and updates the inverse sides.
     ///
     /// # Errors
-    /// `null_reference`, and what the edit raises.
+    /// `null_reference`, or the exception that the edit raises.
     #[track_caller]
     pub fn relate_by<C, D, A, B>(
         &self,
@@ -195,8 +194,8 @@ impl<T: Class> Ref<T> {
     }
 }
 
-/// `member` has come to `this`: `this` comes to `member`, which leaves the one it was with if it
-/// can be with one only.
+/// Adds `this` to the inverse side of `member`, which was just added to `this`. If the inverse side
+/// holds only one object, also removes `member` from its previous owner.
 #[track_caller]
 fn join<C, D, A, B>(
     this: &Ref<C>,

@@ -1,8 +1,8 @@
-//! Calls to servers as generated code makes them: call, invoke, accept, result, create, find,
-//! delete.
+//! The operations on servers that generated code uses: call, `invoke`, `accept`, `result`,
+//! `server`, `find` and `delete`.
 //!
-//! Arguments and replies are copies. What the client reports becomes an exception at the caller's
-//! line.
+//! Arguments and replies are copied. A client error becomes an exception at the caller's source
+//! location.
 
 use super::call::{Arguments, decode_reply, encode_arguments};
 use super::class::{Class, ClassInfo};
@@ -22,7 +22,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// The exception for what the client reports.
+/// Converts a client error into an exception.
 #[track_caller]
 pub(crate) fn raising<T>(result: Result<T, CallError>) -> Outcome<T> {
     match result {
@@ -42,7 +42,7 @@ pub(crate) fn raising<T>(result: Result<T, CallError>) -> Outcome<T> {
     }
 }
 
-/// The arguments of a call to a server of this class, followed by the parameter names.
+/// Encodes the arguments of a call to a server of this class, followed by the parameter names.
 #[track_caller]
 fn encode_call(
     class: Option<&ClassInfo>,
@@ -57,7 +57,7 @@ fn encode_call(
             append_names(bytes, class, number);
         }
     }
-    // A closure would hide the caller's position.
+    // Not `map_err`: a closure would lose the caller's location.
     match encoded {
         Ok(bytes) => Ok(bytes),
         Err(why) => Err(Raised::resource_exhausted(why)),
@@ -67,7 +67,7 @@ fn encode_call(
 /// Calls method `number` of a server and waits for the reply.
 ///
 /// # Errors
-/// What the method raised, or `server_failed`, `reentrant_call`.
+/// The exception that the method raised, `server_failed` or `reentrant_call`.
 #[track_caller]
 pub fn call<T: Value>(
     server: Server,
@@ -86,8 +86,8 @@ pub fn call<T: Value>(
     decode_reply(&reply.body, cx)
 }
 
-/// `invoke object->method (arguments)`: sends the call of method `number` to a server and returns
-/// at once. On a local object `locally` runs the method to its end.
+/// `invoke object->method (arguments)`: sends a call of method `number` to a server and returns
+/// immediately. For a local object, `locally` runs the method to completion instead.
 ///
 /// # Errors
 /// `null_reference`, `server_failed`, `reentrant_call`.
@@ -110,7 +110,7 @@ pub fn invoke<C, A: Arguments, T: Value>(
     Ok(Future::with(State::Sent(ticket)))
 }
 
-/// `future<T>`: the ticket for one reply. Copies share it.
+/// `future<T>`: a handle to the reply of one call. Clones share the reply.
 pub struct Future<T> {
     shared: Arc<Mutex<Shared<T>>>,
 }
@@ -135,7 +135,7 @@ enum State<T> {
 }
 
 impl<T: Clone> Future<T> {
-    /// What tells it from others in this process.
+    /// Returns a key that identifies the future within this process.
     pub(crate) fn identity(&self) -> usize {
         Arc::as_ptr(&self.shared).addr()
     }
@@ -149,7 +149,7 @@ impl<T: Clone> Future<T> {
         }
     }
 
-    /// The future of a call that has ended already: one of a local object.
+    /// Returns an already completed future, for a call to a local object.
     #[must_use]
     pub fn done(outcome: Outcome<T>) -> Future<T> {
         Future::with(State::Done(outcome))
@@ -161,10 +161,10 @@ impl<T: Clone> Future<T> {
 }
 
 impl<T: Value> Future<T> {
-    /// The reply, waiting for it if it is not there yet; the same each time.
+    /// Returns the reply, waiting for it if necessary. Later calls return the same reply.
     ///
     /// # Errors
-    /// What the method raised; `null_reference` if nothing was invoked.
+    /// The exception that the method raised, or `null_reference` if the future is unassigned.
     #[track_caller]
     pub fn result(&self, cx: &mut Context) -> Outcome<T> {
         let mut shared = self.lock();
@@ -177,7 +177,7 @@ impl<T: Value> Future<T> {
                 reply
             });
             if let Err(CallError::OutcomeUnknown { .. }) = &reply {
-                // Once the call is settled, its reply is here.
+                // Keep the ticket: the reply can still be read after `settle ()`.
                 return raising(reply.map(|_| T::default()));
             }
             let outcome = raising(reply).and_then(|reply| decode_reply(&reply.body, cx));
@@ -210,7 +210,7 @@ impl<T> PartialEq for Future<T> {
     }
 }
 
-/// Futures stay in their process.
+/// Futures cannot be copied to another process.
 impl<T: Clone + Send + 'static> Value for Future<T> {
     fn write(&self, out: &mut Encoder) {
         out.refuse("a future");
@@ -225,18 +225,17 @@ impl<T: Clone + Send + 'static> Value for Future<T> {
     }
 }
 
-/// `f->result`: the reply, waiting for it if it is not there yet; the same each time.
+/// `f->result`: returns the reply, waiting for it if necessary. Later calls return the same reply.
 ///
 /// # Errors
-/// What the method raised; `null_reference` if nothing was invoked.
+/// The exception that the method raised, or `null_reference` if the future is unassigned.
 #[track_caller]
 pub fn result<T: Value>(future: &Future<T>, cx: &mut Context) -> Outcome<T> {
     future.result(cx)
 }
 
-/// What `accept` takes: one future, an array or a list of them.
+/// The argument of `accept`: a future, or an array or list of futures.
 pub trait Futures<T: Value> {
-    /// All of them in order.
     fn all(&self) -> List<Future<T>>;
 }
 
@@ -258,16 +257,18 @@ impl<T: Value> Futures<T> for Array<Future<T>> {
     }
 }
 
-/// `accept (futures, count)`: the index of the next reply among the first `count` futures.
+/// `accept (futures, count)`: waits for the next reply among the first `count` futures, and returns
+/// its index.
 ///
 /// # Errors
-/// `no_such_element` when none is left; `index_out_of_range` if there are fewer than `count`.
+/// `no_such_element` if all were already accepted, or `index_out_of_range` if there are fewer than
+/// `count` futures.
 #[track_caller]
 pub fn accept<T: Value>(futures: &impl Futures<T>, count: i64, cx: &mut Context) -> Outcome<i32> {
     or_timeout(next_reply(&futures.all(), count, None, cx))
 }
 
-/// `accept (futures, count) timeout (seconds)`: `None` when the time is over.
+/// `accept (futures, count) timeout (seconds)`: returns `None` on timeout.
 ///
 /// # Errors
 /// As [`accept`].
@@ -281,7 +282,7 @@ pub fn accept_within<T: Value>(
     next_reply(&futures.all(), count, Some(seconds), cx)
 }
 
-/// A timeout as an exception.
+/// Converts a timeout into an exception.
 ///
 /// # Errors
 /// `timeout_expired` for `None`.
@@ -352,7 +353,7 @@ pub struct ServerOptions {
     pub tolerance: i64,
     /// `model`
     pub model: Model,
-    /// `hosts (…)`, each a list, in order of preference.
+    /// `hosts (…)`, in order of preference. Each argument is a list.
     pub hosts: Vec<List<Host>>,
     /// `disjoint`
     pub disjoint: bool,
@@ -362,7 +363,7 @@ pub struct ServerOptions {
     pub protocol: Replication,
     /// `name ("…")`
     pub name: Option<Text>,
-    /// `durable`; `None` is off under `correct` and on otherwise.
+    /// `durable`. `None` means off under the model `correct`, and on otherwise.
     pub durable: Option<bool>,
 }
 
@@ -383,10 +384,11 @@ impl Default for ServerOptions {
     }
 }
 
-/// `server C (arguments) options`: when it returns, the servers accept commands.
+/// `server C (arguments) options`: returns once the new servers accept calls.
 ///
 /// # Errors
-/// `resource_exhausted` for too few hosts, what the constructor raises, `server_failed`.
+/// `resource_exhausted` if there are too few hosts, the constructor's exception, or
+/// `server_failed`.
 #[track_caller]
 pub fn start_server<T: Class, A: Arguments>(
     constructor: u64,
@@ -398,10 +400,10 @@ pub fn start_server<T: Class, A: Arguments>(
     start_encoded((constructor, &arguments), options, Client::create, cx)
 }
 
-/// How a client creates servers.
+/// The client method that creates the servers.
 pub(crate) type Create = fn(&mut Client, &ServerSpec) -> Result<Vec<ServerId>, CallError>;
 
-/// The same with arguments that are encoded.
+/// Like `start_server`, with arguments that are already encoded.
 #[track_caller]
 pub(crate) fn start_encoded<T: Class>(
     (constructor, arguments): (u64, &[u8]),
@@ -454,7 +456,7 @@ pub(crate) fn start_encoded<T: Class>(
     }
 }
 
-/// How many servers `server C [size]` makes.
+/// Validates the size in `server C [size]`.
 #[track_caller]
 fn size(size: Option<i64>) -> Outcome<u32> {
     let size = size.unwrap_or(1);
@@ -472,7 +474,7 @@ fn priority(value: i64) -> Outcome<i32> {
     }
 }
 
-/// The value of a property that counts.
+/// Validates a count such as `replicas (n)`, which must be at least `least`.
 #[track_caller]
 fn property(name: &str, value: i64, least: u32) -> Outcome<u32> {
     match u32::try_from(value) {
@@ -502,7 +504,7 @@ pub fn find_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome<Ref<T>> {
     }
 }
 
-/// The same, without an exception if there is none.
+/// Like `find_server`, but returns `None` if there is no such server.
 #[track_caller]
 pub(crate) fn running_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome<Option<Ref<T>>> {
     let classes = searched_classes::<T>(cx);
@@ -524,24 +526,23 @@ pub(crate) fn running_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome
     }))
 }
 
-/// The names of the classes among which `find<T>` searches, in order.
+/// Returns the class names that `find<T>` searches, in order.
 fn searched_classes<T: Class>(cx: &Context) -> Vec<&'static str> {
     let derived = cx
         .classes()
         .iter()
         .filter(|class| class.derives_from::<T>());
     let mut classes: Vec<&ClassInfo> = derived.collect();
-    // The journal keeps a digest of the request, and the fingerprint of the code ignores the order
-    // of declarations. Only the digests of release 0.2.0 depend on that order.
+    // The journal stores a digest of the request, and the code fingerprint ignores declaration
+    // order, so the request must ignore it too. Only the digests of release 0.2.0 depend on it.
     if !cx.is_legacy_call {
         classes.sort_by_key(|class| class.stored_name());
     }
-    // One of the class itself comes before those of derived classes.
+    // A server of class `T` itself takes precedence over servers of derived classes.
     classes.sort_by_key(|class| class.name != T::INFO.name);
     classes.into_iter().flat_map(ClassInfo::names).collect()
 }
 
-/// The number of a class in this program.
 #[track_caller]
 fn class_number<T: Class>(cx: &Context) -> Outcome<u32> {
     let name = T::INFO.name;
@@ -553,7 +554,7 @@ fn class_number<T: Class>(cx: &Context) -> Outcome<u32> {
     }
 }
 
-/// `delete s`: stops the servers that the reference names; of local objects it does nothing.
+/// `delete s`: stops the servers that the reference points to. Ignores other local objects.
 ///
 /// # Errors
 /// `null_reference`, `server_failed`.

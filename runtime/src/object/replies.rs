@@ -1,8 +1,10 @@
-//! The replies to calls that had a request id: a repetition gets the same one, whoever sends it.
+//! The table of replies to calls with a request id. A retry gets the stored reply, whichever client
+//! sends it.
 //!
-//! They are a part of the replicated state: each is in the delta of its call, and all are in
-//! snapshots. Like the heap, the table has one record for each command that is not settled. A
-//! server that never got a request id stores nothing for it.
+//! The table is part of the replicated state: each reply travels in the delta of its call, and
+//! snapshots contain the whole table. Like the heap, the table keeps one undo record for each
+//! uncommitted command. It takes no space in the state of a server that never received a request
+//! id.
 
 use super::call::described;
 use super::exception::Predefined;
@@ -13,24 +15,25 @@ use imbl::Vector;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// Beyond so many replies, or bytes of them, the oldest are forgotten. Each replica does that by
-/// itself, so other limits would be another format of the state.
+/// Maximum number and total size of the stored replies. The oldest replies are evicted first. Each
+/// replica evicts independently, so these limits are part of the state format.
 const REPLIES_MAX: usize = 250_000;
 const BYTES_MAX: usize = 64 << 20;
 
-/// Begins a delta or snapshot with replies. In others the next id follows, which is never 0.
+/// Marks a delta or snapshot that contains replies. The marker is unambiguous, because `DEFINED` is
+/// otherwise followed by the next id, which is never 0.
 const WITH_REPLIES: [u8; 2] = [DEFINED, 0];
 
-/// What a call with a request id was answered.
+/// The stored reply to a call with a request id.
 pub(super) struct Reply {
     id: u128,
-    /// Identifies the method and the arguments.
+    /// The hash of the method and its arguments.
     call: u64,
     raised: bool,
     body: Vec<u8>,
 }
 
-/// Identifies a method and its arguments.
+/// Hashes a method number and its arguments.
 pub(super) fn identify(call: &[u8]) -> u64 {
     let mut bytes = [0; 8];
     blake3::Hasher::new()
@@ -41,7 +44,7 @@ pub(super) fn identify(call: &[u8]) -> u64 {
 }
 
 impl Reply {
-    /// The reply of an execution, whose delta carries it from now on.
+    /// Builds the table entry for `execution`, and prefixes it to the execution's delta.
     pub(super) fn add_to(execution: &mut Execution, id: u128, call: &[u8]) -> Self {
         let reply = Self {
             id,
@@ -53,7 +56,7 @@ impl Reply {
         reply
     }
 
-    /// The reply that a delta carries, and the changes of the objects.
+    /// Splits a delta into its reply, if any, and the changes to the objects.
     pub(super) fn in_delta(delta: &[u8]) -> Result<(Option<Self>, &[u8]), Damaged> {
         let Some(rest) = delta.strip_prefix(&WITH_REPLIES) else {
             return Ok((None, delta));
@@ -83,22 +86,22 @@ impl Wire for Reply {
     }
 }
 
-/// The table of one replica.
+/// The reply table of one replica.
 #[derive(Default)]
 pub(super) struct Replies {
-    /// Settled or not.
+    /// Both committed and uncommitted replies.
     by_id: BTreeMap<u128, Arc<Reply>>,
     committed: Committed,
     committed_bytes: usize,
     unsettled: VecDeque<Option<Arc<Reply>>>,
 }
 
-/// The replies of settled commands, oldest first; cheap to clone.
+/// The replies of committed commands, oldest first. Cheap to clone.
 #[derive(Clone, Default)]
 pub(super) struct Committed(Vector<Arc<Reply>>);
 
 impl Replies {
-    /// The stored reply for a request id, if there is one. `call` computes the [hash](identify) of
+    /// Returns the stored reply for a request id, if any. `call` computes the [hash](identify) of
     /// the method and its arguments.
     pub(super) fn repeated(&self, id: u128, call: impl FnOnce() -> u64) -> Option<Execution> {
         let known = self.by_id.get(&id)?;
@@ -120,7 +123,7 @@ impl Replies {
         })
     }
 
-    /// Adds the record of a command.
+    /// Pushes the undo record of a command, and stores its reply if it has one.
     pub(super) fn push(&mut self, reply: Option<Reply>) {
         let reply = reply.map(Arc::new);
         if let Some(reply) = &reply {
@@ -129,14 +132,14 @@ impl Replies {
         self.unsettled.push_back(reply);
     }
 
-    /// Takes back the newest record.
+    /// Rolls back the newest undo record.
     pub(super) fn undo(&mut self) {
         if let Some(reply) = self.unsettled.pop_back().flatten() {
             self.forget(&reply);
         }
     }
 
-    /// Makes the oldest record final.
+    /// Commits the oldest undo record, and evicts replies that exceed the limits.
     pub(super) fn discard_undo(&mut self) {
         let Some(reply) = self.unsettled.pop_front().flatten() else {
             return;
@@ -151,8 +154,8 @@ impl Replies {
         }
     }
 
-    /// A leader that has settled more may have forgotten an id, and used it again, before that
-    /// happens here.
+    /// Removes `reply` from the index, unless a newer reply has the same id. That happens if the
+    /// leader, which commits earlier, has already evicted the id and accepted it again.
     fn forget(&mut self, reply: &Arc<Reply>) {
         if self
             .by_id
@@ -167,7 +170,7 @@ impl Replies {
         self.committed.clone()
     }
 
-    /// The table in a snapshot, and the objects.
+    /// Splits a snapshot into its reply table and the encoded objects.
     pub(super) fn in_snapshot(snapshot: &[u8]) -> Result<(Self, &[u8]), Damaged> {
         let mut replies = Self::default();
         let Some(rest) = snapshot.strip_prefix(&WITH_REPLIES) else {
@@ -183,7 +186,7 @@ impl Replies {
 }
 
 impl Committed {
-    /// Appends what stands before the objects in a snapshot.
+    /// Appends the table as it precedes the objects in a snapshot.
     pub(super) fn append_to(&self, mut out: Writer) -> Writer {
         if !self.0.is_empty() {
             out.raw(&WITH_REPLIES);
@@ -192,7 +195,7 @@ impl Committed {
         out
     }
 
-    /// The hash of a state whose objects have this one.
+    /// Combines the hash of the objects with the table, giving the hash of the state.
     pub(super) fn hash_with(&self, objects: [u8; 32]) -> [u8; 32] {
         if self.0.is_empty() {
             return objects;
@@ -206,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_replies_are_forgotten_beyond_either_limit() {
+    fn oldest_replies_are_evicted_at_either_limit() {
         for (kept, bytes) in [(REPLIES_MAX, 1), (64, BYTES_MAX / 64)] {
             let mut replies = Replies::default();
             for id in 0..=kept as u128 {

@@ -1,10 +1,10 @@
-//! The inverses and invariants under which a state was written, and the review of a state by a
-//! program that has others.
+//! Records the inverses and invariants under which a state was written, and checks the state when a
+//! program with different ones loads it.
 //!
-//! The *rules* of a server class are a text with a line for each inverse and each invariant of the
-//! classes that its state can hold. A command that changes the state records them among the
-//! [definitions](super::definition) if they differ from the last ones recorded. States of release
-//! 0.2.0 have no such record, so nothing is refused in them.
+//! The *rules* of a server class are a string with one line for each inverse and each invariant of
+//! the classes that its state can hold. A command that changes the state records the rules among
+//! the [definitions](super::definition) if they differ from the last recorded ones. States of
+//! release 0.2.0 have no such record, so the check never rejects them.
 //!
 //! Replicas under `protocol logical` must produce equal deltas. The rules therefore cover only
 //! classes on which the fingerprint of the server's code depends.
@@ -19,7 +19,7 @@ use crate::schema::Type;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The rules of a server class, in a program with these classes.
+/// Returns the rules of a server class in a program with these classes.
 pub(super) fn of(server: &ClassInfo, classes: &[ClassInfo]) -> String {
     let mut lines = BTreeSet::new();
     let has_rules = |class: &ClassInfo| !class.inverses.is_empty() || !class.invariants.is_empty();
@@ -43,7 +43,7 @@ fn invariant_line(class: &ClassInfo, hash: u64) -> String {
     format!("{} invariant {hash:016x}", class.stored_name())
 }
 
-/// The classes whose objects the state of a server can hold, each at least once.
+/// Returns the classes whose objects a server's state can hold. The result may contain duplicates.
 fn storable<'a>(server: &'a ClassInfo, classes: &'a [ClassInfo]) -> Vec<&'a ClassInfo> {
     let mut families: BTreeMap<&str, Vec<&ClassInfo>> = BTreeMap::new();
     for class in classes {
@@ -66,7 +66,8 @@ fn storable<'a>(server: &'a ClassInfo, classes: &'a [ClassInfo]) -> Vec<&'a Clas
     found
 }
 
-/// The handles in one attribute of an object, or in all of them.
+/// Returns the handles in the attribute at index `place`, or in all attributes if `place` is
+/// `None`.
 fn references(object: &dyn Object, place: Option<usize>) -> Vec<Handle> {
     let mut handles = Vec::new();
     let mut visit = |met: Met<'_>| {
@@ -85,15 +86,15 @@ fn references(object: &dyn Object, place: Option<usize>) -> Vec<Handle> {
     handles
 }
 
-/// The objects of a state, by the numbers of their classes.
+/// The objects of a state, by class number.
 type Objects = BTreeMap<u32, Vec<Handle>>;
 
 impl Heap {
-    /// Compares the state with the rules of this program, and adds a warning for each invariant
-    /// and initial value that its objects predate.
+    /// Checks the state against this program's rules, and adds a warning for each invariant and
+    /// initial value that is newer than the stored objects.
     ///
     /// # Errors
-    /// The state has relations that contradict an inverse which is new in this program.
+    /// Fails if stored relations contradict an inverse that is new in this program.
     pub(super) fn review(&mut self, rules: &str) -> Result<(), Damaged> {
         let recorded = self.definitions.rules().map(str::to_owned);
         let known = self.with_present_names(recorded.as_deref().unwrap_or_default());
@@ -115,8 +116,8 @@ impl Heap {
             for (hash, text) in class.invariants {
                 if recorded.is_some() && !known.contains(&*invariant_line(class, *hash)) {
                     self.warnings.add(&format!(
-                        "the invariant `{text}` of class `{}` is new or changed. Methods that change \
-                         a stored object which violates it raise invariant_failed",
+                        "the invariant `{text}` of class `{}` is new or changed: methods raise \
+                         invariant_failed if they change a stored object that violates it",
                         class.name
                     ));
                 }
@@ -140,8 +141,8 @@ impl Heap {
         )))
     }
 
-    /// The lines of recorded rules, and their inverses again under the names that this program has
-    /// for the relations.
+    /// Returns the lines of the recorded rules, plus a copy of each inverse line with the relation
+    /// names that this program uses.
     fn with_present_names(&self, recorded: &str) -> BTreeSet<String> {
         let inverses = recorded.lines().filter_map(|line| {
             let (class, relations) = line.split_once(" inverse ")?;
@@ -162,7 +163,8 @@ impl Heap {
             .collect()
     }
 
-    /// The objects that the root leads to. Garbage may contradict any rule.
+    /// Returns the objects reachable from the root. Garbage is excluded, because it may violate any
+    /// rule.
     fn reachable(&self) -> Objects {
         let mut is_met = vec![false; self.handles.len()];
         let mut objects = Objects::new();
@@ -180,8 +182,8 @@ impl Heap {
         objects
     }
 
-    /// One of these relations, with its inverse, in which some object has a member that does not
-    /// refer back to it.
+    /// Finds one of `relations` in which an object has a member that does not refer back to it.
+    /// Returns the names of that relation and its inverse.
     fn one_sided(
         &self,
         objects: &Objects,

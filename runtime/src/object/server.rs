@@ -1,8 +1,8 @@
-//! A server class behind the [`Service`] boundary: calls in, deltas and replies out.
+//! The implementation of [`Service`] for generated server classes.
 //!
-//! The first call of a blank server is a constructor; its object becomes the root of the state. A
-//! call runs as one transaction: it completes and its delta is logged, or it raises and nothing has
-//! changed.
+//! The first call to a blank server is a constructor, whose object becomes the root of the state.
+//! Each call runs as one transaction: it either completes and produces a delta, or raises an
+//! exception and changes nothing.
 
 use super::call::{Answer, Call, encode_raised, misread};
 use super::class::Class;
@@ -23,18 +23,18 @@ use crate::limits;
 use crate::wire::Wire;
 use std::sync::Arc;
 
-/// What the compiler generates for each server class.
+/// The call dispatch that the compiler generates for each server class.
 pub trait Served: Class {
-    /// Runs the constructor with the call's number and gives the new object.
+    /// Runs the constructor that `call` selects, and returns the new object.
     ///
     /// # Errors
-    /// What the constructor raises.
+    /// The exception that the constructor raises.
     fn construct_served(call: &Call<'_>, cx: &mut Context) -> Outcome<Ref<Self>>;
 
-    /// Runs the method with the call's number.
+    /// Runs the method that `call` selects.
     ///
     /// # Errors
-    /// What the method raises.
+    /// The exception that the method raises.
     fn serve(this: &Ref<Self>, call: &Call<'_>, cx: &mut Context) -> Outcome<Answer>;
 }
 
@@ -43,17 +43,17 @@ pub struct ServerObject<T> {
     context: Context,
     replies: Replies,
     headers: Headers,
-    /// No method was begun for the latest call.
+    /// Whether the latest call was refused before its method started.
     has_refused: bool,
     /// The inverses and invariants of the classes that the state can hold.
     rules: String,
-    /// Nothing was applied or restored since the last review.
+    /// Whether the state is unchanged by deltas and snapshots since the last `review`.
     is_reviewed: bool,
     root: std::marker::PhantomData<fn() -> T>,
 }
 
 impl<T: Served> ServerObject<T> {
-    /// A replica without state.
+    /// Creates a replica without state.
     #[must_use]
     pub fn blank(code: &'static Code) -> ServerObject<T> {
         ServerObject {
@@ -67,13 +67,13 @@ impl<T: Served> ServerObject<T> {
         }
     }
 
-    /// The same, as the kernel holds it.
+    /// Like `blank`, but boxed for the kernel.
     #[must_use]
     pub fn boxed(code: &'static Code) -> Box<dyn Service> {
         Box::new(ServerObject::<T>::blank(code))
     }
 
-    /// Drops the surplus if the arguments list all of it.
+    /// Drops the surplus attributes, provided that `arguments` lists all of them.
     fn roll_back(&mut self, arguments: &[u8]) -> Execution {
         let listed = Vec::<String>::from_bytes(arguments).unwrap_or_default();
         let is_listed = |it: Surplus| it.attributes.iter().all(|one| listed.contains(one));
@@ -93,7 +93,7 @@ impl<T: Served> ServerObject<T> {
         }
     }
 
-    /// An execution that raises `server_failed` without running a method.
+    /// Returns an execution that raises `server_failed` without running a method.
     fn without_effect(&mut self, why: &str) -> Execution {
         self.context.heap_mut().push_empty_record();
         self.replies.push(None);
@@ -104,7 +104,7 @@ impl<T: Served> ServerObject<T> {
         }
     }
 
-    /// Runs a call, unless its request id has a reply already.
+    /// Runs a call, unless its request id already has a stored reply.
     fn execute_once(&mut self, call: &[u8], environment: &Environment) -> Execution {
         let (call, names) = parameters::split(call);
         let id = environment.request_id;
@@ -114,14 +114,14 @@ impl<T: Served> ServerObject<T> {
             return repeated;
         }
         let mut execution = self.transaction(call, names, environment);
-        // What this program cannot begin, a later one may.
+        // A refusal does not use up the request id, because a later program may accept the call.
         let id = id.filter(|_| !self.has_refused);
         let mut reply = id.map(|id| Reply::add_to(&mut execution, id, call));
         let bytes = execution.delta.len() + execution.reply.len();
         if let Some(id) = id
             && bytes > EFFECT_BYTES_MAX
         {
-            // It has run, and may have called other servers: its id is used.
+            // The method has run and may have called other servers, so the id is used up.
             self.context.heap_mut().undo_newest();
             self.context.heap_mut().push_empty_record();
             execution = Execution {
@@ -151,7 +151,7 @@ impl<T: Served> ServerObject<T> {
             .unwrap_or_else(|exceeded| Err(stopped(T::INFO.name, exceeded, call, environment)))
             .and_then(|answer| {
                 let delta = self.context.heap_mut().complete();
-                // If it failed, it has been taken back; its empty record follows below.
+                // On failure, `complete` has rolled back. The empty record is pushed below.
                 delta.map(|delta| (answer, delta)).map_err(nowhere)
             });
         match outcome {
@@ -224,7 +224,7 @@ impl<T: Served> ServerObject<T> {
         super::call::answer(&(), cx)
     }
 
-    /// Notes that no method was begun for the running call.
+    /// Records that the running call was refused before its method started, and logs a warning.
     fn refuse(&mut self, why: &str) {
         self.has_refused = true;
         let warnings = &mut self.context.heap_mut().warnings;
@@ -232,7 +232,7 @@ impl<T: Served> ServerObject<T> {
     }
 }
 
-/// The method of a call as `class::method`, or the class alone if it has no such method.
+/// Returns the called method as `class::method`, or only the class if it has no such method.
 fn name_of<T: Class>(call: &Call<'_>, environment: &Environment) -> String {
     let mut calls = environment.calls.iter();
     match calls.find(|(_, known)| read_only(*known) == read_only(call.number)) {
@@ -378,8 +378,8 @@ impl<T: Served> Service for ServerObject<T> {
     }
 
     fn describe(&self) -> String {
-        // Through its encoding, as another replica would get it: the live state may be ahead of the
-        // settled one.
+        // The live state may include uncommitted changes, so encode the committed state and restore
+        // it, as another replica would.
         let heap = self.context.heap();
         let committed = heap.committed();
         let definitions = Some(heap.no_definitions());

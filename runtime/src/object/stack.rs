@@ -1,35 +1,36 @@
-//! How deep calls may nest.
+//! The limit on the depth of nested calls.
 //!
-//! A thread whose stack overflows takes its whole process along, and a request that did so would do
-//! it at every replica in turn. So every thread that runs methods has a stack of
-//! [`STACK_BYTES`](crate::thread::STACK_BYTES), and functions that may call themselves, directly or
-//! around corners, look how much of it they have used.
+//! A stack overflow aborts the whole process, and a request that caused one would do so on every
+//! replica in turn. Every thread that runs methods therefore has a stack of
+//! [`STACK_BYTES`](crate::thread::STACK_BYTES), and directly or indirectly recursive functions
+//! check their stack usage on entry.
 
 use super::context::Context;
 use super::exception::{Outcome, Raised};
 use std::hint::black_box;
 
-/// What calls may use of it. The rest is for what is below the first method and above the last.
+/// Maximum stack usage of nested calls. The rest of the stack is reserved for the frames that lead
+/// to the first method and those that follow the last check.
 const CALLS_BYTES_MAX: usize = crate::thread::STACK_BYTES / 4 * 3;
 
-/// Where the stack was when execution began.
+/// The stack address at the start of an execution.
 #[derive(Clone, Copy)]
 pub(crate) struct Stack(usize);
 
 impl Stack {
-    /// Execution begins here, on this thread.
+    /// Records the current stack address of this thread.
     #[inline(never)]
     pub(crate) fn begin() -> Self {
         Self(here())
     }
 
     fn used(self) -> usize {
-        // Whichever way stacks grow.
+        // Works for either direction of stack growth.
         self.0.abs_diff(here())
     }
 }
 
-/// An address in the current frame.
+/// Returns an address in the current frame.
 #[inline(always)]
 fn here() -> usize {
     let marker = 0_u8;
@@ -37,7 +38,7 @@ fn here() -> usize {
 }
 
 impl Context {
-    /// Called where a function that may call itself begins.
+    /// Checks the stack usage. Called on entry to every function that may be recursive.
     ///
     /// # Errors
     /// `resource_exhausted` if calls are nested too deeply.
@@ -71,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn endless_recursion_is_an_exception_and_the_thread_goes_on() {
+    fn endless_recursion_raises_an_exception_and_the_thread_survives() {
         let run = || {
             let mut cx = Context::of_replica(&CODE);
             let raised = endless(&mut cx).unwrap_err();

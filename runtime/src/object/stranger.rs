@@ -1,8 +1,9 @@
-//! The service of a server whose class this program lacks. Its replica only votes and stores.
+//! The placeholder service for a server whose class this program lacks. Its replica only votes and
+//! stores commands.
 
 use super::{Damaged, Environment, Execution, Service, Verdict, raised};
 
-/// A service that can read no state, for the reason that it holds.
+/// A service that rejects every state and call. The string is the reason to report.
 pub(crate) struct Stranger(pub String);
 
 impl Service for Stranger {

@@ -1,10 +1,11 @@
-//! States in which a later program has stored attributes that this one lacks: the *surplus*.
+//! Support for states that contain *surplus* attributes: those that a later program has stored and
+//! this program lacks.
 //!
-//! A replica follows such a state by skipping the surplus values, and the objects of unknown
-//! classes that only they refer to. Its copy is then incomplete, so it must neither execute methods
-//! nor write snapshots. That ends with a command that records this program's classes as the current
-//! ones: every replica, whatever its program, resets the surplus attributes when it applies the
-//! command.
+//! A replica can still follow such a state. It skips the surplus values, and any objects of unknown
+//! classes that only those values refer to. Its copy is then incomplete, so it must neither execute
+//! methods nor write snapshots. This lasts until a rollback command records this program's classes
+//! as the current ones. Every replica, whatever program it runs, resets the surplus attributes when
+//! it applies that command.
 
 use super::Damaged;
 use super::class::{Class, ClassInfo, Object};
@@ -17,23 +18,24 @@ use std::sync::Arc;
 /// The stored attributes that a program lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Surplus {
-    /// The message for a program that is refused because of them.
+    /// The message to report when the program is rejected because of these attributes.
     pub reason: String,
-    /// Each as `type class::name`.
+    /// The attributes, each formatted as `type class::name`.
     pub attributes: Vec<String>,
 }
 
 /// The surplus that a heap has skipped.
 #[derive(Default)]
 pub(super) struct Skipped {
-    /// If not, a surplus makes the state unfit.
+    /// Whether skipping is allowed. Otherwise a surplus makes the state incompatible.
     pub is_allowed: bool,
-    /// The first surplus that was met in each class.
+    /// The first surplus found in each class, by class number.
     classes: BTreeMap<u32, Surplus>,
 }
 
 impl Skipped {
-    /// Whether objects may have been met that only surplus attributes refer to.
+    /// Whether any surplus was skipped. If so, the state may contain objects that only surplus
+    /// attributes refer to.
     pub fn has_any(&self) -> bool {
         !self.classes.is_empty()
     }
@@ -42,7 +44,8 @@ impl Skipped {
         self.classes.keys().copied().collect()
     }
 
-    /// Notes that an object or an edit with this definition is about to be read.
+    /// Records the surplus of `definition`, if any, before an object or an edit that uses it is
+    /// decoded. Fails if skipping is not allowed.
     pub fn note(&mut self, definition: &Definition) -> Result<(), Damaged> {
         let Some(surplus) = definition.reading()?.and_then(|it| it.surplus.as_ref()) else {
             return Ok(());
@@ -65,8 +68,8 @@ impl Class for Foreign {
 }
 
 impl Foreign {
-    /// The error for an attribute of this program that refers to `object`, if that is a
-    /// placeholder.
+    /// If `object` is a placeholder, returns the error for an attribute of this program that refers
+    /// to it.
     pub fn refusal(object: &dyn Object) -> Option<Damaged> {
         let foreign: &Self = object.part(TypeId::of::<Self>())?.downcast_ref()?;
         foreign.0.as_ref()?.number().err()
@@ -74,7 +77,7 @@ impl Foreign {
 }
 
 impl Heap {
-    /// The surplus of the settled state and of the commands after it.
+    /// Returns the surplus of the committed state and of the uncommitted commands.
     pub(super) fn surplus(&self) -> Option<Surplus> {
         let committed = self.undo.front().map_or(usize::MAX, |undo| undo.defined);
         let mut found: Vec<&Surplus> = Vec::new();

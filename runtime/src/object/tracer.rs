@@ -1,27 +1,28 @@
-//! Walks the references inside values, for the collector.
+//! Traversal of the references inside values, for the garbage collector.
 
 use super::reference::{Handle, Item, Ref, Target};
 use crate::value::Lineage;
 use std::sync::Arc;
 
-/// What the walk meets.
+/// An event of the traversal.
 pub(crate) enum Met<'a> {
-    /// A handle, stored at this address: shared nodes show the same one twice.
+    /// A handle and the address at which it is stored. A handle in a shared collection node is
+    /// reported more than once, with the same address.
     Handle {
         handle: &'a Handle,
         stored_at: usize,
     },
-    /// A collection of this lineage begins; what it holds follows.
+    /// The start of a collection. `holders` is the number of collections that share its lineage.
     Enter {
         lineage: usize,
         holders: usize,
         stored_at: usize,
     },
-    /// The collection ends.
+    /// The end of the collection.
     Leave,
 }
 
-/// Passed through values; generated code only hands it on.
+/// A visitor for references. Generated code only passes it on.
 pub struct Tracer<'a> {
     visit: &'a mut dyn FnMut(Met<'_>),
 }
@@ -35,7 +36,7 @@ impl<'a> Tracer<'a> {
         Tracer { visit }
     }
 
-    /// Shows a reference.
+    /// Reports a reference.
     pub fn reference<T>(&mut self, reference: &Ref<T>) {
         match &reference.target {
             Target::One(item) => self.item(item),
@@ -62,7 +63,7 @@ impl<'a> Tracer<'a> {
         }
     }
 
-    /// Shows a collection; `contents` shows what it holds.
+    /// Reports a collection. `contents` must report its elements.
     pub fn collection(&mut self, lineage: &Lineage, contents: impl FnOnce(&mut Tracer<'_>)) {
         let Some(shared) = &lineage.0 else {
             return;

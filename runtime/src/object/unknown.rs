@@ -1,8 +1,11 @@
-//! `outcome_unknown`: what a call raises of which nobody has said whether it was executed.
+//! `outcome_unknown`: the exception for a call that may or may not have been executed.
 //!
-//! The class came after the first release. Its number is no place in the table of classes, so that
-//! those of a program's own classes stay what they were in stored states; and a program that
-//! declares a class of this name has that one, and gets `server_failed` instead.
+//! Release 0.1.0 lacks this class, so two rules keep its programs and states working. The class
+//! number lies outside the class table, so that a program's own classes keep their stored numbers.
+//! And a program that declares its own class of this name keeps that class, and gets
+//! `server_failed` for unknown outcomes.
+//!
+//! The exception's message contains the id of the call, which `settle ()` parses.
 
 use super::call::decode_reply;
 use super::class::{Attribute, Class, ClassInfo, Object};
@@ -15,20 +18,20 @@ use super::remote::raising;
 use crate::client::{CallError, Settled, UnknownCall};
 use crate::value::Text;
 
-/// The number of this class.
+/// The class number of `outcome_unknown`.
 pub(super) const NUMBER: u32 = 1 << 20;
 
 predefined_class! {
-    /// `outcome_unknown`: the call may have been executed, or may still be.
+    /// `outcome_unknown`: the call may have been executed, or may be executed later.
     OutcomeUnknown: ServerFailed = "outcome_unknown"
 }
 
 impl OutcomeUnknown {
-    /// `settle ()`: whether the call was executed; if not, it never will be.
+    /// `settle ()`: returns whether the call was executed. If it was not, it never will be.
     ///
     /// # Errors
-    /// What the call raised; `outcome_unknown` while nobody can say it, and `no_such_element` if
-    /// nobody knows any more.
+    /// The exception that the call raised, `outcome_unknown` if the outcome cannot be determined
+    /// yet, or `no_such_element` if the server no longer has a record of the call.
     #[track_caller]
     pub fn settle(this: &Ref<OutcomeUnknown>, cx: &mut Context) -> Outcome<bool> {
         let message = this.read(cx)?.base.base.message.clone();
@@ -47,9 +50,11 @@ impl OutcomeUnknown {
     }
 }
 
-/// An exception as it leaves a server's method. To whoever called that, an `outcome_unknown` is
-/// none: its own call was executed and changed nothing. So it becomes `server_failed`, and names no
-/// call.
+/// Converts an exception that escapes from a server's method.
+///
+/// An inner call's `outcome_unknown` must not reach the method's caller, whose own call has a known
+/// outcome: it was executed and changed nothing. The exception therefore becomes `server_failed`,
+/// and the call id is removed from its message.
 pub(super) fn leaving(raised: Raised, cx: &Context) -> Raised {
     let message = match raised.cause() {
         Cause::Predefined(Predefined::OutcomeUnknown | Predefined::ServerFailed, message) => {
@@ -69,8 +74,8 @@ pub(super) fn leaving(raised: Raised, cx: &Context) -> Raised {
     )
 }
 
-/// The message of an object of this class, or of `server_failed`, but of none that derives from
-/// them.
+/// Returns the message of `object` if its class is exactly `outcome_unknown` or `server_failed`,
+/// not a subclass.
 fn message_of<T>(object: &Ref<T>, cx: &Context) -> Option<String> {
     let object: Ref<ServerFailed> = object.retyped();
     let class = cx.heap().class_of(object.first())?;
@@ -79,7 +84,7 @@ fn message_of<T>(object: &Ref<T>, cx: &Context) -> Option<String> {
     Some(object.base.message.to_string())
 }
 
-/// What became of the call that a message names.
+/// Determines the outcome of the call whose id appears in `message`.
 #[track_caller]
 pub(crate) fn settle(message: &str, cx: &mut Context) -> Outcome<Settled> {
     let Some(call) = UnknownCall::named_in(message) else {
@@ -87,7 +92,8 @@ pub(crate) fn settle(message: &str, cx: &mut Context) -> Outcome<Settled> {
     };
     let connector = cx.connector()?;
     match connector.with(|client| client.settle(call)) {
-        // Nobody could be asked. What a method learns in its journal is another matter.
+        // The server is unreachable, so the outcome stays unknown. A journaled method raises the
+        // error instead.
         Err(CallError::ServerFailed(_)) if !connector.is_journaled() => Ok(Settled::UnderWay),
         settled => raising(settled),
     }
@@ -98,9 +104,9 @@ mod tests {
     use super::*;
     use crate::object::Code;
 
-    /// Whoever called the method must not take an inner call for its own.
+    /// The method's caller must not mistake the inner call for its own.
     #[test]
-    fn an_unknown_outcome_does_not_leave_the_method_that_met_it() {
+    fn unknown_outcome_escapes_a_method_as_server_failed() {
         static CODE: Code = Code {
             classes: &[],
             positions: &[],

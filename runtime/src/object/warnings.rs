@@ -1,8 +1,8 @@
-//! Warnings for the host's log about data and calls of another version of the program.
+//! Warnings for the host's log about data and calls from another version of the program.
 
 use std::collections::BTreeSet;
 
-/// Maximum number of different warnings of one replica. Further ones are dropped.
+/// Maximum number of distinct warnings per replica. Further warnings are dropped.
 const WARNINGS_MAX: usize = 64;
 
 /// The warnings of a replica. Each is logged once.
@@ -20,7 +20,7 @@ impl Warnings {
         }
     }
 
-    /// The warnings that were added since the last call.
+    /// Returns the warnings added since the last call.
     pub fn take(&mut self) -> Vec<String> {
         std::mem::take(&mut self.pending)
     }

@@ -1,4 +1,4 @@
-//! Garbage and the memory limit of a call.
+//! Tests of how garbage counts against the memory limit of a call.
 
 use super::{Code, Context};
 use crate::limits::{CallLimits, Exceeded, within};
@@ -53,7 +53,7 @@ fn garbage_does_not_exhaust_the_memory_of_a_call() {
 }
 
 #[test]
-fn the_memory_of_a_counted_call_causes_no_collection() {
+fn counted_call_triggers_no_collection_for_memory() {
     let limits = CallLimits {
         memory_bytes: 12 << 20,
         ..CallLimits::EVERYWHERE

@@ -1,6 +1,8 @@
-//! The classes of a program, and what it says of each in states and messages.
+//! A program's class table, with the definition that it writes for each class in states and
+//! messages.
 //!
-//! The texts are made once, when they are needed first: every message with an object has one.
+//! Definitions are built on first use and cached, because every message that contains an object
+//! needs one.
 
 use super::{Definition, text_of};
 use crate::object::class::{Class as _, ClassInfo};
@@ -11,7 +13,7 @@ use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-/// The classes by their numbers, the predefined ones first.
+/// The classes by number, starting with the predefined ones.
 pub(in crate::object) struct Classes {
     own: &'static [ClassInfo],
     numbers: BTreeMap<&'static str, u32>,
@@ -20,11 +22,11 @@ pub(in crate::object) struct Classes {
 }
 
 impl Classes {
-    /// The predefined classes and these.
+    /// Builds the table from the predefined classes and `own`.
     pub fn of(own: &'static [ClassInfo]) -> Arc<Self> {
         let all = PREDEFINED.iter().chain(own);
         let definitions = all.clone().map(|_| OnceLock::new()).collect();
-        // A program's own class of a predefined name comes later, and counts.
+        // A program's own class comes later, so it overrides a predefined class of the same name.
         let numbers = std::iter::once((OutcomeUnknown::INFO.name, unknown::NUMBER));
         let names = |(info, number): (&ClassInfo, u32)| info.names().map(move |it| (it, number));
         let numbers = numbers.chain(all.zip(0..).flat_map(names));
@@ -36,7 +38,6 @@ impl Classes {
         })
     }
 
-    /// The class of this number.
     pub fn at(&self, number: u32) -> Option<&'static ClassInfo> {
         if number == unknown::NUMBER {
             return Some(&OutcomeUnknown::INFO);
@@ -45,7 +46,7 @@ impl Classes {
         PREDEFINED.iter().chain(self.own).nth(number)
     }
 
-    /// The name of the class that is this Rust type, for messages.
+    /// Returns the CMSL name of the class with this Rust type, for error messages.
     pub fn name_of(&self, class: TypeId) -> &'static str {
         let all = PREDEFINED
             .iter()
@@ -56,7 +57,7 @@ impl Classes {
         topmost.map_or("", |info| info.name)
     }
 
-    /// The text of a definition with each class under the name that this program stores it by.
+    /// Rewrites a definition so that every class has the name under which this program stores it.
     pub fn translated(&self, text: &str) -> String {
         let rename = |name: &str| Some(self.at(self.number(name)?)?.stored_name());
         let lines = text.split('\n').map(|line| match line.split_once(' ') {
@@ -66,12 +67,12 @@ impl Classes {
         lines.collect::<Vec<_>>().join("\n")
     }
 
-    /// The number of the class with this present or former name.
+    /// Returns the number of the class with this current or former name.
     pub fn number(&self, name: &str) -> Option<u32> {
         self.numbers.get(name).copied()
     }
 
-    /// What the program says of the class of this number.
+    /// Returns this program's definition of a class.
     pub fn definition(&self, number: u32) -> Option<Arc<Definition>> {
         let place = match number {
             unknown::NUMBER => &self.unknown,
@@ -90,14 +91,14 @@ impl Classes {
         Some(Arc::clone(definition))
     }
 
-    /// The same, if it is this text.
+    /// Returns this program's definition of a class if it equals `text`.
     pub fn with_text(&self, text: &str) -> Option<Arc<Definition>> {
         let name = text.split('\n').next()?;
         let own = self.definition(self.number(name)?)?;
         (own.text == text).then_some(own)
     }
 
-    /// The texts of all, in the order of their numbers.
+    /// Returns the definition strings of all classes, by class number.
     pub fn texts(&self) -> Vec<String> {
         PREDEFINED.iter().chain(self.own).map(text_of).collect()
     }

@@ -1,14 +1,14 @@
-//! The attributes of a class with the classes that declare them, and how a definition says both.
+//! The string form of a class definition, which records the declaring class of each attribute.
 //!
-//! A class and those that it derives from may have attributes of the same name. So a line without a
-//! type names the class that declares the attributes below it.
+//! A class and its bases may have attributes of the same name. A line without a type therefore
+//! names the class that declares the attributes on the following lines.
 
 use crate::object::class::ClassInfo;
 use crate::schema::{Declared, Place, Present, places};
 
 impl ClassInfo {
-    /// The present `class::attribute` of an attribute that was stored under this name, and may have
-    /// been renamed or moved to another class since.
+    /// Returns the current `class::attribute` name of an attribute that was stored as `stored`, and
+    /// may since have been renamed or moved to another class.
     pub(in crate::object) fn present_name(&self, stored: &str) -> Option<String> {
         let (class, name) = stored.rsplit_once("::")?;
         let present = present(self);
@@ -21,10 +21,11 @@ impl ClassInfo {
     }
 }
 
-/// A class of this program.
+/// Collects the attributes, former attribute names and inheritance chain of a class of this
+/// program.
 pub(super) fn present(class: &ClassInfo) -> Present<'static> {
     let mut present = Present::default();
-    // Each class has those of its base first.
+    // Each class lists the attributes of its base first, so only the rest are its own.
     for info in (class.blank)().line() {
         let Present {
             attributes,
@@ -44,7 +45,7 @@ pub(super) fn present(class: &ClassInfo) -> Present<'static> {
     present
 }
 
-/// The text of a class: its name, and a line for each attribute.
+/// Formats a definition: the class name, followed by one line per attribute.
 pub(super) fn text<'a>(name: &'a str, attributes: impl Iterator<Item = Declared<'a>>) -> String {
     let mut text = name.to_owned();
     let mut last = name;
@@ -62,7 +63,7 @@ pub(super) fn text<'a>(name: &'a str, attributes: impl Iterator<Item = Declared<
     text
 }
 
-/// The attributes in these lines of the text of a class.
+/// Parses the attribute lines of the definition of class `name`.
 pub(super) fn stored<'a>(name: &'a str, lines: impl Iterator<Item = &'a str>) -> Vec<Declared<'a>> {
     let mut class = name;
     let mut stored = Vec::new();

@@ -1,12 +1,12 @@
-//! How a stored value of one type becomes one of another.
+//! Conversion of encoded values from their stored type to the type in this program.
 
 use crate::object::{Damaged, Decoder};
 use crate::schema::{Kind, Type, place_of, whole};
 use crate::value::SET;
 use crate::wire::Writer;
 
-/// What a new variable of the first type has, as one of the second: the same type, of another text
-/// of the program.
+/// Returns the default value of type `was`, encoded as type `is`. The two are the same attribute's
+/// type in different versions of the program.
 pub(super) fn start(was: &str, is: &str) -> Option<Vec<u8>> {
     let mut to = Writer::new();
     start_of(&Type::parse(was)?, &Type::parse(is)?, &mut to);
@@ -47,7 +47,7 @@ fn zero(ty: &Type, to: &mut Writer) {
     to.raw([0; 8].get(..bytes).unwrap_or_default());
 }
 
-/// Takes a value of one type and appends it as one of the other.
+/// Reads a value of type `was` and appends it as type `is`.
 pub(in crate::object) fn convert(
     was: &Type,
     is: &Type,
@@ -95,7 +95,7 @@ pub(in crate::object) fn convert(
 fn plain(was: &str, is: &str, from: &mut Decoder<'_>, to: &mut Writer) -> Result<(), Damaged> {
     let from = from.reader();
     if let Some((bits, signed)) = whole(was) {
-        // Each fits into 64 bits, and into the wider type.
+        // Widen to 64 bits, then check that the value fits the target type.
         let value = match (bits, signed) {
             (8, _) => u64::from(from.u8()?),
             (16, false) => u64::from(from.u16()?),
@@ -121,7 +121,7 @@ fn plain(was: &str, is: &str, from: &mut Decoder<'_>, to: &mut Writer) -> Result
         "boolean" => to.bool(from.bool()?),
         #[expect(
             clippy::cast_possible_truncation,
-            reason = "the reader has no more digits"
+            reason = "the target type has less precision"
         )]
         "double" if is == "float" => to.u32((f64::from_bits(from.u64()?) as f32).to_bits()),
         "float" if is == "double" => to.f64(f64::from(f32::from_bits(from.u32()?))),
@@ -141,7 +141,8 @@ fn plain(was: &str, is: &str, from: &mut Decoder<'_>, to: &mut Writer) -> Result
     Ok(())
 }
 
-/// Of an edit of a collection: whether an index comes first, and how many elements follow.
+/// Returns the layout of a collection edit: whether it starts with an index, and how many values
+/// follow.
 fn parts(collection: Kind, edit: u8) -> Result<(bool, usize), Damaged> {
     use Kind::{Array, Bag, List, Map, Set};
     Ok(match (collection, edit) {
@@ -150,12 +151,12 @@ fn parts(collection: Kind, edit: u8) -> Result<(bool, usize), Damaged> {
         (List | Array(_), 3) => (true, 0),
         (Map, 1) => (false, 2),
         (List | Array(_), 5) | (Set | Bag | Map, 3) => (false, 0),
-        _ => return Err(Damaged::new("an unknown edit of a collection")),
+        _ => return Err(Damaged::new("unknown edit of a collection")),
     })
 }
 
-/// Passes over a value, or a logged change of one. The objects that it names follow, and nothing
-/// needs them.
+/// Skips a value or an edit. The objects that it refers to are still decoded later, and become
+/// garbage.
 pub(in crate::object) fn pass(
     ty: &Type,
     is_edit: bool,
@@ -180,7 +181,7 @@ pub(in crate::object) fn pass(
     Ok(())
 }
 
-/// The same as [`convert`] for a logged change of a value.
+/// Like [`convert`], for an edit of a value.
 pub(in crate::object) fn convert_edit(
     was: &Type,
     is: &Type,
@@ -193,7 +194,9 @@ pub(in crate::object) fn convert_edit(
         return convert(was, is, from, to);
     }
     let (Type::Collection(kind, of), Type::Collection(_, others)) = (was, is) else {
-        return Err(Damaged::new("an edit of a value that has none"));
+        return Err(Damaged::new(
+            "in-place edit of a value that is not a collection",
+        ));
     };
     let (has_index, types) = parts(*kind, edit)?;
     if has_index {
@@ -211,7 +214,7 @@ mod tests {
     use crate::object::heap::Heap;
 
     #[test]
-    fn an_array_that_became_longer_ends_with_zeros() {
+    fn lengthened_array_is_padded_with_zeros() {
         let types = ["short[2]", "int[3]"].map(|text| Type::parse(text).unwrap());
         let stored = [SET, 2, 7, 0, 8, 0];
         let mut heap = Heap::new(&[]);

@@ -1,7 +1,7 @@
-//! Reads values and object graphs, and makes their objects in a heap.
+//! Decodes values and object graphs, and creates their objects in a heap.
 //!
-//! The writer may have had other classes. Attributes are matched through the definition that comes
-//! with each object, and every reference is checked against the class that this program declares
+//! The writer may have had different classes. Attributes are matched through the definition that
+//! accompanies each object. Every reference is checked against the class that this program declares
 //! for it, because a class may have lost a base.
 
 use crate::identity::ServerId;
@@ -22,31 +22,30 @@ impl From<WireError> for Damaged {
     }
 }
 
-/// Takes values from an encoding and makes the objects in a heap.
+/// Decodes values, and creates the objects that they refer to in a heap.
 pub struct Decoder<'h> {
     reader: Reader<'h>,
     heap: &'h mut Heap,
     copies: Option<Copies>,
     /// The number of objects that are referenced but not yet decoded (state encoding).
     promised: usize,
-    /// Whether classes are named by definitions: else by their numbers, as in what the first
-    /// release stored.
+    /// Whether classes are identified by definitions. Release 0.1.0 identified them by number.
     is_defined: bool,
-    /// The slots of objects that were named before they were read, each with the class that it
-    /// must have or derive from.
+    /// Deferred type checks: the slot of each object that was referenced before it was decoded, and
+    /// the class that it must have or derive from.
     expected: Vec<(u32, TypeId)>,
 }
 
-/// The objects of a copy.
+/// The decoding state of a copy.
 struct Copies {
     named: Vec<Handle>,
-    /// How many of them have been read, or begun.
+    /// Number of objects in `named` whose decoding has started.
     begun: usize,
     definitions: Definitions,
 }
 
 impl<'h> Decoder<'h> {
-    /// Reads copies from another heap.
+    /// Creates a decoder for copies from another heap.
     pub(crate) fn copy(bytes: &'h [u8], has_names: bool, heap: &'h mut Heap) -> Decoder<'h> {
         let copies = Copies {
             named: Vec::new(),
@@ -63,7 +62,7 @@ impl<'h> Decoder<'h> {
         }
     }
 
-    /// Reads state of the same server.
+    /// Creates a decoder for a delta or snapshot of this server.
     pub(crate) fn state(bytes: &'h [u8], is_defined: bool, heap: &'h mut Heap) -> Decoder<'h> {
         Decoder {
             reader: Reader::new(bytes),
@@ -75,7 +74,7 @@ impl<'h> Decoder<'h> {
         }
     }
 
-    /// The bytes that are left, to take plain values.
+    /// Returns the remaining input, for reading plain values.
     pub fn reader(&mut self) -> &mut Reader<'h> {
         &mut self.reader
     }
@@ -84,7 +83,7 @@ impl<'h> Decoder<'h> {
         self.heap
     }
 
-    /// Takes a reference to objects of class `T` or of classes derived from it.
+    /// Decodes a reference to objects of class `T` or of derived classes.
     pub(crate) fn reference_to<T: 'static>(&mut self) -> Result<Ref<T>, Damaged> {
         let reference = self.reference()?;
         let class = TypeId::of::<T>();
@@ -97,7 +96,8 @@ impl<'h> Decoder<'h> {
                 },
                 Item::Server(server) => {
                     if let Some(info) = self.heap.class_at(server.class) {
-                        // Release 0.2.0 made no object here, and logged calls must count the same.
+                        // Release 0.2.0 created no object here, and a replayed call must be charged
+                        // the same memory.
                         crate::limits::unmetered(|| self.check_class(&*(info.blank)(), class))?;
                     }
                 }
@@ -120,10 +120,10 @@ impl<'h> Decoder<'h> {
         )))
     }
 
-    /// Takes a reference, whatever the classes of its objects are.
+    /// Decodes a reference without checking the classes of its objects.
     ///
     /// # Errors
-    /// [`Damaged`] if the bytes are none.
+    /// [`Damaged`] if the bytes are not a reference.
     pub fn reference<T>(&mut self) -> Result<Ref<T>, Damaged> {
         let tag = self.reader.u8()?;
         if tag != 3 {
@@ -138,8 +138,8 @@ impl<'h> Decoder<'h> {
         Ok(Ref::of(Target::Many(items.into())))
     }
 
-    /// Takes a reference that no attribute keeps. In a surplus it may name servers of unknown
-    /// classes.
+    /// Skips a reference that no attribute will store. In a surplus attribute, it may refer to
+    /// servers of unknown classes.
     pub(in crate::object) fn pass_reference(&mut self) -> Result<(), Damaged> {
         let (count, mut tag) = match self.reader.u8()? {
             3 => (self.reader.count(1)?, None),
@@ -157,7 +157,7 @@ impl<'h> Decoder<'h> {
         Ok(())
     }
 
-    /// Whether it reads a state in which a surplus was skipped.
+    /// Whether this decodes a state in which surplus attributes have been skipped.
     fn skips(&self) -> bool {
         self.copies.is_none() && self.heap.skipped.has_any()
     }
@@ -199,7 +199,7 @@ impl<'h> Decoder<'h> {
         if let Some(handle) = copies.named.get(position) {
             return Ok(Arc::clone(handle));
         }
-        // Each object that was not begun takes at least a byte of its own further on.
+        // Each object that is still to be decoded needs at least one byte of the remaining input.
         let waiting = copies.named.len().saturating_sub(copies.begun);
         if position != copies.named.len() || waiting > self.reader.remaining() {
             return Err(Damaged::new("objects are not numbered in order"));
@@ -209,10 +209,10 @@ impl<'h> Decoder<'h> {
         Ok(handle)
     }
 
-    /// Takes the objects that the values named, and ends the reading.
+    /// Decodes the objects that the values refer to, and checks that the input is used up.
     ///
     /// # Errors
-    /// [`Damaged`] if they are not all there, or something follows.
+    /// [`Damaged`] if an object is missing or bytes are left over.
     pub(crate) fn finish(mut self) -> Result<(), Damaged> {
         if self.copies.is_some() {
             while let Some(handle) = self.next_copy() {
@@ -224,12 +224,12 @@ impl<'h> Decoder<'h> {
                 let named = self.heap.object_with_id(id);
                 let handle = named
                     .filter(|handle| self.promised > 0 && self.heap.object(handle).is_none())
-                    .ok_or_else(|| Damaged::new("an object that nothing names"))?;
+                    .ok_or_else(|| Damaged::new("an encoded object is not referenced"))?;
                 self.promised -= 1;
                 self.object(&handle)?;
             }
             if self.promised > 0 {
-                return Err(Damaged::new("an object is named and not there"));
+                return Err(Damaged::new("a referenced object is missing"));
             }
         }
         for &(slot, class) in &self.expected {
@@ -240,7 +240,7 @@ impl<'h> Decoder<'h> {
         Ok(self.reader.finish()?)
     }
 
-    /// Begins the first copy that was named and is not begun.
+    /// Returns the next referenced object to decode, and marks it as started.
     fn next_copy(&mut self) -> Option<Handle> {
         let copies = self.copies.as_mut()?;
         let next = copies.named.get(copies.begun).cloned()?;
@@ -256,14 +256,14 @@ impl<'h> Decoder<'h> {
         }
     }
 
-    /// Takes a class that is another one from here on.
+    /// Decodes a class definition that replaces the previous one.
     pub(in crate::object) fn changed_class(&mut self) -> Result<(), Damaged> {
         let text = self.reader.str()?;
         let changed = self.definitions().read_changed(text);
         changed.map_or(Ok(()), |changed| self.begin_class_anew(&changed))
     }
 
-    /// Gives attributes of all objects of a class the values with which they begin.
+    /// Resets the attributes in `begun` to their default values in all objects of `class`.
     pub(in crate::object) fn begin_class_anew(
         &mut self,
         (class, begun): &(u32, Vec<Begun>),
@@ -282,7 +282,7 @@ impl<'h> Decoder<'h> {
         Ok(())
     }
 
-    /// Gives attributes the values with which they begin.
+    /// Resets the attributes in `begun` to their default values.
     fn begin_anew(&mut self, begun: &[Begun], object: &mut dyn Object) -> Result<(), Damaged> {
         let mut attributes: Vec<&mut dyn Attribute> = Vec::new();
         object.all_mut(&mut |attribute| attributes.push(attribute));
@@ -294,7 +294,7 @@ impl<'h> Decoder<'h> {
         Ok(())
     }
 
-    /// Takes a value of an enumeration with these names: its place.
+    /// Decodes an enumerator, and returns its index in `names`.
     pub(crate) fn enumerator<'n>(
         &mut self,
         mut names: impl Iterator<Item = &'n str>,
@@ -342,7 +342,7 @@ impl<'h> Decoder<'h> {
         Ok(first.find(|first| first.number().ok() == number).cloned())
     }
 
-    /// Takes a reference and appends it as it is.
+    /// Copies an encoded reference to `to` without resolving it.
     pub(in crate::object) fn copy_reference(&mut self, to: &mut Writer) -> Result<(), Damaged> {
         let tag = self.reader.u8()?;
         to.u8(tag);
@@ -372,7 +372,7 @@ impl<'h> Decoder<'h> {
         Ok(())
     }
 
-    /// Reads something from other bytes, which stand in the place of those here.
+    /// Runs `read` on `bytes` as if they were the next input, sharing this decoder's state.
     fn instead<T>(
         &mut self,
         bytes: &[u8],
@@ -392,7 +392,7 @@ impl<'h> Decoder<'h> {
         result
     }
 
-    /// Reads one attribute, or a logged change of it, of a class that was another one.
+    /// Decodes one attribute, or an edit of it, that was written with a different class definition.
     pub(in crate::object) fn take_step(
         &mut self,
         reading: &Reading,
@@ -423,7 +423,7 @@ impl<'h> Decoder<'h> {
         }
     }
 
-    /// Reads an object of a class that was another one.
+    /// Decodes an object that was written with a different class definition.
     fn converted_object(
         &mut self,
         reading: &Reading,
@@ -434,7 +434,8 @@ impl<'h> Decoder<'h> {
         for place in 0..reading.steps.len() {
             self.take_step(reading, place, &mut attributes, false)?;
         }
-        // A state is reviewed once it is complete: its log may have changed these objects since.
+        // For a state, `review` issues the warnings later, since the rest of the log may still
+        // change these objects.
         if self.copies.is_some() {
             let warnings = reading.warnings.iter();
             warnings.for_each(|warning| self.heap.warnings.add(warning));

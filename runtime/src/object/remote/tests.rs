@@ -1,4 +1,4 @@
-//! The request that `find` sends.
+//! Tests of the request that `find` sends.
 
 use super::searched_classes;
 use crate::object::class::{Class, ClassInfo};

@@ -1,4 +1,4 @@
-//! The review of a state with a one-sided relation.
+//! Tests of `review` on a state with a one-sided relation.
 
 use super::*;
 use crate::object::class::{Attribute, Class};
