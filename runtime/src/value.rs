@@ -1,7 +1,21 @@
-//! The values of the language: numbers, text, collections, times, and what they have in common.
+//! The Rust types of CMSL values: numbers, strings, collections and times.
 //!
-//! A [`Value`] can be a state variable, an argument and a reply: it can be encoded, edited by a
-//! logged edit and traced for references. Everything orders and prints the same on every machine.
+//! A [`Value`] can be an attribute, an argument or a result. It can be encoded, changed by a logged
+//! edit, and traced for references. Ordering, formatting and arithmetic give the same results on
+//! every machine.
+//!
+//! Operations that can fail return the CMSL exception as their error. The `# Errors` sections name
+//! it, for example `index_out_of_range`.
+//!
+//! ```
+//! use cmsl_runtime::value::{List, Text, int, math};
+//!
+//! let words: List<Text> = Text::from("a,b").split(&Text::from(","));
+//! assert_eq!(words.length(), 2);
+//! assert!(words.at(2).is_err());
+//! assert!(int::add(i32::MAX, 1).is_err());
+//! assert_eq!(math::sqrt(9.0), 3.0);
+//! ```
 
 mod array;
 pub mod cast;
@@ -34,44 +48,46 @@ pub use time::{Date, Interval, Time, Timestamp};
 use crate::object::{Damaged, Decoder, Encoder, Tracer};
 use std::fmt;
 
-/// What every type of the language can do.
+/// The operations that every CMSL type supports.
 pub trait Value: Clone + PartialEq + Default + Send + Sync + 'static {
-    /// Whether values can hold references to objects.
+    /// Whether values of this type can contain references to objects.
     const REFERENCES: bool = false;
 
-    /// Appends the value.
+    /// Encodes the value.
     fn write(&self, out: &mut Encoder);
 
-    /// Takes a value.
+    /// Decodes a value.
     ///
     /// # Errors
-    /// [`Damaged`] if the bytes are none.
+    /// [`Damaged`] if the bytes are not a value of this type.
     fn read(from: &mut Decoder<'_>) -> Result<Self, Damaged>;
 
-    /// Shows the references inside.
+    /// Reports the references in the value to the garbage collector.
     fn trace(&self, tracer: &mut Tracer<'_>) {
         let _ = tracer;
     }
 
-    /// Writes the value for a person who looks at a state.
+    /// Writes the value in human-readable form, for inspecting a server's state.
     ///
     /// # Errors
-    /// When the writer fails.
+    /// Fails if the formatter fails.
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
 
-    /// Performs one logged change of a state variable: by default only [`SET`], the whole value
-    /// anew.
+    /// Decodes and applies one logged edit. The default implementation supports only [`SET`], which
+    /// replaces the whole value.
     ///
     /// # Errors
-    /// [`Damaged`] if the bytes are no change of such a value.
+    /// [`Damaged`] if the bytes are not a valid edit for this type.
     fn perform_logged(&mut self, from: &mut Decoder<'_>) -> Result<(), Damaged> {
         if from.reader().u8()? != SET {
-            return Err(Damaged::new("an edit of a value that has none"));
+            return Err(Damaged::new(
+                "in-place edit of a value that is not a collection",
+            ));
         }
         *self = Self::read(from)?;
         Ok(())
     }
 }
 
-/// The first byte of a logged change that replaces the whole value; edits have other numbers.
+/// The tag of a logged edit that replaces the whole value. In-place edits use other tags.
 pub const SET: u8 = 0;

@@ -1,24 +1,24 @@
-//! `T name[n]`: a variable that holds n elements itself. Assigning copies it.
+//! `T name[n]`: an array of fixed length. Assignment copies the elements.
 
 use super::{Edit, List, ListEdit, Value};
 use crate::object::{Damaged, Decoder, Encoder, Item, Outcome, Raised, Ref, Tracer};
 use std::fmt;
 
-/// The largest array: beyond it `resource_exhausted`, instead of the process.
+/// Maximum length of an array. A longer one raises `resource_exhausted` rather than exhausting the
+/// memory of the process.
 pub const ARRAY_LENGTH_MAX: i64 = 1 << 26;
 
-/// An array variable of the language. Its length never changes.
+/// A CMSL array. Its length never changes.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Array<T: Value> {
     items: List<T>,
 }
 
 impl<T: Value> Array<T> {
-    /// An array of `length` zeros, empties or nulls.
+    /// Creates an array of `length` default values (zero, empty or null).
     ///
     /// # Errors
-    /// `index_out_of_range` if the length is negative, `resource_exhausted` if it is beyond all
-    /// bounds.
+    /// `index_out_of_range` if `length` is negative, or `resource_exhausted` if it exceeds 2^26.
     #[track_caller]
     pub fn new(length: i64) -> Outcome<Array<T>> {
         if length < 0 {
@@ -34,13 +34,13 @@ impl<T: Value> Array<T> {
         })
     }
 
-    /// How many elements it has.
+    /// Returns the number of elements.
     #[must_use]
     pub fn length(&self) -> i32 {
         self.items.length()
     }
 
-    /// The element at `index`.
+    /// Returns the element at `index`.
     ///
     /// # Errors
     /// `index_out_of_range`
@@ -49,7 +49,7 @@ impl<T: Value> Array<T> {
         self.items.at(index)
     }
 
-    /// Puts an element in the place of the one at `index`.
+    /// Replaces the element at `index`.
     ///
     /// # Errors
     /// `index_out_of_range`
@@ -58,18 +58,18 @@ impl<T: Value> Array<T> {
         self.items.put(index, item)
     }
 
-    /// The elements in order.
+    /// Iterates over the elements in order.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         self.items.iter()
     }
 
-    /// The elements as a list.
+    /// Returns the elements as a list.
     #[must_use]
     pub fn elements(&self) -> List<T> {
         self.items.clone()
     }
 
-    /// This array's elements replaced by those of `other`.
+    /// Checks that `other` can be assigned to this array, and returns `other`.
     ///
     /// # Errors
     /// `index_out_of_range` if the lengths differ.
@@ -84,13 +84,13 @@ impl<T: Value> Array<T> {
 }
 
 impl<T: 'static> Array<Ref<T>> {
-    /// All references as one, nulls kept.
+    /// Combines the elements, including nulls, into one reference to several objects.
     #[must_use]
     pub fn group(&self) -> Ref<T> {
         Ref::group(self.items.iter().map(|item| item.first().clone()).collect())
     }
 
-    /// The objects of a group, each in a place of its own.
+    /// Splits a reference to several objects into an array with one element per object.
     #[must_use]
     pub fn of_group(group: &Ref<T>) -> Array<Ref<T>> {
         let single = |item: &Item| Ref::group(vec![item.clone()]);
@@ -99,7 +99,7 @@ impl<T: 'static> Array<Ref<T>> {
         }
     }
 
-    /// The same references, seen as a base class.
+    /// Converts the elements to references to the base class `B`.
     #[must_use]
     pub fn upcast<B: crate::object::Class>(&self) -> Array<Ref<B>> {
         Array {

@@ -1,20 +1,22 @@
-//! Casts between numbers, chars and enumerations: what does not fit raises `arithmetic_error`.
+//! Casts between numbers, chars and enumerations. A value that the target type cannot represent
+//! raises `arithmetic_error`.
 
 use super::Value;
 use crate::object::{Damaged, Decoder, Encoder, Outcome, Raised};
 use std::fmt;
 
-/// A number on its way from one type to another.
+/// The intermediate value of a cast.
 #[derive(Debug, Clone, Copy)]
 pub enum Wide {
-    /// Of any integer type, a char's code, an enumeration's number.
+    /// An integer, a char's code point, or an enumerator's number.
     Integer(i128),
-    /// Of a floating-point type.
+    /// A floating-point number.
     Float(f64),
 }
 
 impl Wide {
-    /// Without its fraction; `None` for a NaN and what no integer type holds.
+    /// Truncates to an integer. Returns `None` for NaN and for values far outside the range of all
+    /// integer types.
     fn integer(self) -> Option<i128> {
         match self {
             Wide::Integer(value) => Some(value),
@@ -33,11 +35,11 @@ impl fmt::Display for Wide {
     }
 }
 
-/// A type that casts lead from and to.
+/// A type that can be the source or the target of a cast.
 pub trait Castable: Copy {
-    /// The value without its type.
+    /// Converts to the intermediate value.
     fn widened(self) -> Wide;
-    /// The value in this type, if it fits.
+    /// Converts from the intermediate value, or returns `None` if this type cannot represent it.
     fn narrowed(wide: Wide) -> Option<Self>;
 }
 
@@ -102,10 +104,10 @@ impl<T: Enumeration> Castable for T {
     }
 }
 
-/// `(T) value`
+/// Performs the CMSL cast `(T) value`. A cast to an integer type discards the fraction.
 ///
 /// # Errors
-/// `arithmetic_error` if no `T` has this value; fractions are cut off before.
+/// `arithmetic_error` if `T` cannot represent the value.
 #[track_caller]
 pub fn cast<T: Castable>(value: impl Castable) -> Outcome<T> {
     let wide = value.widened();
@@ -117,15 +119,15 @@ pub fn cast<T: Castable>(value: impl Castable) -> Outcome<T> {
     }
 }
 
-/// An enumeration of a program.
+/// An enumeration declared in a CMSL program.
 pub trait Enumeration: Copy + Ord + Default + Send + Sync + fmt::Debug + 'static {
-    /// All values, in the order of declaration.
+    /// All enumerators, in declaration order.
     const ALL: &'static [Self];
 
-    /// The name in the source.
+    /// Returns the enumerator's name in the source code.
     fn name(self) -> &'static str;
 
-    /// The number that a cast gives.
+    /// Returns the number that a cast to an integer type yields.
     fn number(self) -> i64;
 }
 

@@ -1,5 +1,5 @@
-//! What the collections share: edits, keys, and the lineage that tells the collector who shares
-//! nodes.
+//! Parts common to all collections: edits, keys, and the lineage by which the garbage collector
+//! detects shared nodes.
 
 use super::{List, Value};
 use crate::limits;
@@ -9,36 +9,40 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// A change of a collection in place, as it is performed and logged.
+/// An in-place edit of a collection, which can be applied locally and logged for the other
+/// replicas.
 pub trait Edit<T> {
-    /// Performs it; an edit that raises has changed nothing.
+    /// Applies the edit. If it fails, the value is unchanged.
     ///
     /// # Errors
-    /// `index_out_of_range` for an index that is not there.
+    /// `index_out_of_range` if the edit has an invalid index.
     #[track_caller]
     fn perform(&self, value: &mut T) -> Outcome<()>;
 
-    /// Appends it for [`Value::perform_logged`].
+    /// Encodes the edit for [`Value::perform_logged`].
     fn log(&self, out: &mut Encoder);
 }
 
-/// Marks collections that may share nodes: all copies of one collection have its lineage, and its
-/// count says how many of them there are. The collector relies on that for collections of
-/// references. Other collections need a lineage only to account for their nodes.
+/// A marker shared by all copies of a collection, which may therefore share nodes.
+///
+/// Its reference count is the number of copies. The garbage collector relies on that count for
+/// collections of references. Other collections use a lineage only to account for the memory of
+/// their nodes.
 #[derive(Debug, Clone, Default)]
 pub struct Lineage(pub(crate) Option<Arc<Slack>>);
 
-/// The bytes that count as held for the unused part of a collection's nodes. A node has room for
-/// many elements, so this is most of what a short collection takes.
+/// The bytes charged for the unused capacity of a collection's nodes. A node has room for many
+/// elements, so this is most of the size of a short collection.
 #[derive(Debug, Default)]
 pub(crate) struct Slack(AtomicUsize);
 
 impl Lineage {
-    /// Called before a change, after which the nodes have about `slack_bytes` of unused room.
+    /// Updates the memory accounting before an edit that leaves about `slack_bytes` of unused
+    /// capacity.
     #[inline]
     pub(crate) fn change(&mut self, has_references: bool, slack_bytes: usize) {
         if !has_references {
-            // A copy that is changed gets nodes of its own.
+            // Editing a copy gives it its own nodes, so it needs its own lineage.
             self.0.take_if(|slack| Arc::strong_count(slack) > 1);
             if slack_bytes == 0 {
                 return;
@@ -57,17 +61,17 @@ impl Drop for Slack {
     }
 }
 
-/// What a set or bag can contain and a map can have as keys.
+/// A type that can be an element of a set or bag, or a key of a map.
 pub trait Key: Value {
-    /// Whether they come in the order of insertion; others come in their own ascending order.
+    /// Whether keys of this type are iterated in insertion order, instead of ascending order.
     const PLACED: bool = false;
 
-    /// An order that finds them: two are equal in it if they are by `==`, or if neither of them is
-    /// equal to itself.
+    /// The total order used for lookups. Two keys compare as equal if they are equal by `==`, or if
+    /// neither is equal to itself (NaN).
     fn order(&self, other: &Self) -> Ordering;
 }
 
-/// The order of two sequences by that of their elements.
+/// Compares two sequences lexicographically.
 pub(crate) fn lexicographic<'a, T: 'a>(
     one: impl IntoIterator<Item = &'a T>,
     other: impl IntoIterator<Item = &'a T>,
@@ -119,7 +123,7 @@ impl<T: super::Enumeration> Key for T {
     }
 }
 
-/// Both zeros are one; a NaN comes last.
+/// Positive and negative zero are equal, and NaN sorts last.
 macro_rules! floating_keys {
     ($($ty:ty),*) => {$(
         impl Key for $ty {
@@ -133,7 +137,7 @@ macro_rules! floating_keys {
 
 floating_keys!(f32, f64);
 
-/// Found by their own order, which the language does not have.
+/// Keys that have no order in CMSL. Their Rust order is used only for lookups.
 macro_rules! placed_keys {
     ($($ty:ty),*) => {$(
         impl Key for $ty {

@@ -1,17 +1,17 @@
-//! What a `for (T x : collection)` takes, one after the other.
+//! Iteration for `for (T x : collection)`.
 
 use super::{Array, Bag, Key, List, Map, Set, Text, Value};
 
-/// Something with elements in an order.
+/// A value that a `for` loop can iterate over.
 pub trait Each {
-    /// An element.
+    /// The element type.
     type Item;
 
-    /// The elements in order.
+    /// Iterates over the elements in order.
     fn elements_in_order(self) -> impl Iterator<Item = Self::Item>;
 }
 
-/// The elements of `collection` in order: a map gives its keys, a string its chars.
+/// Iterates over `collection` in order. A map yields its keys, and a string its chars.
 pub fn each<C: Each>(collection: C) -> impl Iterator<Item = C::Item> {
     collection.elements_in_order()
 }

@@ -4,17 +4,17 @@ use super::{Text, Value};
 use crate::object::{Damaged, Decoder, Encoder};
 use std::fmt;
 
-/// The predefined value that says how something went.
+/// A CMSL `error`: a status code with a message. It is an ordinary value, not an exception.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Error {
-    /// 0 is success.
+    /// The status code. 0 means success.
     pub code: i32,
-    /// For people.
+    /// A human-readable description.
     pub message: Text,
 }
 
 impl Error {
-    /// An error with this code and message.
+    /// Creates an error with this code and message.
     #[must_use]
     pub fn new(code: i32, message: &Text) -> Error {
         Error {
@@ -23,7 +23,7 @@ impl Error {
         }
     }
 
-    /// `ok`: success.
+    /// Returns `ok`, the value for success.
     #[must_use]
     pub fn ok() -> Error {
         Error::default()

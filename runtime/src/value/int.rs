@@ -1,31 +1,33 @@
-//! Checked arithmetic of the integer types: nothing wraps, nothing is undefined.
+//! Checked arithmetic for the integer types.
 //!
-//! Each function raises `arithmetic_error` where the result does not fit.
+//! Nothing wraps around: each function raises `arithmetic_error` if the result is out of range.
 
 use crate::object::{Outcome, Raised};
 use std::fmt::Display;
 
-/// An integer type of the language.
+/// A CMSL integer type.
 pub trait Integer: Copy + Display + Sized {
-    /// `self + other`, if it fits.
+    /// Returns `self + other`, or `None` on overflow.
     fn checked_add(self, other: Self) -> Option<Self>;
-    /// `self - other`, if it fits.
+    /// Returns `self - other`, or `None` on overflow.
     fn checked_sub(self, other: Self) -> Option<Self>;
-    /// `self * other`, if it fits.
+    /// Returns `self * other`, or `None` on overflow.
     fn checked_mul(self, other: Self) -> Option<Self>;
-    /// `self / other`, truncated, if there is one and it fits.
+    /// Returns `self / other` rounded towards zero, or `None` on overflow or division by zero.
     fn checked_div(self, other: Self) -> Option<Self>;
-    /// `self % other`, with the sign of `self`, if there is one.
+    /// Returns `self % other` with the sign of `self`, or `None` on overflow or division by zero.
     fn checked_rem(self, other: Self) -> Option<Self>;
-    /// `-self`, if it fits.
+    /// Returns `-self`, or `None` on overflow.
     fn checked_neg(self) -> Option<Self>;
-    /// `|self|`, if it fits.
+    /// Returns the absolute value, or `None` on overflow.
     fn checked_abs(self) -> Option<Self>;
-    /// `self << bits`, dropping what is shifted out, if `bits` is less than the width.
+    /// Returns `self << bits`, discarding the bits shifted out, or `None` if `bits` is not less
+    /// than the width of the type.
     fn checked_shl(self, bits: u32) -> Option<Self>;
-    /// `self >> bits`, keeping the sign, if `bits` is less than the width.
+    /// Returns `self >> bits`, preserving the sign, or `None` if `bits` is not less than the width
+    /// of the type.
     fn checked_shr(self, bits: u32) -> Option<Self>;
-    /// The value, wide enough for all types.
+    /// Converts to `i128`, which can hold the values of all integer types.
     fn wide(self) -> i128;
 }
 
@@ -84,28 +86,28 @@ fn fit<T: Integer>(result: Option<T>, what: impl FnOnce() -> String) -> Outcome<
     }
 }
 
-/// `a + b`
+/// Returns `a + b`.
 ///
 /// # Errors
-/// `arithmetic_error` if it does not fit.
+/// `arithmetic_error` on overflow.
 #[track_caller]
 pub fn add<T: Integer>(a: T, b: T) -> Outcome<T> {
     fit(a.checked_add(b), || format!("{a} + {b} overflows"))
 }
 
-/// `a - b`
+/// Returns `a - b`.
 ///
 /// # Errors
-/// `arithmetic_error` if it does not fit.
+/// `arithmetic_error` on overflow.
 #[track_caller]
 pub fn sub<T: Integer>(a: T, b: T) -> Outcome<T> {
     fit(a.checked_sub(b), || format!("{a} - {b} overflows"))
 }
 
-/// `a * b`
+/// Returns `a * b`.
 ///
 /// # Errors
-/// `arithmetic_error` if it does not fit.
+/// `arithmetic_error` on overflow.
 #[track_caller]
 pub fn mul<T: Integer>(a: T, b: T) -> Outcome<T> {
     fit(a.checked_mul(b), || format!("{a} * {b} overflows"))
@@ -119,37 +121,37 @@ fn division_failure<T: Integer>(a: T, b: T, sign: &str) -> String {
     }
 }
 
-/// `a / b`, truncated
+/// Returns `a / b`, rounded towards zero.
 ///
 /// # Errors
-/// `arithmetic_error` if `b` is zero or the quotient does not fit.
+/// `arithmetic_error` if `b` is zero or the quotient overflows.
 #[track_caller]
 pub fn div<T: Integer>(a: T, b: T) -> Outcome<T> {
     fit(a.checked_div(b), || division_failure(a, b, "/"))
 }
 
-/// `a % b`, with the sign of `a`
+/// Returns `a % b`, with the sign of `a`.
 ///
 /// # Errors
-/// `arithmetic_error` if `b` is zero.
+/// `arithmetic_error` if `b` is zero or the quotient overflows.
 #[track_caller]
 pub fn rem<T: Integer>(a: T, b: T) -> Outcome<T> {
     fit(a.checked_rem(b), || division_failure(a, b, "%"))
 }
 
-/// `-a`
+/// Returns `-a`.
 ///
 /// # Errors
-/// `arithmetic_error` if it does not fit.
+/// `arithmetic_error` on overflow.
 #[track_caller]
 pub fn neg<T: Integer>(a: T) -> Outcome<T> {
     fit(a.checked_neg(), || format!("-({a}) overflows"))
 }
 
-/// `|a|`
+/// Returns the absolute value of `a`.
 ///
 /// # Errors
-/// `arithmetic_error` if it does not fit.
+/// `arithmetic_error` on overflow.
 #[track_caller]
 pub fn abs<T: Integer>(a: T) -> Outcome<T> {
     fit(a.checked_abs(), || format!("abs ({a}) overflows"))
@@ -163,10 +165,10 @@ fn width<B: Integer>(bits: B) -> Outcome<u32> {
     }
 }
 
-/// `a << bits`
+/// Returns `a << bits`.
 ///
 /// # Errors
-/// `arithmetic_error` if `bits` is negative, or the width of the type or more.
+/// `arithmetic_error` if `bits` is negative or not less than the width of the type.
 #[track_caller]
 pub fn shl<T: Integer, B: Integer>(a: T, bits: B) -> Outcome<T> {
     fit(a.checked_shl(width(bits)?), || {
@@ -174,10 +176,10 @@ pub fn shl<T: Integer, B: Integer>(a: T, bits: B) -> Outcome<T> {
     })
 }
 
-/// `a >> bits`
+/// Returns `a >> bits`.
 ///
 /// # Errors
-/// `arithmetic_error` if `bits` is negative, or the width of the type or more.
+/// `arithmetic_error` if `bits` is negative or not less than the width of the type.
 #[track_caller]
 pub fn shr<T: Integer, B: Integer>(a: T, bits: B) -> Outcome<T> {
     fit(a.checked_shr(width(bits)?), || {

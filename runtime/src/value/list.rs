@@ -1,4 +1,4 @@
-//! `list<T>`: elements in the order of insertion. Copies share their nodes until one changes.
+//! `list<T>`: a sequence of elements. Copies share their nodes until one of them is changed.
 
 use super::{Described, Edit, Lineage, SET, Value, listed};
 use crate::limits::Held;
@@ -8,14 +8,14 @@ use imbl::shared_ptr::DefaultSharedPtr;
 use imbl::vector::ConsumingIter;
 use std::fmt;
 
-/// Number of elements that a node of a [`Vector`] has room for.
+/// Capacity of a [`Vector`] node, in elements.
 const NODE_LENGTH: usize = 64;
-/// Approximate size of an inner node, which a list of more than one node has.
+/// Approximate size of the branch node that a list needs once it outgrows one node.
 const BRANCH_BYTES: usize = 1536;
-/// A [`Vector`] keeps elements up to this total size in itself, without a node.
+/// Maximum total size of the elements that a [`Vector`] stores inline, without a node.
 const INLINE_BYTES: usize = 56;
 
-/// A list of the language.
+/// A CMSL `list`. Cloning is cheap, because clones share their elements until they are changed.
 #[derive(Debug, Clone)]
 pub struct List<T: Clone> {
     items: Vector<Held<T>>,
@@ -23,13 +23,13 @@ pub struct List<T: Clone> {
 }
 
 impl<T: Value> List<T> {
-    /// The empty list.
+    /// Creates an empty list.
     #[must_use]
     pub fn new() -> List<T> {
         List::default()
     }
 
-    /// How many elements it has.
+    /// Returns the number of elements.
     #[must_use]
     pub fn length(&self) -> i32 {
         i32::try_from(self.items.len()).unwrap_or(i32::MAX)
@@ -43,7 +43,7 @@ impl<T: Value> List<T> {
         }
     }
 
-    /// The element at `index`, from 0.
+    /// Returns the element at `index`, counting from 0.
     ///
     /// # Errors
     /// `index_out_of_range`
@@ -58,10 +58,10 @@ impl<T: Value> List<T> {
         }
     }
 
-    /// The first element.
+    /// Returns the first element.
     ///
     /// # Errors
-    /// `no_such_element` if there is none.
+    /// `no_such_element` if the list is empty.
     #[track_caller]
     pub fn first(&self) -> Outcome<T> {
         match self.items.front() {
@@ -70,10 +70,10 @@ impl<T: Value> List<T> {
         }
     }
 
-    /// The last element.
+    /// Returns the last element.
     ///
     /// # Errors
-    /// `no_such_element` if there is none.
+    /// `no_such_element` if the list is empty.
     #[track_caller]
     pub fn last(&self) -> Outcome<T> {
         match self.items.back() {
@@ -88,7 +88,7 @@ impl<T: Value> List<T> {
         self.iter().any(|other| other == item)
     }
 
-    /// Accounts for a new element. Ends the running call if it is over its limit.
+    /// Accounts for a new element. Aborts the running call if that exceeds its memory limit.
     #[inline]
     fn element(&mut self, item: T) -> Held<T> {
         let element = Held::new(item, size_of::<T>());
@@ -107,7 +107,7 @@ impl<T: Value> List<T> {
         self.items.push_back(element);
     }
 
-    /// Adds an element before `index`; at the length, appends.
+    /// Inserts an element before `index`. An index equal to the length appends.
     ///
     /// # Errors
     /// `index_out_of_range`
@@ -130,7 +130,7 @@ impl<T: Value> List<T> {
         Ok(())
     }
 
-    /// Puts another element in the place of the one at `index`.
+    /// Replaces the element at `index`.
     ///
     /// # Errors
     /// `index_out_of_range`
@@ -147,7 +147,7 @@ impl<T: Value> List<T> {
         *self = List::new();
     }
 
-    /// The elements in order.
+    /// Iterates over the elements in order.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         self.items.iter().map(|item| &item.value)
     }
@@ -187,7 +187,7 @@ impl<T: Value> IntoIterator for List<T> {
     }
 }
 
-/// The elements of a list, by value.
+/// An owning iterator over the elements of a list.
 pub struct IntoIter<T>(ConsumingIter<Held<T>, DefaultSharedPtr>);
 
 impl<T: Clone> Iterator for IntoIter<T> {
@@ -257,25 +257,25 @@ impl<T: Value> Value for List<T> {
             3 => ListEdit::Remove(from.reader().i64()?),
             4 => ListEdit::Put(from.reader().i64()?, T::read(from)?),
             5 => ListEdit::Clear,
-            _ => return Err(Damaged::new("an unknown edit of a list")),
+            _ => return Err(Damaged::new("unknown edit of a list")),
         };
         edit.perform(self)
-            .map_err(|_| Damaged::new("an edit of a list beyond its end"))
+            .map_err(|_| Damaged::new("the index of a list edit is out of range"))
     }
 }
 
-/// A change of a list in place.
+/// An in-place edit of a list.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ListEdit<T> {
-    /// At the end.
+    /// Adds an element at the end.
     Append(T),
-    /// Before an index.
+    /// Inserts an element before an index.
     Insert(i64, T),
-    /// At an index.
+    /// Removes the element at an index.
     Remove(i64),
-    /// In the place of the element at an index.
+    /// Replaces the element at an index.
     Put(i64, T),
-    /// All.
+    /// Removes all elements.
     Clear,
 }
 

@@ -1,6 +1,6 @@
-//! `map<K, V>`: keys in ascending order; keys that have none (references, which count by identity,
-//! and what else a bag may hold) come in the order of insertion. Copies share their nodes until one
-//! changes.
+//! `map<K, V>`. Keys are iterated in ascending order. Keys that have no order in CMSL, such as
+//! references and collections, are iterated in insertion order. Copies share their nodes until one
+//! of them is changed.
 
 use super::collection::lexicographic;
 use super::{Edit, Key, Lineage, List, SET, Value, listed};
@@ -10,12 +10,12 @@ use imbl::OrdMap;
 use std::cmp::Ordering;
 use std::fmt;
 
-/// A key as it is found.
+/// A key in lookup order, which is given by `Key::order`.
 #[derive(Debug, Clone)]
 struct Sought<K>(K);
 
-/// A key as it comes: by its place in the order of insertion, which is 0 for keys that have an
-/// order of their own.
+/// A key in iteration order. `place` is its position in insertion order, or 0 for keys that are
+/// iterated in ascending order.
 #[derive(Debug, Clone)]
 struct Placed<K> {
     place: u64,
@@ -55,30 +55,31 @@ macro_rules! compared_by_order {
 
 compared_by_order!(Sought, Placed);
 
-/// Number of entries that a node of an [`OrdMap`] has room for.
+/// Capacity of an [`OrdMap`] node, in entries.
 const NODE_LENGTH: usize = 16;
 
-/// The value of an entry. It counts for two entries, because nodes are about half full.
+/// The value of an entry. It is charged as two entries, because nodes are about half full.
 type Entry<K, V> = Held<V, [(Placed<K>, V); 2]>;
 
-/// A map of the language.
+/// A CMSL `map`. Keys are iterated in ascending order, or in insertion order if their type has no
+/// order in CMSL. Cloning is cheap.
 #[derive(Clone)]
 pub struct Map<K: Clone, V: Clone> {
     entries: OrdMap<Placed<K>, Entry<K, V>>,
-    /// The places of the keys that have no order.
+    /// The position of each key, if keys are iterated in insertion order.
     places: OrdMap<Sought<K>, u64>,
     next_place: u64,
     lineage: Lineage,
 }
 
 impl<K: Key, V: Value> Map<K, V> {
-    /// The empty map.
+    /// Creates an empty map.
     #[must_use]
     pub fn new() -> Map<K, V> {
         Map::default()
     }
 
-    /// How many keys it has.
+    /// Returns the number of entries.
     #[must_use]
     pub fn length(&self) -> i32 {
         i32::try_from(self.entries.len()).unwrap_or(i32::MAX)
@@ -94,23 +95,23 @@ impl<K: Key, V: Value> Map<K, V> {
         Some(Placed { place, key })
     }
 
-    /// A key as it came first, and its value, if it is there.
+    /// Returns the stored key that matches `key`, and its value.
     #[must_use]
     pub(super) fn entry(&self, key: &K) -> Option<(&K, &V)> {
         let (placed, value) = self.entries.get_key_value(&self.placed(key)?)?;
         Some((&placed.key.0, &value.value))
     }
 
-    /// The value of a key, if it is there.
+    /// Returns the value for `key`, or `None` if the key is absent.
     #[must_use]
     pub fn value(&self, key: &K) -> Option<&V> {
         Some(self.entry(key)?.1)
     }
 
-    /// The value of a key.
+    /// Returns a clone of the value for `key`.
     ///
     /// # Errors
-    /// `no_such_element` if it is absent.
+    /// `no_such_element` if the key is absent.
     #[track_caller]
     pub fn get(&self, key: &K) -> Outcome<V> {
         match self.value(key) {
@@ -119,13 +120,13 @@ impl<K: Key, V: Value> Map<K, V> {
         }
     }
 
-    /// Whether the key is there.
+    /// Whether the map contains `key`.
     #[must_use]
     pub fn contains(&self, key: &K) -> bool {
         self.value(key).is_some()
     }
 
-    /// Gives a key its value.
+    /// Inserts an entry, or replaces the value of an existing key.
     pub fn set(&mut self, key: K, value: V) {
         let bytes = size_of::<(Placed<K>, V)>();
         let value = Held::new(value, bytes);
@@ -139,7 +140,7 @@ impl<K: Key, V: Value> Map<K, V> {
     fn place_of(&mut self, key: &Sought<K>) -> u64 {
         let next_place = self.next_place + 1;
         if !equal(&key.0, &key.0) {
-            // Nothing finds it.
+            // A key that is not equal to itself can never be looked up, so it is not indexed.
             self.next_place = next_place;
             return next_place;
         }
@@ -148,7 +149,7 @@ impl<K: Key, V: Value> Map<K, V> {
         place
     }
 
-    /// Removes a key; nothing if it is absent.
+    /// Removes the entry for `key`, if there is one.
     pub fn remove(&mut self, key: &K) {
         if let Some(placed) = self.placed(key) {
             self.entries.remove(&placed);
@@ -156,12 +157,12 @@ impl<K: Key, V: Value> Map<K, V> {
         }
     }
 
-    /// Removes all keys.
+    /// Removes all entries.
     pub fn clear(&mut self) {
         *self = Map::new();
     }
 
-    /// The keys in order.
+    /// Returns the keys in order.
     #[must_use]
     pub fn keys(&self) -> List<K> {
         self.entries
@@ -170,13 +171,13 @@ impl<K: Key, V: Value> Map<K, V> {
             .collect()
     }
 
-    /// The values in the order of their keys.
+    /// Returns the values in the order of their keys.
     #[must_use]
     pub fn values(&self) -> List<V> {
         self.iter().map(|(_, value)| value.clone()).collect()
     }
 
-    /// Keys and values in order.
+    /// Iterates over the entries in order.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.entries
             .iter()
@@ -195,7 +196,7 @@ impl<K: Clone, V: Clone> Default for Map<K, V> {
     }
 }
 
-/// Equal if they have the same keys with equal values, in whatever order they came.
+/// Maps are equal if they have the same keys with equal values, regardless of insertion order.
 impl<K: Key, V: Value> PartialEq for Map<K, V> {
     fn eq(&self, other: &Map<K, V>) -> bool {
         self.entries.len() == other.entries.len()
@@ -209,8 +210,7 @@ fn equal<K: Key>(key: &K, other: &K) -> bool {
     key == other
 }
 
-/// By keys and values, in the order that finds the keys: equal maps may have got them in another
-/// one.
+/// Compares the entries in lookup order, because equal maps may differ in insertion order.
 impl<K: Key, V: Key> Key for Map<K, V> {
     const PLACED: bool = true;
 
@@ -290,20 +290,20 @@ impl<K: Key, V: Value> Value for Map<K, V> {
             }
             2 => self.remove(&K::read(from)?),
             3 => self.clear(),
-            _ => return Err(Damaged::new("an unknown edit of a map")),
+            _ => return Err(Damaged::new("unknown edit of a map")),
         }
         Ok(())
     }
 }
 
-/// A change of a map in place.
+/// An in-place edit of a map.
 #[derive(Debug, Clone, PartialEq)]
 pub enum MapEdit<K, V> {
-    /// A key gets a value.
+    /// Inserts an entry, or replaces the value of an existing key.
     Set(K, V),
-    /// A key goes.
+    /// Removes an entry.
     Remove(K),
-    /// All go.
+    /// Removes all entries.
     Clear,
 }
 

@@ -1,4 +1,4 @@
-//! Numeric functions that give the same bits on every machine.
+//! Numeric functions whose results are bit-identical on every machine.
 
 macro_rules! functions {
     ($($(#[$doc:meta])* $name:ident($($argument:ident),+) = $libm:ident;)*) => {$(
@@ -27,7 +27,7 @@ functions! {
     acos(x) = acos;
     /// The arc tangent.
     atan(x) = atan;
-    /// The angle of the point (x, y).
+    /// The angle of the point (x, y), in radians.
     atan2(y, x) = atan2;
     /// The hyperbolic sine.
     sinh(x) = sinh;
@@ -39,9 +39,9 @@ functions! {
     exp(x) = exp;
     /// The natural logarithm.
     log(x) = log;
-    /// The logarithm to the base 2.
+    /// The base-2 logarithm.
     log2(x) = log2;
-    /// The logarithm to the base 10.
+    /// The base-10 logarithm.
     log10(x) = log10;
     /// x to the power y.
     pow(x, y) = pow;
@@ -49,17 +49,17 @@ functions! {
     hypot(x, y) = hypot;
     /// The remainder of x / y, with the sign of x.
     fmod(x, y) = fmod;
-    /// The greatest whole number that is not greater.
+    /// Rounds down to an integer.
     floor(x) = floor;
-    /// The least whole number that is not less.
+    /// Rounds up to an integer.
     ceil(x) = ceil;
-    /// The nearest whole number, halves away from zero.
+    /// Rounds to the nearest integer, with ties away from zero.
     round(x) = round;
-    /// Without the fraction.
+    /// Rounds towards zero to an integer.
     trunc(x) = trunc;
 }
 
-/// The lesser of two values; of a number and a NaN, the number.
+/// Returns the lesser of two values. If one of them is NaN, returns the other.
 pub fn min<T: PartialOrd>(a: T, b: T) -> T {
     if b < a || a.partial_cmp(&a).is_none() {
         b
@@ -68,7 +68,7 @@ pub fn min<T: PartialOrd>(a: T, b: T) -> T {
     }
 }
 
-/// The greater of two values; of a number and a NaN, the number.
+/// Returns the greater of two values. If one of them is NaN, returns the other.
 pub fn max<T: PartialOrd>(a: T, b: T) -> T {
     if b > a || a.partial_cmp(&a).is_none() {
         b

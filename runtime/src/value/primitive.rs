@@ -1,4 +1,4 @@
-//! Numbers, booleans and chars as values, and references.
+//! The `Value` implementations for numbers, booleans, chars and references.
 
 use super::{Show, Value};
 use crate::object::{Damaged, Decoder, Encoder, Ref, Tracer};
@@ -50,7 +50,7 @@ impl Value for char {
     }
 }
 
-/// There is one NaN: its other bit patterns are machine-dependent.
+/// Every NaN is encoded with the same bits, because NaN bit patterns are machine-dependent.
 impl Value for f64 {
     fn write(&self, out: &mut Encoder) {
         out.out().f64(if self.is_nan() { f64::NAN } else { *self });

@@ -1,17 +1,17 @@
-//! `set<T>` and `bag<T>`: each is a map from its elements.
+//! `set<T>` and `bag<T>`, both implemented as maps whose keys are the elements.
 
 use super::{Edit, Key, List, Map, SET, Value};
 use crate::object::{Damaged, Decoder, Encoder, Outcome, Tracer};
 use std::cmp::Ordering;
 use std::fmt;
 
-/// A set of the language.
+/// A CMSL `set`. It orders its elements as a [`Map`] orders its keys.
 #[derive(Clone)]
 pub struct Set<T: Clone> {
     items: Map<T, ()>,
 }
 
-/// A bag of the language: a set that counts.
+/// A CMSL `bag`: a multiset, which counts the occurrences of each element.
 #[derive(Clone)]
 pub struct Bag<T: Clone> {
     counts: Map<T, u32>,
@@ -19,32 +19,32 @@ pub struct Bag<T: Clone> {
 }
 
 impl<T: Key> Set<T> {
-    /// The empty set.
+    /// Creates an empty set.
     #[must_use]
     pub fn new() -> Set<T> {
         Set::default()
     }
 
-    /// How many elements it has.
+    /// Returns the number of elements.
     #[must_use]
     pub fn length(&self) -> i32 {
         self.items.length()
     }
 
-    /// Whether the element is there.
+    /// Whether the set contains `item`.
     #[must_use]
     pub fn contains(&self, item: &T) -> bool {
         self.items.contains(item)
     }
 
-    /// Adds an element; one that is there stays where it is.
+    /// Adds an element. An element that is already present keeps its position.
     pub fn insert(&mut self, item: T) {
         if !self.contains(&item) {
             self.items.set(item, ());
         }
     }
 
-    /// Removes an element; nothing if it is absent.
+    /// Removes an element, if it is present.
     pub fn remove(&mut self, item: &T) {
         self.items.remove(item);
     }
@@ -54,7 +54,7 @@ impl<T: Key> Set<T> {
         self.items.clear();
     }
 
-    /// The elements in order.
+    /// Returns the elements in order.
     #[must_use]
     pub fn elements(&self) -> List<T> {
         self.items.keys()
@@ -62,31 +62,32 @@ impl<T: Key> Set<T> {
 }
 
 impl<T: Key> Bag<T> {
-    /// The empty bag.
+    /// Creates an empty bag.
     #[must_use]
     pub fn new() -> Bag<T> {
         Bag::default()
     }
 
-    /// How many elements it has, repetitions counted.
+    /// Returns the number of elements, including duplicates.
     #[must_use]
     pub fn length(&self) -> i32 {
         self.length
     }
 
-    /// An element as it came first, and how often it is there; a NaN, which equals nothing, is not.
+    /// Returns the stored element that equals `item`, and its count. A NaN equals nothing, so it is
+    /// never found.
     fn entry(&self, item: &T) -> Option<(&T, u32)> {
         let (known, count) = self.counts.entry(item)?;
         (known == item).then_some((known, *count))
     }
 
-    /// Whether the element is there.
+    /// Whether the bag contains `item`.
     #[must_use]
     pub fn contains(&self, item: &T) -> bool {
         self.entry(item).is_some()
     }
 
-    /// Adds an element; of equal ones it keeps the first and counts.
+    /// Adds an element. If an equal element is present, keeps that one and increments its count.
     pub fn insert(&mut self, item: T) {
         let (item, count) = match self.counts.entry(&item) {
             Some((known, count)) => (known.clone(), *count),
@@ -96,7 +97,7 @@ impl<T: Key> Bag<T> {
         self.length = self.length.saturating_add(1);
     }
 
-    /// Removes one occurrence of an element; nothing if it is absent.
+    /// Removes one occurrence of an element, if it is present.
     pub fn remove(&mut self, item: &T) {
         match self.entry(item) {
             None => return,
@@ -111,7 +112,7 @@ impl<T: Key> Bag<T> {
         *self = Bag::new();
     }
 
-    /// The elements in order, each as often as it is there.
+    /// Returns the elements in order, including duplicates.
     #[must_use]
     pub fn elements(&self) -> List<T> {
         self.counts
@@ -213,20 +214,20 @@ macro_rules! collection_of_elements {
                     1 => self.insert(T::read(from)?),
                     2 => self.remove(&T::read(from)?),
                     3 => self.clear(),
-                    _ => return Err(Damaged::new(concat!("an unknown edit of a ", $what))),
+                    _ => return Err(Damaged::new(concat!("unknown edit of a ", $what))),
                 }
                 Ok(())
             }
         }
 
-        #[doc = concat!("A change of a ", $what, " in place.")]
+        #[doc = concat!("An in-place edit of a ", $what, ".")]
         #[derive(Debug, Clone, PartialEq)]
         pub enum $edit<T> {
-            /// An element comes.
+            /// Adds an element.
             Insert(T),
-            /// An element goes.
+            /// Removes an element.
             Remove(T),
-            /// All go.
+            /// Removes all elements.
             Clear,
         }
 

@@ -1,22 +1,23 @@
-//! Formatting: a number is the shortest text that reads back the same.
+//! Formatting of values. A number is written as the shortest string that parses back to the same
+//! value.
 
 use std::fmt;
 
-/// A value that `{}` of a template can stand for.
+/// A value that can fill a `{}` in a format string.
 pub trait Show {
-    /// Writes it.
+    /// Formats the value.
     ///
     /// # Errors
-    /// When the writer fails.
+    /// Fails if the formatter fails.
     fn show(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
 }
 
-/// `value` as `format ("{}", value)` writes it.
+/// Formats `value` as the CMSL call `format ("{}", value)` does.
 pub fn show<T: Show + ?Sized>(value: &T) -> impl fmt::Display {
     fmt::from_fn(|f| value.show(f))
 }
 
-/// Numbers between these magnitudes are shorter without an exponent.
+/// The range of magnitudes that are written without an exponent.
 const PLAIN: std::ops::Range<f64> = 1e-5..1e16;
 
 macro_rules! floats {
@@ -75,10 +76,10 @@ impl<T: super::Enumeration> Show for T {
     }
 }
 
-/// A collection describes no more of its elements.
+/// Maximum number of elements shown when a collection is described.
 const LISTED_MAX: usize = 100;
 
-/// A value as it is described.
+/// Displays a value through `Value::describe`.
 pub(super) struct Described<'a, T>(pub &'a T);
 
 impl<T: super::Value> fmt::Display for Described<'_, T> {
@@ -87,7 +88,7 @@ impl<T: super::Value> fmt::Display for Described<'_, T> {
     }
 }
 
-/// So many elements between brackets.
+/// Writes up to `LISTED_MAX` of the `count` elements between brackets, and the number omitted.
 pub(super) fn listed(
     f: &mut fmt::Formatter<'_>,
     [begin, end]: [char; 2],

@@ -1,4 +1,4 @@
-//! `string`: immutable UTF-8, counted and indexed in chars.
+//! `string`: immutable UTF-8. Lengths and indices count chars, not bytes.
 
 use super::{List, Value};
 use crate::limits;
@@ -7,35 +7,35 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
-/// The longest string that a program makes of others, in bytes: beyond it `resource_exhausted`,
-/// instead of the process.
+/// Maximum size, in bytes, of a string that a program builds. A longer one raises
+/// `resource_exhausted` rather than exhausting the memory of the process.
 pub const STRING_BYTES_MAX: usize = 1 << 26;
 
-/// What a string takes beside its text, about.
+/// Approximate memory overhead of a string, in bytes.
 const SHARED_BYTES: usize = 32;
 
-/// A string of the language. Copies share the bytes.
+/// A CMSL `string`. Clones share the bytes.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Text(Arc<str>);
 
 impl Text {
-    /// What a program has put together.
+    /// Converts a `String`, enforcing the size limit for strings that a program builds.
     ///
     /// # Errors
-    /// `resource_exhausted` if it is beyond all bounds.
+    /// `resource_exhausted` if it exceeds 64 MiB.
     #[track_caller]
     pub fn new(text: String) -> Outcome<Text> {
         bounded(text.len())?;
         Ok(Text::from(text))
     }
 
-    /// How many chars it has.
+    /// Returns the number of chars.
     #[must_use]
     pub fn length(&self) -> i32 {
         i32::try_from(self.chars().count()).unwrap_or(i32::MAX)
     }
 
-    /// The char at `index`, from 0.
+    /// Returns the char at `index`, counting from 0.
     ///
     /// # Errors
     /// `index_out_of_range`
@@ -54,10 +54,10 @@ impl Text {
         }
     }
 
-    /// Both strings, one after the other.
+    /// Concatenates two strings.
     ///
     /// # Errors
-    /// `resource_exhausted` if that is beyond all bounds.
+    /// `resource_exhausted` if the result exceeds 64 MiB.
     #[track_caller]
     pub fn join(&self, other: &Text) -> Outcome<Text> {
         bounded(self.len() + other.len())?;
@@ -67,10 +67,10 @@ impl Text {
         Ok(Text::from(joined))
     }
 
-    /// Puts a part behind a text in the making.
+    /// Appends `part` to a string that is being built.
     ///
     /// # Errors
-    /// `resource_exhausted` if it is beyond all bounds.
+    /// `resource_exhausted` if the result exceeds 64 MiB.
     #[track_caller]
     pub fn append(text: &mut String, part: &str) -> Outcome<()> {
         bounded(text.len() + part.len())?;
@@ -78,10 +78,10 @@ impl Text {
         Ok(())
     }
 
-    /// `count` chars from the index `from` on.
+    /// Returns `count` chars, starting at index `from`.
     ///
     /// # Errors
-    /// `index_out_of_range` if there are not so many.
+    /// `index_out_of_range` if the range is not within the string.
     #[track_caller]
     pub fn substring(&self, from: i64, count: i64) -> Outcome<Text> {
         let length = i64::from(self.length());
@@ -98,7 +98,7 @@ impl Text {
         ))
     }
 
-    /// The index of the first occurrence of `part`, in chars, or -1.
+    /// Returns the char index of the first occurrence of `part`, or -1 if there is none.
     #[must_use]
     pub fn find(&self, part: &Text) -> i32 {
         match self.0.find(&**part) {
@@ -110,25 +110,25 @@ impl Text {
         }
     }
 
-    /// Whether `part` occurs in it.
+    /// Whether the string contains `part`.
     #[must_use]
     pub fn contains(&self, part: &Text) -> bool {
         self.0.contains(&**part)
     }
 
-    /// Whether it starts with `part`.
+    /// Whether the string starts with `part`.
     #[must_use]
     pub fn begins_with(&self, part: &Text) -> bool {
         self.0.starts_with(&**part)
     }
 
-    /// Whether it ends with `part`.
+    /// Whether the string ends with `part`.
     #[must_use]
     pub fn finishes_with(&self, part: &Text) -> bool {
         self.0.ends_with(&**part)
     }
 
-    /// The parts between the separators; an empty separator gives the chars.
+    /// Splits the string at each `separator`. An empty separator splits it into chars.
     #[must_use]
     pub fn split(&self, separator: &Text) -> List<Text> {
         if separator.is_empty() {
@@ -140,28 +140,28 @@ impl Text {
         self.0.split(&**separator).map(Text::from).collect()
     }
 
-    /// Without white space at both ends.
+    /// Returns the string without leading and trailing white space.
     #[must_use]
     pub fn trimmed(&self) -> Text {
         Text::from(self.0.trim())
     }
 
-    /// In upper case.
+    /// Returns the string in upper case.
     #[must_use]
     pub fn upper(&self) -> Text {
         Text::from(self.0.to_uppercase())
     }
 
-    /// In lower case.
+    /// Returns the string in lower case.
     #[must_use]
     pub fn lower(&self) -> Text {
         Text::from(self.0.to_lowercase())
     }
 
-    /// The number that the text writes, as a `long`.
+    /// Parses the string as a `long`, ignoring surrounding white space.
     ///
     /// # Errors
-    /// `arithmetic_error` if it writes none, or one that does not fit.
+    /// `arithmetic_error` if it is not an integer or is out of range.
     #[track_caller]
     pub fn to_integer(&self) -> Outcome<i64> {
         match self.0.trim().parse() {
@@ -170,10 +170,10 @@ impl Text {
         }
     }
 
-    /// The number that the text writes, as a `double`.
+    /// Parses the string as a `double`, ignoring surrounding white space.
     ///
     /// # Errors
-    /// `arithmetic_error` if it writes none.
+    /// `arithmetic_error` if it is not a number.
     #[track_caller]
     pub fn to_double(&self) -> Outcome<f64> {
         match self.0.trim().parse() {

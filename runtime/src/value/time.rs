@@ -1,4 +1,5 @@
-//! Dates and times: `date` in days, the others in nanoseconds, timestamps in UTC since 1970.
+//! Dates and times. A `date` counts days, and the other types count nanoseconds. Timestamps are in
+//! UTC.
 
 use super::Value;
 use crate::object::{Damaged, Decoder, Encoder, Outcome, Raised};
@@ -40,7 +41,8 @@ times! {
     Interval(i64, i64);
 }
 
-/// Days since 1970 of a day of the proleptic Gregorian calendar (Howard Hinnant's algorithm).
+/// Converts a date in the proleptic Gregorian calendar to days since 1970 (Howard Hinnant's
+/// algorithm).
 fn days(year: i64, month: i64, day: i64) -> i64 {
     let year = if month <= 2 { year - 1 } else { year };
     let era = year.div_euclid(400);
@@ -50,7 +52,7 @@ fn days(year: i64, month: i64, day: i64) -> i64 {
     era * 146_097 + day_of_era - 719_468
 }
 
-/// The year, month and day of a number of days since 1970.
+/// Converts days since 1970 to year, month and day.
 fn civil(days: i64) -> (i64, i64, i64) {
     let days = days + 719_468;
     let era = days.div_euclid(146_097);
@@ -75,10 +77,10 @@ fn nanoseconds(seconds: f64) -> Outcome<i64> {
 }
 
 impl Date {
-    /// The date of a year, month and day.
+    /// Creates a date from a year, month and day.
     ///
     /// # Errors
-    /// `arithmetic_error` if there is no such day.
+    /// `arithmetic_error` if the date does not exist, or the year is outside -9999 to 9999.
     #[track_caller]
     pub fn new(year: i32, month: i32, day: i32) -> Outcome<Date> {
         let number = days(year.into(), month.into(), day.into());
@@ -98,19 +100,19 @@ impl Date {
         civil(self.0.into())
     }
 
-    /// The year.
+    /// Returns the year.
     #[must_use]
     pub fn year(self) -> i32 {
         i32::try_from(self.parts().0).unwrap_or(i32::MAX)
     }
 
-    /// The month, from 1.
+    /// Returns the month, from 1 to 12.
     #[must_use]
     pub fn month(self) -> i32 {
         i32::try_from(self.parts().1).unwrap_or(0)
     }
 
-    /// The day of the month, from 1.
+    /// Returns the day of the month, starting at 1.
     #[must_use]
     pub fn day(self) -> i32 {
         i32::try_from(self.parts().2).unwrap_or(0)
@@ -118,10 +120,10 @@ impl Date {
 }
 
 impl Time {
-    /// The time of an hour, minute and second.
+    /// Creates a time of day from an hour, minute and second.
     ///
     /// # Errors
-    /// `arithmetic_error` if no day has such a time.
+    /// `arithmetic_error` if a component is out of range.
     #[track_caller]
     pub fn new(hour: i32, minute: i32, second: f64) -> Outcome<Time> {
         let fraction = nanoseconds(second)?;
@@ -140,19 +142,19 @@ impl Time {
         }
     }
 
-    /// The hour.
+    /// Returns the hour, from 0 to 23.
     #[must_use]
     pub fn hour(self) -> i32 {
         i32::try_from(self.0 / (3600 * SECOND)).unwrap_or(0)
     }
 
-    /// The minute.
+    /// Returns the minute, from 0 to 59.
     #[must_use]
     pub fn minute(self) -> i32 {
         i32::try_from(self.0 / (60 * SECOND) % 60).unwrap_or(0)
     }
 
-    /// The second with its fraction.
+    /// Returns the second, including its fraction.
     #[must_use]
     pub fn second(self) -> f64 {
         (self.0 % (60 * SECOND)) as f64 / 1e9
@@ -160,56 +162,56 @@ impl Time {
 }
 
 impl Timestamp {
-    /// The moment of a date and a time in UTC.
+    /// Creates a timestamp from a date and a time of day in UTC.
     ///
     /// # Errors
-    /// `arithmetic_error` if it is out of range.
+    /// `arithmetic_error` if the result is out of range.
     #[track_caller]
     pub fn new(date: Date, time: Time) -> Outcome<Timestamp> {
         let start = super::int::mul(i64::from(date.0), DAY)?;
         super::int::add(start, time.0).map(Timestamp)
     }
 
-    /// Nanoseconds since 1970.
+    /// Returns the nanoseconds since 1970.
     #[must_use]
     pub fn nanoseconds(self) -> i64 {
         self.0
     }
 
-    /// Its date in UTC.
+    /// Returns the date in UTC.
     #[must_use]
     pub fn date(self) -> Date {
         Date(i32::try_from(self.0.div_euclid(DAY)).unwrap_or(0))
     }
 
-    /// Its time of day in UTC.
+    /// Returns the time of day in UTC.
     #[must_use]
     pub fn time(self) -> Time {
         Time(self.0.rem_euclid(DAY))
     }
 
-    /// `self + interval`
+    /// Returns `self + interval`.
     ///
     /// # Errors
-    /// `arithmetic_error` if it is out of range.
+    /// `arithmetic_error` on overflow.
     #[track_caller]
     pub fn plus(self, interval: Interval) -> Outcome<Timestamp> {
         super::int::add(self.0, interval.0).map(Timestamp)
     }
 
-    /// `self - interval`
+    /// Returns `self - interval`.
     ///
     /// # Errors
-    /// `arithmetic_error` if it is out of range.
+    /// `arithmetic_error` on overflow.
     #[track_caller]
     pub fn minus(self, interval: Interval) -> Outcome<Timestamp> {
         super::int::sub(self.0, interval.0).map(Timestamp)
     }
 
-    /// `self - other`
+    /// Returns `self - other`.
     ///
     /// # Errors
-    /// `arithmetic_error` if it is out of range.
+    /// `arithmetic_error` on overflow.
     #[track_caller]
     pub fn since(self, other: Timestamp) -> Outcome<Interval> {
         super::int::sub(self.0, other.0).map(Interval)
@@ -217,69 +219,69 @@ impl Timestamp {
 }
 
 impl Interval {
-    /// An interval of so many seconds.
+    /// Creates an interval from seconds, rounded to the nearest nanosecond.
     ///
     /// # Errors
-    /// `arithmetic_error` if it is out of range.
+    /// `arithmetic_error` if the result is out of range.
     #[track_caller]
     pub fn new(seconds: f64) -> Outcome<Interval> {
         nanoseconds(seconds).map(Interval)
     }
 
-    /// Its length in seconds.
+    /// Returns the length in seconds.
     #[must_use]
     pub fn seconds(self) -> f64 {
         self.0 as f64 / 1e9
     }
 
-    /// `self + other`
+    /// Returns `self + other`.
     ///
     /// # Errors
-    /// `arithmetic_error` if it is out of range.
+    /// `arithmetic_error` on overflow.
     #[track_caller]
     pub fn plus(self, other: Interval) -> Outcome<Interval> {
         super::int::add(self.0, other.0).map(Interval)
     }
 
-    /// `self - other`
+    /// Returns `self - other`.
     ///
     /// # Errors
-    /// `arithmetic_error` if it is out of range.
+    /// `arithmetic_error` on overflow.
     #[track_caller]
     pub fn minus(self, other: Interval) -> Outcome<Interval> {
         super::int::sub(self.0, other.0).map(Interval)
     }
 
-    /// Its length in nanoseconds.
+    /// Returns the length in nanoseconds.
     #[must_use]
     pub fn nanoseconds(self) -> i64 {
         self.0
     }
 
-    /// `self * factor`
+    /// Returns `self * factor`.
     ///
     /// # Errors
-    /// `arithmetic_error` if it is out of range.
+    /// `arithmetic_error` if the result is out of range.
     #[track_caller]
     pub fn times(self, factor: impl super::cast::Castable) -> Outcome<Interval> {
         let factor: f64 = super::cast(factor)?;
         super::cast(libm::round(self.0 as f64 * factor)).map(Interval)
     }
 
-    /// `self / divisor`
+    /// Returns `self / divisor`.
     ///
     /// # Errors
-    /// `arithmetic_error` if it is out of range.
+    /// `arithmetic_error` if the result is out of range.
     #[track_caller]
     pub fn divided(self, divisor: impl super::cast::Castable) -> Outcome<Interval> {
         let divisor: f64 = super::cast(divisor)?;
         super::cast(libm::round(self.0 as f64 / divisor)).map(Interval)
     }
 
-    /// `-self`
+    /// Returns `-self`.
     ///
     /// # Errors
-    /// `arithmetic_error` if it is out of range.
+    /// `arithmetic_error` on overflow.
     #[track_caller]
     pub fn negated(self) -> Outcome<Interval> {
         super::int::neg(self.0).map(Interval)
