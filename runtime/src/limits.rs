@@ -1,17 +1,17 @@
-//! What one call may take of its host: memory, and time if that has a limit.
+//! Per-call limits on memory and, optionally, on running time.
 //!
-//! A host without memory ends, and the next leader would try the same call and end, too. So values
-//! report their size to a meter of the current thread, and the meter keeps two counts:
+//! A host that runs out of memory is killed, and the next leader would retry the same call and be
+//! killed too. Values therefore report their size to a thread-local meter, which keeps two counts:
 //!
-//! - The bytes that are *held*: `hold` adds when memory is allocated, and `release` subtracts
-//!   when it is freed. The count starts at zero with each call, and other threads cannot affect it.
-//! - The bytes that were *made*, which `count` adds and nothing subtracts. A call that all
-//!   replicas execute is limited by these. Logged calls are executed again by later releases and
-//!   must end in the same way, so no amount that is passed to `count` may ever change.
+//! - *Held* bytes: `hold` adds to this count on allocation, and `release` subtracts on
+//!   deallocation. It starts at zero for each call, and other threads cannot affect it.
+//! - *Made* bytes: the total allocated, which `count` increases and nothing decreases. This count
+//!   limits a *counted* call, meaning one that all replicas execute. Later releases replay logged
+//!   calls and must get the same outcome, so the amounts passed to `count` must never change.
 //!
-//! A call that is over a limit ends by unwinding, because values grow in many places that cannot
-//! fail, and because the program must not catch it and go on. Unwinding starts where a value is
-//! made or a loop begins a round, never under a lock.
+//! A call that exceeds a limit is aborted by unwinding, because values grow in many places that
+//! cannot return an error, and because the program must not catch the failure and continue.
+//! Unwinding starts only where a value is created or a loop iteration begins, never under a lock.
 
 mod interrupt;
 
@@ -26,20 +26,21 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-/// What one call may take.
+/// The resource limits of one call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CallLimits {
-    /// Maximum size of the values that it holds.
+    /// Maximum total size of the call's values.
     pub memory_bytes: u64,
-    /// So long may it run; none if that has no limit.
+    /// Maximum running time, or `None` for no limit.
     pub time: Option<Duration>,
-    /// The bytes are those of all values that it makes, whether or not it keeps them.
+    /// Whether `memory_bytes` limits all values that the call creates, including those already
+    /// freed.
     pub is_counted: bool,
 }
 
 impl CallLimits {
-    /// For a call that all replicas execute, and execute again after a restart: it must end in the
-    /// same way each time, so no clock, process or setting of a host has a say.
+    /// The limits for a call that all replicas execute, and replay after a restart. Its outcome
+    /// must be the same every time, so the limits depend on no clock, process or host setting.
     pub const EVERYWHERE: Self = Self {
         memory_bytes: 1 << 30,
         time: None,
@@ -57,16 +58,16 @@ impl Default for CallLimits {
     }
 }
 
-/// Why a call was ended.
+/// The reason why a call was aborted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Exceeded {
-    /// It made values of more than this size.
+    /// It allocated more than this many bytes in total.
     Memory(u64),
     /// It held more memory than its limit.
     Held { bytes: usize, limit: usize },
     /// It ran for longer than this.
     Time(Duration),
-    /// It changed more than these bytes can say: no command could hold it.
+    /// Its delta exceeded this many bytes, and cannot fit into a command.
     Changes(usize),
     /// Its [`Interrupt`] was raised.
     Interrupted,
@@ -100,36 +101,36 @@ impl fmt::Display for Exceeded {
     }
 }
 
-/// What an object takes beside its state variables, about.
+/// Approximate memory overhead of an object, in addition to its attributes.
 const OBJECT_BYTES: usize = 160;
-/// The bytes that were made are compared with the limit in portions of this size.
+/// Granularity with which the total of allocated bytes is checked against the limit.
 const PORTION_BYTES: usize = 1 << 18;
-/// Maximum number of collections while a call allocates as much as its limit. Each of them visits
-/// the whole heap.
+/// Maximum number of garbage collections while a call allocates as much as its limit. Each
+/// collection visits the whole heap.
 const COLLECTIONS_PER_LIMIT_MAX: usize = 64;
-/// Rounds of loops between two looks at the clock.
+/// Number of loop iterations between two reads of the clock.
 const ROUNDS: u32 = 64;
 
 /// The number of raised interrupts, plus [`TIMED`] if calls have a time limit. While this is 0,
-/// loops need not look any further.
+/// loops skip all further checks.
 static WATCHERS: AtomicUsize = AtomicUsize::new(0);
 const TIMED: usize = 1 << 30;
 
-/// The counts of one thread, and the limits of the call that it runs.
+/// The counters of one thread, and the limits of the call that it is running.
 struct Meter {
     held: Cell<usize>,
     held_max: Cell<usize>,
-    /// Garbage is to be collected when more bytes than this are held.
+    /// Garbage collection is due when `held` exceeds this.
     collect_above: Cell<usize>,
-    /// Bytes made since the last full portion.
+    /// Bytes allocated since the last check.
     fresh: Cell<usize>,
-    /// Bytes made before that.
+    /// Bytes allocated up to the last check.
     made: Cell<u64>,
     made_max: Cell<u64>,
-    /// When the time of the call is over, and how long that was.
+    /// The call's deadline and its time limit.
     ends: Cell<Option<(Instant, Duration)>>,
     rounds: Cell<u32>,
-    /// The last call was stopped for its memory.
+    /// Whether the last call was aborted for exceeding its memory limit.
     was_exhausted: Cell<bool>,
 }
 
@@ -149,20 +150,19 @@ thread_local! {
     };
 }
 
-/// Notes that memory was allocated. This never unwinds; the next new value checks the limit.
+/// Records an allocation. This never unwinds: the limit is checked when the next value is created.
 #[inline]
 pub(crate) fn hold(bytes: usize) {
     METER.with(|meter| meter.held.set(meter.held.get().saturating_add(bytes)));
 }
 
-/// Notes that memory was freed. Freeing what existed before the call earns it no credit below zero.
+/// Records a deallocation. The count stops at zero, so freeing older values cannot build up credit.
 #[inline]
 pub(crate) fn release(bytes: usize) {
     METER.with(|meter| meter.held.set(meter.held.get().saturating_sub(bytes)));
 }
 
-/// Notes that `made_bytes` are made and `held_bytes` allocated, and ends the call if it is over its
-/// limit.
+/// Adds to both counts, and aborts the call if it exceeds its limit.
 #[inline(always)]
 fn count(made_bytes: usize, held_bytes: usize) {
     let is_due = METER.with(|meter| {
@@ -182,24 +182,24 @@ fn check() {
     METER.with(Meter::check);
 }
 
-/// A value of this size is about to be allocated. Ends the call if that is too much.
+/// Accounts for a value that is about to be allocated. Aborts the call if it exceeds its limit.
 #[inline]
 pub(crate) fn take(bytes: usize) {
     count(bytes, bytes);
 }
 
-/// An object is made. Ends the call if that is too much.
+/// Accounts for a new object. Aborts the call if it exceeds its limit.
 pub(crate) fn take_object<T: ?Sized>(object: &T) {
     take(OBJECT_BYTES + size_of_val(object));
 }
 
-/// An object is freed.
+/// Accounts for a freed object.
 pub(crate) fn release_object<T: ?Sized>(object: &T) {
     release(OBJECT_BYTES + size_of_val(object));
 }
 
-/// Runs `collect` if the held bytes have grown by much since the last time, because garbage counts
-/// as held until it is collected. Does nothing in a counted call.
+/// Runs `collect` if the held bytes have grown substantially since the last collection, because
+/// garbage counts as held until it is collected. Does nothing in a counted call.
 #[inline]
 pub(crate) fn relieve(collect: impl FnOnce()) {
     if METER.with(|meter| meter.held.get() > meter.collect_above.get()) {
@@ -208,9 +208,9 @@ pub(crate) fn relieve(collect: impl FnOnce()) {
     }
 }
 
-/// An element of a collection, which counts as the size of a `W` for as long as it exists. The
-/// collections copy shared elements before a change, and these copies count too. It has the layout
-/// of a `T`.
+/// A collection element that is charged as the size of a `W` for as long as it exists. Collections
+/// clone shared elements before an edit, and those clones are charged too. It has the same layout
+/// as `T`.
 pub struct Held<T, W = T> {
     pub(crate) value: T,
     _weight: Weight<W>,
@@ -219,7 +219,8 @@ pub struct Held<T, W = T> {
 struct Weight<W>(PhantomData<fn() -> W>);
 
 impl<T, W> Held<T, W> {
-    /// A new element, for which `made_bytes` are made. Ends the call if that is too much.
+    /// Wraps a new element, and adds `made_bytes` to the total allocated. Aborts the call if it
+    /// exceeds its limit.
     #[inline]
     pub(crate) fn new(value: T, made_bytes: usize) -> Self {
         count(made_bytes, size_of::<W>());
@@ -260,8 +261,8 @@ impl<W> Drop for Weight<W> {
     }
 }
 
-/// A loop begins a round, or a function that may call itself begins. Ends the call if its time is
-/// over, or if it is interrupted.
+/// Aborts the call if it has timed out or was interrupted. Called at the start of each loop
+/// iteration and of each function that may be recursive.
 #[inline]
 pub fn in_time() {
     if WATCHERS.load(Ordering::Relaxed) != 0 {
@@ -269,7 +270,7 @@ pub fn in_time() {
     }
 }
 
-/// Runs a call. If it takes too much, what it had is dropped.
+/// Runs a call under `limits`. If it exceeds them, it is unwound and its values are dropped.
 pub(crate) fn within<R>(limits: CallLimits, run: impl FnOnce() -> R) -> Result<R, Exceeded> {
     METER.with(|meter| meter.begin(limits));
     let outcome = catch_unwind(AssertUnwindSafe(run));
@@ -296,17 +297,18 @@ pub(crate) fn unmetered<R>(run: impl FnOnce() -> R) -> R {
     })
 }
 
-/// Whether that is the end of a call that took too much, and not a panic.
+/// Returns the exceeded limit if this unwind payload comes from an aborted call, or `None` for a
+/// real panic.
 pub(crate) fn exceeded(why: &(dyn Any + Send)) -> Option<Exceeded> {
     why.downcast_ref().copied()
 }
 
-/// Whether the last call on this thread was stopped for its memory. Asking resets it.
+/// Returns whether the last call on this thread exceeded its memory limit, and clears that flag.
 pub(crate) fn take_exhaustion() -> bool {
     METER.with(|meter| meter.was_exhausted.take())
 }
 
-/// Ends the call that runs. What is done while it unwinds has no limit.
+/// Aborts the running call. No limits apply during the unwinding.
 pub(crate) fn end(why: Exceeded) -> ! {
     let is_memory = matches!(why, Exceeded::Memory(_) | Exceeded::Held { .. });
     METER.with(|meter| meter.was_exhausted.set(is_memory));
@@ -333,7 +335,7 @@ impl Meter {
         }
     }
 
-    /// What is made from here on is no call's.
+    /// Removes the limits, so that later allocations cannot abort anything.
     fn end(&self) {
         self.held_max.set(usize::MAX);
         self.collect_above.set(usize::MAX);
@@ -341,7 +343,7 @@ impl Meter {
         self.ends.set(None);
     }
 
-    /// The next collection is due when half of the remaining memory is used.
+    /// Schedules the next collection for when half of the remaining memory is used.
     fn plan_collection(&self) {
         let (held, limit) = (self.held.get(), self.held_max.get());
         let step = (limit.saturating_sub(held) / 2).max(limit / COLLECTIONS_PER_LIMIT_MAX);

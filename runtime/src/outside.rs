@@ -1,11 +1,24 @@
-//! What Rust code behind `extern` takes from outside: time, randomness, pauses, threads, files,
-//! connections, the environment.
+//! Access to time, randomness, threads, files, connections and environment variables for Rust code
+//! behind `extern`.
 //!
-//! A function, constructor or method of that code is handed an [`Outside`] if it asks for one:
-//! `outside: &mut Outside` as its first parameter after `self`. In production it is the operating
-//! system; in the simulator it is the host that the code runs on, on virtual time and from the
-//! run's seed, so that the same seed gives the same run. Code that goes past it is in no
-//! simulation.
+//! A function, constructor or method receives an [`Outside`] if it declares `outside: &mut Outside`
+//! as its first parameter after `self`. In production, `Outside` calls the operating system. In the
+//! simulator it uses the simulated host, with virtual time and randomness derived from the run's
+//! seed, so the same seed reproduces the same run. Code that calls the operating system directly
+//! bypasses the simulation.
+//!
+//! ```
+//! use cmsl_runtime::Outside;
+//! use std::time::Duration;
+//!
+//! pub fn timed_pause(outside: &mut Outside) -> Duration {
+//!     let start = outside.monotonic();
+//!     outside.sleep(Duration::from_millis(1));
+//!     outside.monotonic() - start
+//! }
+//!
+//! assert!(timed_pause(&mut Outside::here()) >= Duration::from_millis(1));
+//! ```
 
 mod channel;
 mod files;
@@ -23,15 +36,15 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The way from Rust code behind `extern` to what is outside. It can be kept, cloned, and taken to
-/// threads that [`Outside::spawn`] starts.
+/// A handle to the operating system, or to the simulated host in a simulation. It can be stored,
+/// cloned, and moved to threads started by [`Outside::spawn`].
 #[derive(Clone)]
 pub struct Outside {
     clock: Clock,
 }
 
 impl Outside {
-    /// That of the thread that runs.
+    /// Returns the handle for the current thread.
     #[must_use]
     pub fn here() -> Self {
         Self {
@@ -39,19 +52,18 @@ impl Outside {
         }
     }
 
-    /// Calendar time by this host's clock: nanoseconds since 1970 in UTC, as a `timestamp` of the
-    /// program has them. Clocks of hosts differ.
+    /// Returns this host's wall-clock time in nanoseconds since 1970 in UTC, the representation of
+    /// a CMSL `timestamp`. The clocks of different hosts can disagree.
     #[must_use]
     pub fn now(&self) -> i64 {
         match self.world() {
             Some(world) => world.now().nanos(),
-            // A clock of its own would not follow one that is set right.
+            // Use a fresh clock each time: a stored one would miss adjustments of the system clock.
             None => wall::WallClock::new().now().nanos(),
         }
     }
 
-    /// Time that never goes back, since some moment before the program began: for measuring how
-    /// long something takes.
+    /// Returns a monotonic time, for measuring durations. Its origin is unspecified.
     #[must_use]
     pub fn monotonic(&self) -> Duration {
         match self.world() {
@@ -60,7 +72,7 @@ impl Outside {
         }
     }
 
-    /// Returns after that time.
+    /// Blocks the current thread for `pause`.
     pub fn sleep(&self, pause: Duration) {
         match self.world() {
             Some(world) => world.sleep(pause),
@@ -68,7 +80,7 @@ impl Outside {
         }
     }
 
-    /// Random bits.
+    /// Returns 64 random bits.
     #[must_use]
     pub fn random(&self) -> u64 {
         match self.world() {
@@ -77,7 +89,7 @@ impl Outside {
         }
     }
 
-    /// Fills it with random bytes.
+    /// Fills `bytes` with random bytes.
     pub fn random_bytes(&self, bytes: &mut [u8]) {
         for chunk in bytes.chunks_mut(8) {
             let bits = self.random().to_le_bytes();
@@ -87,17 +99,17 @@ impl Outside {
         }
     }
 
-    /// A variable of the environment; none if it is not set or no UTF-8. A simulation sees those of
-    /// the command that started it.
+    /// Returns an environment variable, or `None` if it is unset or not UTF-8. A simulation uses
+    /// the environment of the command that started it.
     #[must_use]
     pub fn variable(&self, name: &str) -> Option<String> {
         std::env::var(name).ok()
     }
 
-    /// Starts a thread that nobody waits for. In a simulation it ends with its host.
+    /// Starts a detached thread. In a simulation, the thread stops when its host does.
     ///
     /// # Errors
-    /// If the system gives none.
+    /// Fails if the thread cannot be created.
     pub fn spawn(
         &self,
         name: &str,
@@ -109,21 +121,21 @@ impl Outside {
         }
     }
 
-    /// A queue between threads for at most so many values (and at least one): who sends more waits
-    /// until there is room.
+    /// Creates a bounded channel with a capacity of `limit` values, or of 1 if `limit` is 0.
+    /// Senders block while the channel is full.
     #[must_use]
     pub fn channel<T>(&self, limit: usize) -> (Sender<T>, Receiver<T>) {
         channel::channel(limit)
     }
 
-    /// The world that it is in; none if that is the operating system.
+    /// Returns the simulated world, or `None` in production.
     fn world(&self) -> Option<&Arc<dyn World>> {
         let Clock::World(world) = &self.clock else {
             return None;
         };
         assert!(
             world::here().is_some(),
-            "a thread that was not started with `Outside::spawn` cannot use it in a simulation"
+            "this thread cannot use `Outside` in a simulation: start it with `Outside::spawn`"
         );
         Some(world)
     }
@@ -143,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_goes_on_and_random_bits_differ() {
+    fn time_advances_and_random_bits_differ() {
         let outside = Outside::here();
         let (begun, now) = (outside.monotonic(), outside.now());
         outside.sleep(Duration::from_millis(2));

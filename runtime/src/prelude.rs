@@ -1,4 +1,4 @@
-//! What generated code uses, and all that it uses.
+//! Everything that generated code imports from the runtime.
 
 pub use crate::call::{method, read_only};
 pub use crate::client::Model;

@@ -1,6 +1,7 @@
-//! Ending a method from another thread: when its result is of no use, or an operator abandons it.
+//! Aborts a method from another thread, when its result is no longer needed or an operator abandons
+//! it.
 //!
-//! The method unwinds at the next round of a loop, or within a `sleep`. Rust code behind `extern`
+//! The method unwinds at its next loop iteration, or during a `sleep`. Rust code behind `extern`
 //! cannot be interrupted.
 
 use super::{Exceeded, WATCHERS, end};
@@ -9,15 +10,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// A sleeping method looks for an interrupt at this interval.
+/// Interval at which a sleeping method checks for an interrupt.
 const SLEEP_SLICE: Duration = Duration::from_millis(100);
 
 thread_local! {
-    /// The interrupt of the method that runs on this thread.
+    /// The interrupt of the method that is running on this thread.
     static CURRENT: RefCell<Option<Interrupt>> = const { RefCell::new(None) };
 }
 
-/// A flag that ends the methods which run under it.
+/// A flag that aborts the methods running under `watch`.
 #[derive(Clone, Debug, Default)]
 pub struct Interrupt(Arc<Flag>);
 
@@ -39,25 +40,23 @@ impl Drop for Flag {
 }
 
 impl Interrupt {
-    /// Ends the method that runs under it, and any that begins before [`Interrupt::clear`].
+    /// Aborts the running method, and any method that starts before [`Interrupt::clear`].
     pub fn raise(&self) {
         if !self.0.0.swap(true, Ordering::Relaxed) {
             WATCHERS.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// Lets methods run again.
     pub fn clear(&self) {
         self.0.clear();
     }
 
-    /// Whether it is raised.
     #[must_use]
     pub fn is_raised(&self) -> bool {
         self.0.0.load(Ordering::Relaxed)
     }
 
-    /// Runs a method on this thread under the flag.
+    /// Runs a method on this thread so that this flag can abort it.
     pub(crate) fn watch<R>(&self, run: impl FnOnce() -> R) -> R {
         let outer = CURRENT.replace(Some(self.clone()));
         let result = run();
@@ -66,14 +65,14 @@ impl Interrupt {
     }
 }
 
-/// Ends the method on this thread if it is interrupted.
+/// Aborts the method on this thread if its interrupt is raised.
 pub(super) fn check() {
     if CURRENT.with_borrow(|current| current.as_ref().is_some_and(Interrupt::is_raised)) {
         end(Exceeded::Interrupted);
     }
 }
 
-/// Sleeps on the system's clock. An interrupt ends the method meanwhile.
+/// Sleeps in real time. An interrupt aborts the method during the sleep.
 pub(crate) fn sleep(pause: Duration) {
     let start = std::time::Instant::now();
     while let Some(rest) = pause

@@ -1,4 +1,4 @@
-//! Calls that stay within their limits, and calls that do not.
+//! Tests of the memory and time limits of calls.
 
 use super::*;
 use crate::object::Ref;
@@ -14,7 +14,7 @@ fn limited<R>(run: impl FnOnce() -> R) -> Result<R, Exceeded> {
     within(limits, run)
 }
 
-/// The number of values that a call can keep in a list before it is stopped.
+/// Returns the number of values that a call can keep in a list before it is aborted.
 fn kept<T: crate::value::Value>(make: impl Fn() -> T) -> usize {
     let mut count = 0;
     let outcome = limited(|| {
@@ -30,7 +30,7 @@ fn kept<T: crate::value::Value>(make: impl Fn() -> T) -> usize {
 }
 
 #[test]
-fn a_counted_call_ends_at_the_same_value_whatever_its_thread_did_before() {
+fn counted_call_is_aborted_at_the_same_point_regardless_of_earlier_allocations() {
     for before in [0, 5000, PORTION_BYTES - 1] {
         take(before);
         let mut made = 0;
@@ -45,7 +45,7 @@ fn a_counted_call_ends_at_the_same_value_whatever_its_thread_did_before() {
     }
 }
 
-/// These sizes go into the count of calls that are executed again from the logs of release 0.2.0.
+/// These sizes determine the memory count of calls that are replayed from logs of release 0.2.0.
 #[test]
 #[cfg(target_pointer_width = "64")]
 fn values_count_as_in_earlier_releases() {
@@ -62,7 +62,7 @@ fn values_count_as_in_earlier_releases() {
 }
 
 #[test]
-fn every_repetition_of_a_call_that_keeps_too_much_ends_at_the_same_size() {
+fn call_that_holds_too_much_is_always_aborted_at_the_same_size() {
     let text = "a".repeat(1000);
     let counts = [(); 10].map(|()| kept(|| Text::from(text.as_str())));
     assert!((3900..4200).contains(&counts[0]), "{counts:?}");
@@ -71,7 +71,7 @@ fn every_repetition_of_a_call_that_keeps_too_much_ends_at_the_same_size() {
 }
 
 #[test]
-fn short_collections_count_with_the_unused_part_of_their_nodes() {
+fn short_collections_are_charged_for_unused_node_capacity() {
     let lists = kept(|| (0..10).collect::<List<i64>>());
     assert!((5000..8000).contains(&lists), "{lists}");
     let maps = kept(|| (0..1).collect::<Set<i64>>());
@@ -91,7 +91,7 @@ fn copies_count_only_when_they_are_changed() {
 }
 
 #[test]
-fn what_a_call_gives_back_does_not_count() {
+fn freed_memory_does_not_count() {
     let text = "a".repeat(1 << 10);
     let rounds = limited(|| {
         let (mut queue, mut latest) = (List::new(), Map::new());
@@ -122,7 +122,7 @@ fn memory_of_other_threads_does_not_count() {
 }
 
 #[test]
-fn a_call_that_loops_for_ever_ends_if_time_has_a_limit() {
+fn endless_loop_is_aborted_at_the_time_limit() {
     let time = Duration::from_millis(5);
     let limits = CallLimits {
         time: Some(time),
@@ -137,7 +137,7 @@ fn a_call_that_loops_for_ever_ends_if_time_has_a_limit() {
 }
 
 #[test]
-fn unmetered_values_do_not_move_the_end_of_a_counted_call() {
+fn unmetered_values_do_not_count_against_a_counted_call() {
     let mut made = 0;
     let outcome = within(CallLimits::EVERYWHERE, || {
         for _ in 0..1 << 21 {

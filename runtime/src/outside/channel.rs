@@ -1,4 +1,5 @@
-//! A queue between threads whose waits are those of their world.
+//! A bounded channel that blocks through the thread's `Parker`, so that it also works in a
+//! simulation.
 
 use crate::world::{self, Clock, Parker};
 use std::collections::VecDeque;
@@ -12,14 +13,14 @@ struct State<T> {
     limit: usize,
     senders: usize,
     has_receiver: bool,
-    /// Those who wait until something changes.
+    /// The blocked senders and receivers.
     waiting: Vec<Arc<dyn Parker>>,
 }
 
 struct Queue<T>(Mutex<State<T>>);
 
 impl<T> Queue<T> {
-    /// Lets the thread that runs wait until something changes, or that time is over.
+    /// Releases the lock, and blocks until the state changes or the timeout `most` expires.
     fn wait(&self, mut state: MutexGuard<'_, State<T>>, most: Option<Duration>) {
         let parker = world::parker();
         state.waiting.push(Arc::clone(&parker));
@@ -33,12 +34,12 @@ impl<T> Queue<T> {
             .retain(|other| !Arc::ptr_eq(other, &parker));
     }
 
-    /// Nobody keeps it while it waits.
+    /// Locks the state. The lock is never held while a thread is parked.
     fn state(&self) -> MutexGuard<'_, State<T>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Something changed.
+    /// Releases the lock and wakes all blocked threads.
     fn tell(mut state: MutexGuard<'_, State<T>>) {
         let waiting = std::mem::take(&mut state.waiting);
         drop(state);
@@ -48,7 +49,7 @@ impl<T> Queue<T> {
     }
 }
 
-/// The queue of [`Outside::channel`](super::Outside::channel).
+/// Implements [`Outside::channel`](super::Outside::channel).
 pub(super) fn channel<T>(limit: usize) -> (Sender<T>, Receiver<T>) {
     let queue = Arc::new(Queue(Mutex::new(State {
         values: VecDeque::new(),
@@ -60,14 +61,14 @@ pub(super) fn channel<T>(limit: usize) -> (Sender<T>, Receiver<T>) {
     (Sender(Arc::clone(&queue)), Receiver(queue))
 }
 
-/// Where values go in.
+/// The sending half of a channel. Clone it to send from several threads.
 pub struct Sender<T>(Arc<Queue<T>>);
 
 impl<T> Sender<T> {
-    /// Waits until there is room.
+    /// Sends a value, blocking while the channel is full.
     ///
     /// # Errors
-    /// If nobody can receive it any more.
+    /// Returns the value if the receiver has been dropped.
     pub fn send(&self, value: T) -> Result<(), SendError<T>> {
         loop {
             let mut state = self.0.state();
@@ -105,22 +106,24 @@ impl<T> fmt::Debug for Sender<T> {
     }
 }
 
-/// Where values come out.
+/// The receiving half of a channel.
 pub struct Receiver<T>(Arc<Queue<T>>);
 
 impl<T> Receiver<T> {
-    /// Waits for a value.
+    /// Blocks until a value is available, and returns it.
     ///
     /// # Errors
-    /// If nobody can send one any more.
+    /// Fails if the channel is empty and all senders have been dropped.
     pub fn recv(&self) -> Result<T, RecvError> {
         self.wait(None).map_err(|_| RecvError)
     }
 
-    /// Waits for a value for at most that time; one that is there comes at once.
+    /// Like `recv`, but waits no longer than `most`. A value that is already queued is returned
+    /// even if `most` is zero.
     ///
     /// # Errors
-    /// If none came, and whether one can still come.
+    /// `Timeout` if no value arrived in time, or `Disconnected` if the channel is empty and all
+    /// senders have been dropped.
     pub fn recv_timeout(&self, most: Duration) -> Result<T, RecvTimeoutError> {
         self.wait(Some(most))
     }
@@ -167,7 +170,7 @@ mod tests {
     use crate::outside::Outside;
 
     #[test]
-    fn values_come_in_order_and_no_more_than_there_is_room_for() {
+    fn values_arrive_in_order_and_capacity_is_respected() {
         let outside = Outside::here();
         let (sender, receiver) = outside.channel(2);
         outside
@@ -185,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_ends_after_its_time_or_with_the_other_side() {
+    fn receive_times_out_and_send_fails_without_a_receiver() {
         let (sender, receiver) = Outside::here().channel::<u8>(1);
         let moment = Duration::from_millis(1);
         let timeout = receiver.recv_timeout(moment);

@@ -1,4 +1,4 @@
-//! Files: read anywhere, written with a word about what a power cut leaves.
+//! File access, with explicit control over which writes survive a power failure.
 
 use super::Outside;
 use super::system::System;
@@ -8,62 +8,62 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-/// Who has files.
+/// The file system behind [`Outside`]: the operating system's or a simulated one.
 pub trait Files: Send + Sync {
     /// Opens a file for reading.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     fn open(&self, path: &Path) -> io::Result<Box<dyn Read + Send>>;
-    /// Opens a file for writing at its end, empty or as it is; makes it if there is none.
+    /// Opens a file for writing, creating it if necessary. Truncates it unless `appends` is set.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     fn write(&self, path: &Path, appends: bool) -> io::Result<Box<dyn WriteFile>>;
-    /// Whether there is a file or folder.
+    /// Whether a file or folder exists at `path`.
     fn exists(&self, path: &Path) -> bool;
     /// Removes a file.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     fn remove(&self, path: &Path) -> io::Result<()>;
-    /// Gives a file another name, in place of the one that may have it.
+    /// Renames a file, replacing any existing file at `to`.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
-    /// Makes a folder and those that it lies in; one that is there stays as it is.
+    /// Creates a folder and any missing parents. Succeeds if the folder already exists.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     fn create_folder(&self, path: &Path) -> io::Result<()>;
-    /// Removes a folder with all that is in it.
+    /// Removes a folder and its contents.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     fn remove_folder(&self, path: &Path) -> io::Result<()>;
-    /// The names in a folder.
+    /// Returns the names of the entries in a folder.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     fn list(&self, folder: &Path) -> io::Result<BTreeSet<String>>;
-    /// Makes durable which files a folder has.
+    /// Makes the entries of a folder durable.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     fn sync_folder(&self, folder: &Path) -> io::Result<()>;
 }
 
-/// Who writes a file.
+/// The open file behind a [`FileWriter`].
 pub trait WriteFile: Write + Send {
     /// See [`FileWriter::sync`].
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     fn sync(&mut self) -> io::Result<()>;
 }
 
-/// A file that is read from its beginning.
+/// A file that is open for sequential reading.
 pub struct FileReader(Box<dyn Read + Send>);
 
 impl Read for FileReader {
@@ -78,17 +78,17 @@ impl fmt::Debug for FileReader {
     }
 }
 
-/// A file that is written at its end. What is written is not buffered: it survives the end of this
-/// process, but not that of the host.
+/// A file that is open for appending. Writes are unbuffered, so they survive a crash of the
+/// process. They survive a crash of the machine only after [`FileWriter::sync`].
 pub struct FileWriter(Box<dyn WriteFile>);
 
 impl FileWriter {
-    /// Makes durable what was written, and that there is such a file: a host that loses its power
-    /// has it again.
+    /// Makes the written data and the file's entry in its folder durable, so that both survive a
+    /// power failure.
     ///
     /// # Errors
-    /// Those of the operating system. What was written since the last success may be lost then; a
-    /// second try that succeeds says nothing about it.
+    /// Any I/O error. Data written since the last successful sync may then be lost, even if a retry
+    /// succeeds.
     pub fn sync(&mut self) -> io::Result<()> {
         self.0.sync()
     }
@@ -110,8 +110,9 @@ impl fmt::Debug for FileWriter {
     }
 }
 
-/// Files. In a simulation each host reads the files of the machine that simulates, which should be
-/// the same each time, and keeps what it writes, renames and removes for itself.
+/// Files. In a simulation, each host reads the real files of the simulating machine, which should
+/// not change between runs. Its writes, renames and removals are visible only to that simulated
+/// host.
 impl Outside {
     fn files(&self) -> Arc<dyn Files> {
         self.world()
@@ -121,107 +122,107 @@ impl Outside {
     /// Opens a file for reading.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     pub fn open(&self, path: impl AsRef<Path>) -> io::Result<FileReader> {
         self.files().open(path.as_ref()).map(FileReader)
     }
 
-    /// A file's whole content.
+    /// Reads a whole file.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     pub fn read(&self, path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
         self.open(path)?.read_to_end(&mut bytes)?;
         Ok(bytes)
     }
 
-    /// A file's whole content as text.
+    /// Reads a whole file into a string.
     ///
     /// # Errors
-    /// Those of the operating system, and `InvalidData` if it is not UTF-8.
+    /// Any I/O error, including `InvalidData` if the file is not UTF-8.
     pub fn read_text(&self, path: impl AsRef<Path>) -> io::Result<String> {
         let mut text = String::new();
         self.open(path)?.read_to_string(&mut text)?;
         Ok(text)
     }
 
-    /// Makes an empty file, in place of one that may be there.
+    /// Creates a file for writing, or truncates an existing one.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     pub fn create(&self, path: impl AsRef<Path>) -> io::Result<FileWriter> {
         self.files().write(path.as_ref(), false).map(FileWriter)
     }
 
-    /// Opens a file to write on at its end; makes it if there is none.
+    /// Opens a file for appending, creating it if necessary.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     pub fn append(&self, path: impl AsRef<Path>) -> io::Result<FileWriter> {
         self.files().write(path.as_ref(), true).map(FileWriter)
     }
 
-    /// Makes a file with this content, in place of one that may be there.
+    /// Writes `content` to a file, creating it or replacing its contents. Does not sync.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     pub fn write(&self, path: impl AsRef<Path>, content: impl AsRef<[u8]>) -> io::Result<()> {
         self.create(path)?.write_all(content.as_ref())
     }
 
-    /// Whether there is a file or folder.
+    /// Whether a file or folder exists at `path`.
     #[must_use]
     pub fn exists(&self, path: impl AsRef<Path>) -> bool {
         self.files().exists(path.as_ref())
     }
 
-    /// Removes a file. It is gone for good after [`Outside::sync_folder`].
+    /// Removes a file. The removal is durable only after [`Outside::sync_folder`].
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     pub fn remove(&self, path: impl AsRef<Path>) -> io::Result<()> {
         self.files().remove(path.as_ref())
     }
 
-    /// Gives a file another name, in place of the one that may have it. It is sure to have it after
+    /// Renames a file, replacing any existing file at `to`. The rename is durable only after
     /// [`Outside::sync_folder`].
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     pub fn rename(&self, from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
         self.files().rename(from.as_ref(), to.as_ref())
     }
 
-    /// Makes a folder and those that it lies in; one that is there stays as it is.
+    /// Creates a folder and any missing parents. Succeeds if the folder already exists.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     pub fn create_folder(&self, path: impl AsRef<Path>) -> io::Result<()> {
         self.files().create_folder(path.as_ref())
     }
 
-    /// Removes a folder with all that is in it.
+    /// Removes a folder and its contents.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     pub fn remove_folder(&self, path: impl AsRef<Path>) -> io::Result<()> {
         self.files().remove_folder(path.as_ref())
     }
 
-    /// The names in a folder, in order; those that are not UTF-8 are left out.
+    /// Returns the sorted names of the entries in a folder, omitting names that are not UTF-8.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     pub fn list(&self, folder: impl AsRef<Path>) -> io::Result<Vec<String>> {
         let names = self.files().list(folder.as_ref())?;
         Ok(names.into_iter().collect())
     }
 
-    /// Makes durable which files a folder has and what their names are.
+    /// Makes the creation, renaming and removal of the files in a folder durable.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     pub fn sync_folder(&self, folder: impl AsRef<Path>) -> io::Result<()> {
         self.files().sync_folder(folder.as_ref())
     }
@@ -232,11 +233,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn written_files_can_be_read_renamed_and_removed() {
         let folder = tempfile::tempdir().unwrap();
         let (outside, path) = (Outside::here(), folder.path().join("a/b"));
         let file = path.join("one");
-        assert!(outside.create(&file).is_err(), "there is no folder");
+        assert!(
+            outside.create(&file).is_err(),
+            "the folder does not exist yet"
+        );
         outside.create_folder(&path).unwrap();
         outside.write(&file, "one").unwrap();
         let mut end = outside.append(&file).unwrap();

@@ -1,4 +1,4 @@
-//! Connections: streams of bytes to an address, and from whoever connects.
+//! Byte-stream connections: TCP in production, and the simulated network in a simulation.
 
 use super::Outside;
 use super::system::System;
@@ -7,76 +7,76 @@ use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Who makes connections.
+/// The network behind [`Outside`]: the operating system's or a simulated one.
 pub trait Network: Send + Sync {
-    /// Connects to an address, `HOST:PORT`.
+    /// Connects to `address`, given as `HOST:PORT`, with the timeout `within`.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     fn connect(&self, address: &str, within: Duration) -> io::Result<Box<dyn Stream>>;
-    /// Waits at an address for those who connect to it.
+    /// Listens for connections at `address`.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     fn listen(&self, address: &str) -> io::Result<Box<dyn Accept>>;
 }
 
-/// One end of a connection; several threads may use it.
+/// One end of a connection. It can be shared between threads.
 pub trait Stream: Send + Sync {
-    /// Waits for bytes, and says how many came; none at the end of the stream.
+    /// Blocks until bytes arrive, and returns the number read, or 0 at the end of the stream.
     ///
     /// # Errors
-    /// Those of the operating system; `TimedOut` after the time that was set.
+    /// Any I/O error, including `TimedOut` if the timeout expires.
     fn receive(&self, bytes: &mut [u8]) -> io::Result<usize>;
-    /// Sends bytes, and says how many.
+    /// Sends bytes, and returns the number written.
     ///
     /// # Errors
-    /// Those of the operating system; `TimedOut` after the time that was set.
+    /// Any I/O error, including `TimedOut` if the timeout expires.
     fn send(&self, bytes: &[u8]) -> io::Result<usize>;
-    /// How long a wait may last.
+    /// Sets the timeout for `receive` and `send`. `None` disables it.
     ///
     /// # Errors
-    /// If it is no time at all.
+    /// Fails if the duration is zero.
     fn set_timeout(&self, most: Option<Duration>) -> io::Result<()>;
-    /// Who is at the other end.
+    /// Returns the address of the peer.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     fn peer(&self) -> io::Result<String>;
 }
 
-/// Who waits for connections.
+/// The listening socket behind a [`Listener`].
 pub trait Accept: Send + Sync {
-    /// Waits for the next one.
+    /// Blocks until a peer connects, and returns the connection.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     fn accept(&self) -> io::Result<Box<dyn Stream>>;
-    /// Where it waits.
+    /// Returns the local address.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     fn address(&self) -> io::Result<String>;
 }
 
-/// A connection. Clones are the same one, which ends with the last of them.
+/// A byte-stream connection. Clones share it, and it is closed when the last clone is dropped.
 #[derive(Clone)]
 pub struct Connection(Arc<dyn Stream>);
 
 impl Connection {
-    /// From now on a read or a write that waits for so long fails with `TimedOut`; with none it
-    /// waits for as long as it takes, as at first.
+    /// Sets the time after which a blocked read or write fails with `TimedOut`. With `None`, the
+    /// default, they block indefinitely.
     ///
     /// # Errors
-    /// If it is no time at all.
+    /// Fails if the duration is zero.
     pub fn set_timeout(&self, most: Option<Duration>) -> io::Result<()> {
         self.0.set_timeout(most)
     }
 
-    /// The address of the other end.
+    /// Returns the address of the peer.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     pub fn peer(&self) -> io::Result<String> {
         self.0.peer()
     }
@@ -106,22 +106,22 @@ impl fmt::Debug for Connection {
     }
 }
 
-/// Waits for connections until it is dropped.
+/// A listening socket. It is closed when dropped.
 pub struct Listener(Box<dyn Accept>);
 
 impl Listener {
-    /// Waits for the next one who connects.
+    /// Blocks until a peer connects, and returns the connection.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     pub fn accept(&self) -> io::Result<Connection> {
         self.0.accept().map(|stream| Connection(stream.into()))
     }
 
-    /// Where it waits, with the port that it was given if it asked for port 0.
+    /// Returns the local address, including the assigned port if port 0 was requested.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     pub fn address(&self) -> io::Result<String> {
         self.0.address()
     }
@@ -135,8 +135,9 @@ impl fmt::Debug for Listener {
     }
 }
 
-/// Connections. In a simulation they lead to other Rust code of the program, on `host1` and so on,
-/// on `main`, or on the same machine, and to addresses that `cmsl sim --outside` gives a recording.
+/// Connections. In a simulation they can reach the program's own listeners (on `host1`, `host2` and
+/// so on, on `main`, or on the local machine), and addresses for which `cmsl sim --outside`
+/// supplies a recording.
 impl Outside {
     fn network(&self) -> Arc<dyn Network> {
         self.world().map_or_else(
@@ -145,20 +146,20 @@ impl Outside {
         )
     }
 
-    /// Connects to an address, `HOST:PORT`, within that time.
+    /// Connects to `address`, given as `HOST:PORT`, with the timeout `within`.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     pub fn connect(&self, address: &str, within: Duration) -> io::Result<Connection> {
         let stream = self.network().connect(address, within)?;
         Ok(Connection(stream.into()))
     }
 
-    /// Waits at an address of this machine, `HOST:PORT`, for those who connect to it; port 0 stands
-    /// for any that is free.
+    /// Listens for connections at a local address, given as `HOST:PORT`. Port 0 selects a free
+    /// port.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any I/O error.
     pub fn listen(&self, address: &str) -> io::Result<Listener> {
         self.network().listen(address).map(Listener)
     }
@@ -171,7 +172,7 @@ mod tests {
     const WAIT: Duration = Duration::from_secs(10);
 
     #[test]
-    fn bytes_arrive_and_the_end_is_seen() {
+    fn bytes_are_echoed_and_end_of_stream_is_reported() {
         let outside = Outside::here();
         let listener = outside.listen("127.0.0.1:0").unwrap();
         let address = listener.address().unwrap();
@@ -191,13 +192,13 @@ mod tests {
         let mut said = String::new();
         connection.read_to_string(&mut said).unwrap();
         assert_eq!(said, "abc");
-        // Nobody listens there any more.
+        // The listener has been dropped.
         let again = outside.connect(&address, WAIT).unwrap_err();
         assert_eq!(again.kind(), io::ErrorKind::ConnectionRefused);
     }
 
     #[test]
-    fn a_wait_that_is_too_long_times_out() {
+    fn read_times_out() {
         let outside = Outside::here();
         let listener = outside.listen("127.0.0.1:0").unwrap();
         let mut connection = outside.connect(&listener.address().unwrap(), WAIT).unwrap();

@@ -1,4 +1,4 @@
-//! The operating system's files and connections.
+//! The production implementation of files and connections, which calls the operating system.
 
 use super::files::{Files, WriteFile};
 use super::network::{Accept, Network, Stream};
@@ -10,20 +10,19 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-/// Since this was first asked.
+/// Returns the time since the first call.
 pub(super) fn monotonic() -> Duration {
     static BEGIN: OnceLock<Instant> = OnceLock::new();
     BEGIN.get_or_init(Instant::now).elapsed()
 }
 
-/// The operating system.
 pub(super) struct System;
 
 /// A file open for writing.
 struct Written {
     file: File,
     path: PathBuf,
-    /// Its name is durable.
+    /// Whether the file's entry in its folder has been synced.
     is_found: bool,
 }
 
@@ -145,7 +144,7 @@ impl Stream for TcpStream {
     }
 }
 
-/// The operating system says of a wait that was too long that it would have been one.
+/// Maps `WouldBlock`, which Unix reports for an expired socket timeout, to `TimedOut`.
 fn timed_out(why: io::Error) -> io::Error {
     match why.kind() {
         io::ErrorKind::WouldBlock => io::ErrorKind::TimedOut.into(),
