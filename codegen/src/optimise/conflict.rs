@@ -43,13 +43,13 @@ impl Stays {
             if read || shared {
                 return Err(obstacle(
                     write.span,
-                    "the next call needs what changes here",
+                    "the next call depends on a value that is modified here",
                 ));
             }
             if callee.reads.contains(&write.variable) || callee.writes.contains(&write.variable) {
                 return Err(obstacle(
                     write.span,
-                    "the next call may see what changes here",
+                    "the next call may access a value that is modified here",
                 ));
             }
         }
@@ -58,7 +58,7 @@ impl Stays {
             if callee.writes.contains(&read.variable) {
                 return Err(obstacle(
                     read.span,
-                    "the next call may change what is read here",
+                    "the next call may modify a value that is read here",
                 ));
             }
         }
@@ -77,7 +77,7 @@ impl Stays {
                     .any(|variable| one.reads.contains(variable));
             if clash {
                 let message = format!(
-                    "`{}` may change what the next call needs",
+                    "`{}` may conflict with the next call over shared state",
                     program.signature(target)
                 );
                 return Err(obstacle(span, message));

@@ -45,7 +45,7 @@ pub(super) fn examine(
         label, local, body, ..
     } = &stmt.kind
     else {
-        return Err(obstacle(stmt.span, "it is no `for every`"));
+        return Err(obstacle(stmt.span, "this is not a `for every` loop"));
     };
     let statements = &body.statements;
     let position = only_call(statements)?;
@@ -58,7 +58,7 @@ pub(super) fn examine(
         ..
     } = &call.kind
     else {
-        return Err(obstacle(call.span, "it is no call"));
+        return Err(obstacle(call.span, "this is not a call"));
     };
     callee(program, this, *method, call.span)?;
     for (stmt, number) in statements.iter().zip(0..) {
@@ -115,9 +115,9 @@ fn only_call(statements: &[Stmt]) -> Result<usize, Obstacle> {
         [(number, _)] => Ok(*number),
         [_, (_, second), ..] => Err(obstacle(
             *second,
-            "an iteration makes a second call, which comes after the reply to the first",
+            "this second call must wait for the reply to the first",
         )),
-        [] => Err(obstacle(Span::default(), "it calls no server")),
+        [] => Err(obstacle(Span::default(), "the loop does not call a server")),
     }
 }
 
@@ -130,15 +130,13 @@ fn reach_call(stmt: &Stmt) -> Result<&Expr, Obstacle> {
     }
     match found {
         Some(Ok(call)) => Ok(call),
-        Some(Err(span)) => Err(obstacle(span, "the call is made in some iterations only")),
+        Some(Err(span)) => Err(obstacle(span, "the call is conditional")),
         None => {
             let message = match stmt.kind {
-                StmtKind::Try { .. } => "the call stands in a `try`",
-                StmtKind::If { .. } | StmtKind::Switch { .. } => {
-                    "the call is made in some iterations only"
-                }
-                StmtKind::Return(_) | StmtKind::Throw(_) => "the statement leaves the loop",
-                _ => "the call stands in an inner loop",
+                StmtKind::Try { .. } => "the call is inside a `try`",
+                StmtKind::If { .. } | StmtKind::Switch { .. } => "the call is conditional",
+                StmtKind::Return(_) | StmtKind::Throw(_) => "this statement exits the loop",
+                _ => "the call is inside an inner loop",
             };
             Err(obstacle(stmt.span, message))
         }
@@ -212,20 +210,18 @@ fn callee(
     let effects = program.effects_of(target);
     let name = program.signature(target);
     if effects.calls_servers || effects.manages_servers {
-        let message = format!(
-            "`{name}` uses servers itself, which would see the iterations in another order"
-        );
+        let message = format!("`{name}` uses other servers, which could observe a different order");
         return Err(obstacle(span, message));
     }
     if effects.embedded {
-        let message = format!("`{name}` uses the embedding Rust code, which may notice the order");
+        let message = format!("`{name}` calls Rust code, which could observe a different order");
         return Err(obstacle(span, message));
     }
     let owner = program.method(method).class;
     let related =
         |class: ClassId| program.derives_from(class, owner) || program.derives_from(owner, class);
     if this.is_some_and(related) && effects.writes_state() {
-        let message = format!("`{name}` may change the object whose method runs here");
+        let message = format!("`{name}` may modify the object that runs this loop");
         return Err(obstacle(span, message));
     }
     Ok(())
@@ -257,7 +253,7 @@ fn stays(program: &Program, stmt: &Stmt, label: Label, is_before: bool) -> Resul
             _ => false,
         };
         if leaves {
-            let message = "the loop may be left here, or the call passed over";
+            let message = "this statement may exit the loop or skip the call";
             found.get_or_insert(obstacle(stmt.span, message));
         }
         if let StmtKind::Delete(_) = stmt.kind {
@@ -280,10 +276,10 @@ fn touches_servers(program: &Program, stmt: &Stmt) -> Option<Obstacle> {
             let message = match &expr.kind {
                 ExprKind::Server(_) | ExprKind::Find(..) => "servers are created or found here",
                 ExprKind::Invoke { .. } | ExprKind::Accept(_) | ExprKind::FutureResult(_) => {
-                    "replies are waited for here"
+                    "this expression uses futures"
                 }
                 _ => match local_call(expr).map(|target| program.effects_of(target)) {
-                    Some(effects) if uses_servers(effects) => "this uses servers too",
+                    Some(effects) if uses_servers(effects) => "this call also uses servers",
                     _ => return,
                 },
             };
@@ -349,14 +345,14 @@ fn moves(
     if let Some(write) = moved.writes.first() {
         return Err(obstacle(
             write.span,
-            "the call's arguments change something",
+            "the arguments of the call have side effects",
         ));
     }
     for &(target, span) in &moved.calls {
         let effects = program.effects_of(target);
         if effects.writes_state() || effects.embedded || effects.output {
             let message = format!(
-                "`{}` does more than compute an argument",
+                "`{}` computes an argument but has side effects",
                 program.signature(target)
             );
             return Err(obstacle(span, message));
@@ -388,7 +384,10 @@ fn moves(
         found = Some(expr.span);
     }
     match found {
-        Some(span) => Err(obstacle(span, "what the call needs is more than a value")),
+        Some(span) => Err(obstacle(
+            span,
+            "preparing the call prints output or declares an array",
+        )),
         None => Ok(()),
     }
 }
