@@ -1,17 +1,25 @@
-//! The protocol `logical`: reliable multicast, ordered by logical clocks.
+//! The `logical` protocol: reliable multicast, ordered by logical clocks.
 //!
-//! There is no leader. Any member stamps the requests that come to it, and every replica executes
-//! them when all members hold them. So t + 1 replicas survive t failures. The directory decides who
-//! is a member, as in Vertical Paxos: a wrong suspicion costs time, and never an answered command.
+//! There is no leader. Each member puts the requests that it receives into a batch, gives the batch
+//! a *stamp* (a Lamport timestamp) and multicasts it. Once all members hold the batch, every
+//! replica *delivers* it: the batch becomes the next command of the *history* and is executed. So
+//! t + 1 replicas survive t failures.
 //!
-//! | layer | gives | joined to the rest by |
+//! An *epoch* is a period with fixed members; other protocols call it a view. The directory (the
+//! replicated list of servers) decides the members of each epoch, as in Vertical Paxos. Wrongly
+//! suspecting a member therefore costs time, but never loses a command that was answered. Each
+//! epoch starts from the *cut* of one member, its *donor*: the donor's history plus the batches
+//! that it holds but has not delivered. A *spare* is a replica that is catching up in order to
+//! become a member.
+//!
+//! | layer | provides | supporting modules |
 //! | --- | --- | --- |
-//! | `link` | the messages of each source, whole, once and in order | `member` |
+//! | `link` | the messages of each source: complete, once and in order | `member` |
 //! | `order` | one total order of the messages of an epoch | `member`, `request_queue` |
-//! | `epoch` | the members, and with `group` which history counts | `install`, `watch` |
-//! | `vote` | one execution of a request, and the same draws everywhere | `snapshot`, `learner` |
+//! | `epoch` | the membership and, with `group`, the authoritative history | `install`, `watch` |
+//! | `vote` | one execution per request, the same recorded values everywhere | `snapshot`, `learner` |
 //!
-//! Invariant: what any device has ever delivered is a prefix of one history.
+//! Invariant: the commands that any replica has ever delivered are a prefix of a single history.
 
 #[macro_use]
 mod encode;
@@ -71,72 +79,75 @@ use crate::clock::Time;
 use crate::identity::Caller;
 use crate::wire::{Part, Wire};
 
-/// No packet of an [`Output::Multicast`] is larger.
+/// Maximum size of a packet in an [`Output::Multicast`], in bytes.
 pub const PACKET_BYTES_MAX: usize = 1400;
 
-/// One device of a group that runs the protocol.
+/// The protocol state machine of one replica.
 #[derive(Debug, Clone)]
 pub struct Logical {
     config: Config,
-    /// With an incarnation of its own, unless it is a member of a new server.
+    /// This replica. It picks a random incarnation at startup, unless it is bootstrapping a new
+    /// server.
     me: Member,
     random: Random,
     now: Time,
-    /// The distance of the system clock from `now`, in nanoseconds.
+    /// Offset of the system clock from `now`, in nanoseconds.
     clock_offset: i64,
     store: Store,
     stable: Stable<Pending>,
-    /// The serial number of the last record.
+    /// Serial number of the last record written.
     serial: LogIndex,
     epochs: Epochs,
-    /// None while it takes no part in an epoch.
+    /// `None` while this replica is not participating in an epoch.
     member: Option<Membership>,
     donation: Option<Donation>,
     request_queue: RequestQueue,
     vote: Vote,
     learner: Learner,
     offered: Offered,
-    /// The last snapshot whose durability is reported, and the last one for which it was.
+    /// Log index of the last snapshot written with a request to report its durability (`saving`),
+    /// and of the last one reported durable (`saved`).
     saving: LogIndex,
     saved: LogIndex,
-    /// Its host is about to stop.
+    /// Whether the host is shutting down.
     stops: bool,
-    /// Its program cannot read the state.
+    /// Whether this replica's program is unable to read the state.
     is_outdated: bool,
-    /// What it waits for, and since when.
+    /// The members that this replica is waiting for, and the time of the last progress.
     awaited: (Awaited, Time),
-    /// The members whose other results were reported.
+    /// Members whose diverging results have already been reported.
     differing: BTreeSet<ReplicaId>,
-    /// When the next heartbeat is due, the next proposal may leave, and the driver will tick.
+    /// Time of the next heartbeat (`beat`), earliest time for the next proposal (`proposed`), and
+    /// time of the next tick from the driver (`wake`).
     beat: Time,
     proposed: Time,
     wake: Time,
     garbage: u64,
 }
 
-/// What happens when all that was written before it is durable.
+/// An action that is deferred until all earlier writes are durable.
 #[derive(Debug, Clone, Copy)]
 enum Pending {
-    /// So many messages of that source count as held.
+    /// Count the first `count` messages of `source` as held.
     Holds {
         epoch: u64,
         source: usize,
         count: u64,
     },
-    /// That donor is told that the cut of that epoch is here.
+    /// Notify this donor that the cut for this epoch is stored here.
     Installed(ReplicaId, u64),
-    /// Storage counts as whole.
+    /// Report that storage is complete again.
     Trusted,
-    /// The snapshot with this number is saved.
+    /// Mark the snapshot at this log index as saved.
     Saved(LogIndex),
 }
 
 impl Logical {
-    /// A device that begins with what it had made stable, if anything. `out` receives what brings
-    /// the service, which is in its initial state, to the last delivered command.
+    /// Starts a replica from its stable storage, which may be empty. `out` receives the outputs
+    /// that bring the service from its initial state to the last delivered command.
     ///
     /// # Errors
-    /// If the bytes are not what such a device writes.
+    /// Fails if the snapshot or a record cannot be decoded, or if a record is missing.
     pub fn recover(
         config: Config,
         seed: u64,
@@ -181,7 +192,8 @@ impl Logical {
             replica_id.me.incarnation = replica_id.random.bits();
         }
         if is_blank {
-            // A first member that has written nothing has acknowledged nothing.
+            // A member of the first epoch that has written nothing cannot have acknowledged
+            // anything.
             let holds =
                 bootstraps || (is_first && matches!(storage, Storage::Whole | Storage::Copied));
             replica_id.write(Record::Adopted(u64::from(holds)));
@@ -194,13 +206,15 @@ impl Logical {
         Ok(replica_id)
     }
 
-    /// The last commands that were delivered here, with their numbers, the latest first.
+    /// Returns the delivered commands that are still in memory, with their log indexes, newest
+    /// first.
     pub fn history(&self) -> impl Iterator<Item = (LogIndex, &Arc<Batch>)> {
         let numbers = (1..=self.store.delivered().0).rev().map(LogIndex);
         numbers.zip(self.store.after(LogIndex(0)).rev())
     }
 
-    /// Changes what is stable. What can be found out again waits for the next write.
+    /// Applies a record to the store and persists it. A record whose content can be recovered from
+    /// other sources is deferred until the next write.
     fn write(&mut self, record: Record) {
         self.serial = self.serial.next();
         let numbered = (record, self.serial);
@@ -214,7 +228,7 @@ impl Logical {
         self.store.apply(numbered.0);
     }
 
-    /// Sends a message to these devices, but not to itself.
+    /// Sends a message to the given replicas, skipping this one.
     fn send(
         &self,
         to: impl IntoIterator<Item = ReplicaId>,
@@ -272,7 +286,7 @@ impl Logical {
         }
     }
 
-    /// Does all that the event has made possible.
+    /// Finishes a step by doing all work that the input has unblocked.
     fn end_step(&mut self, out: &mut Vec<Output>) {
         self.redirect(out);
         loop {
@@ -304,16 +318,16 @@ impl Logical {
         assert_eq!(
             self.vote.delivered(),
             self.store.delivered(),
-            "the history is executed, all of it"
+            "every delivered command must be passed to execution"
         );
         if let Some(member) = &self.member {
             let number = member.epoch.number;
             assert_eq!(
                 self.epochs.group.version(),
                 (number, number),
-                "a sealed epoch is left"
+                "a replica must leave an epoch once it is sealed"
             );
-            assert_eq!(self.store.epoch, number, "a member holds its epoch");
+            assert_eq!(self.store.epoch, number, "a member must hold its epoch");
         }
     }
 }

@@ -1,9 +1,11 @@
-//! Abandoning a method that does not end.
+//! Abandoning a method that does not terminate.
 //!
-//! All replicas must agree whether a method has run, so it is abandoned by a draw in the total
-//! order. A member that had ended the method by then might have answered its caller. So each member
-//! first *suspends* the execution: it stops the method, and says so in its heartbeats. The draw is
-//! stamped when all members have suspended it. If one has ended it instead, the others resume.
+//! All replicas must agree on whether a method has run, so it is abandoned through a special
+//! recorded value in the total order. However, a member that has finished the method by then might
+//! already have replied to the caller. So each member first *suspends* the execution: it stops the
+//! method and reports this in its heartbeats. The recorded value is stamped only when all members
+//! have suspended the execution. If any member has finished the method instead, the others resume
+//! it.
 
 use super::Logical;
 use super::batch::RecordedValue;
@@ -11,7 +13,7 @@ use super::epoch::Heartbeat;
 use crate::protocol::{Output, RequestId};
 
 impl Logical {
-    /// An operator abandons the method of this request.
+    /// Handles an operator's order to abandon the method of request `id`.
     pub(super) fn handle_abandon(&mut self, id: RequestId, out: &mut Vec<Output>) {
         if self.member.is_some() && self.vote.running_command() == Some(id) {
             self.vote.suspend(out);
@@ -19,11 +21,12 @@ impl Logical {
         }
     }
 
-    /// Suspends, resumes or abandons the current execution, as the other members' heartbeats say.
+    /// Suspends, resumes or abandons the current execution, based on the other members' heartbeats.
     pub(super) fn follow_abandonment(&mut self, out: &mut Vec<Output>) {
         let Some(member) = &self.member else {
-            // The members have decided without it. If they abandoned the method, it learns the
-            // draw.
+            // This replica is not a member. If another replica has passed the execution, the
+            // members have decided without this one. If they abandoned the method, the recorded
+            // value arrives during catch-up.
             let execution = self.vote.execution();
             if self.vote.is_suspended
                 && self
@@ -49,7 +52,8 @@ impl Logical {
         let has_suspended = |other: Option<&Heartbeat>| {
             other.is_some_and(|other| other.is_suspended && other.execution == execution)
         };
-        // One that has delivered more may have passed the execution because it is abandoned.
+        // A member that has delivered more commands may have passed the execution because it was
+        // abandoned, so its progress does not prove that the method finished.
         let has_ended = |other: Option<&Heartbeat>| {
             other.is_some_and(|other| other.execution > execution && other.delivered <= delivered)
         };

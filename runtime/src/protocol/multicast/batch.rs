@@ -1,4 +1,5 @@
-//! What the members put in order: batches of requests and draws, each with a logical timestamp.
+//! Batches, the unit of ordering. A batch carries requests, at most one recorded value, and a
+//! logical timestamp.
 
 use std::fmt;
 
@@ -6,58 +7,59 @@ use crate::clock::Time;
 use crate::protocol::{LogIndex, ReplicaId, Request, RequestId, Step};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// A Lamport timestamp. Stamps rise along the history, also from one epoch to the next.
+/// A Lamport timestamp. Stamps increase along the history, even across epochs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stamp {
     /// The logical clock of the source.
     pub time: u64,
-    /// The source; it decides between equal times.
+    /// The source, which breaks ties between equal times.
     pub replica_id: ReplicaId,
 }
 
-/// The rules by which the requests of a batch are executed, in every later release too.
+/// The rules under which the requests of a batch are executed. Later releases must apply the same
+/// rules to the batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rules {
-    /// Those of release 0.2.0. The build of such a batch is a hash of generated Rust, which no
-    /// later release can compute.
+    /// The rules of release 0.2.0. The `build` of such a batch is a hash of the generated Rust
+    /// code, which later releases cannot compute.
     Legacy,
-    /// Those since release 0.3.0.
+    /// The rules since release 0.3.0.
     Current,
 }
 
-/// Precedes a batch with the current rules. A legacy batch begins with its stamp, which is never 0.
+/// Prefix of an encoded batch with the current rules. A legacy batch starts directly with its
+/// stamp, whose time is never 0.
 const CURRENT_RULES: u8 = 0;
 
-/// What one member sends to all. Once delivered it is a command, and has a number.
+/// A message from one member to all members. On delivery it becomes a command and gets a log index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Batch {
-    /// Its place in the order.
+    /// Position in the total order.
     pub stamp: Stamp,
     /// The build of the source.
     pub build: u64,
-    /// The rules of its release.
     pub rules: Rules,
-    /// The system clock of the source, for `now()`.
+    /// The system clock of the source, used for `now()`.
     pub now: Time,
-    /// For `random()`.
+    /// Seed for `random()`.
     pub seed: u64,
-    /// The requests, in order.
     pub requests: Vec<Request>,
-    /// What the method that runs at the source has learnt.
+    /// A value recorded by the method that is running at the source.
     pub recorded_value: Option<RecordedValue>,
 }
 
-/// Something that a method learnt at one replica. The first in the order counts at all.
+/// The result of a nondeterministic step of a method at one replica. Several replicas may send a
+/// value for the same step; all replicas use the first one in the total order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordedValue {
-    /// The command, and the place of the method's request in it.
+    /// The log index of the command, and the position of the method's request within it.
     pub execution: (LogIndex, u64),
-    /// What it learnt, and which calls it made since its last draw.
+    /// The value, and the calls that the method has made since its previous recorded value.
     pub step: Step,
 }
 
 impl Stamp {
-    /// Before all others.
+    /// A stamp that precedes all others.
     pub const ZERO: Self = Self {
         time: 0,
         replica_id: ReplicaId(0),
@@ -71,7 +73,7 @@ impl fmt::Display for Stamp {
 }
 
 impl Batch {
-    /// Bytes that it takes, about.
+    /// Returns the approximate size in bytes.
     pub(super) fn size(&self) -> usize {
         let calls = self.requests.iter().map(|request| request.call.len() + 32);
         let recorded_value = self.recorded_value.iter().map(|recorded_value| {
@@ -82,7 +84,7 @@ impl Batch {
 }
 
 impl RecordedValue {
-    /// The draw that abandons an execution. No other has an empty step.
+    /// Returns the special value that abandons an execution. Only this value has an empty step.
     pub(super) fn abandonment(execution: (LogIndex, u64)) -> Self {
         Self {
             execution,
@@ -93,7 +95,7 @@ impl RecordedValue {
     pub(super) fn is_abandonment(&self) -> bool {
         self.step.recorded_values.is_empty()
     }
-    /// How many draws of the same execution come before it.
+    /// Returns the number of earlier recorded values of the same execution.
     pub(super) fn index(&self) -> Option<usize> {
         let index = Reader::new(&self.step.recorded_values).varint().ok()?;
         usize::try_from(index).ok()
@@ -106,7 +108,7 @@ impl Wire for LogIndex {
         to.varint(self.0);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        // There is room to count on.
+        // The limit leaves headroom, so that incrementing the index cannot overflow.
         let number = Some(from.varint()?).filter(|number| *number < 1 << 62);
         number.map(Self).ok_or(WireError::BadValue("number"))
     }

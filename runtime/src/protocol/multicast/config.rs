@@ -1,35 +1,35 @@
-//! What a device is told when it starts.
+//! Startup configuration of a replica.
 
 use super::group::{Group, Member};
 use crate::protocol::executive;
 
-/// What stable storage holds of all that the device has written there.
+/// How much of the replica's earlier writes its stable storage still holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Storage {
-    /// There is none: the state is in memory alone.
+    /// There is no stable storage: the state is kept only in memory.
     Volatile,
-    /// All of it.
+    /// Storage holds everything that the replica wrote.
     Whole,
-    /// It is a copy, which may be old.
+    /// Storage is a copy and may be stale.
     Copied,
-    /// Nothing: it was lost.
+    /// Storage was lost.
     Lost,
 }
 
-/// The settings of one device.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// Which device this is, and the incarnation of its host.
+    /// The id of this replica, and the incarnation of its host.
     pub me: Member,
-    /// What the directory says, as far as the host knows.
+    /// The directory's latest decision, as far as the host has seen.
     pub group: Group,
-    /// Stands for what the methods do. A device executes only what the same build has stamped.
+    /// Fingerprint of the methods' behaviour. A replica executes only batches that were stamped by
+    /// the same build.
     pub build: u64,
-    /// What it starts with.
+    /// Condition of stable storage at startup.
     pub storage: Storage,
-    /// How many packets the receive buffer of a host holds.
+    /// Capacity of a host's receive buffer, in packets.
     pub receive_packets: usize,
-    /// The sizes of calls, batches, queues, the reply table and snapshots, and the time between
-    /// heartbeats: they are those of the other protocol.
+    /// Size limits for calls, batches, queues, the reply table and snapshots, and the heartbeat
+    /// interval. These settings are shared with Executive Paxos.
     pub limits: executive::Config,
 }

@@ -1,6 +1,7 @@
-//! Encodings that are nothing but their parts, one after another.
+//! Macros for encodings that simply concatenate their fields.
 
-/// Implements `Wire` for a struct of at least so many bytes, with its fields in this order.
+/// Implements `Wire` for a struct, given its minimum encoded size in bytes and its fields in
+/// encoding order.
 macro_rules! fields {
     ($name:ty, $bytes_min:expr, { $($field:ident),+ $(,)? }) => {
         impl $crate::wire::Wire for $name {
@@ -15,7 +16,8 @@ macro_rules! fields {
     };
 }
 
-/// Writes a tag and these values. Tags begin at 0x80, where the other protocol has none.
+/// Writes a tag followed by the values. Tags start at 0x80, a range that Executive Paxos does not
+/// use.
 macro_rules! tagged {
     ($to:ident, $tag:literal, $($value:expr),+) => {{
         $to.u8($tag);

@@ -1,7 +1,7 @@
-//! The third layer: when a device asks the directory for another epoch, and with whom.
+//! Layer 3: decides when a replica proposes a new epoch to the directory, and with which members.
 //!
-//! It decides by heartbeats and timeouts, and may be wrong about any of them: that costs time. One
-//! rule guards data: a device whose storage may be old lets others be the donor.
+//! The decisions rest on heartbeats and timeouts, and a wrong one only costs time. Just one rule
+//! here protects data: a replica whose storage may be stale lets other replicas be the donor.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -12,45 +12,45 @@ use super::hashes::Mark;
 use crate::clock::Time;
 use crate::protocol::{LogIndex, ReplicaId};
 
-/// A donor that is not heard gets so long, before another member takes its place.
+/// Time that an unreachable donor is given before another member takes over.
 const SUSPICION: Duration = Duration::from_millis(250);
-/// So long may a replica be silent while its host is heard, or hold the others up.
+/// How long a replica may be silent while its host is reachable, or may block the other members.
 pub(super) const PATIENCE: Duration = Duration::from_secs(2);
-/// One that held them up stays out for so long.
+/// How long a replica stays excluded after it has blocked the other members.
 const BARRED: Duration = Duration::from_secs(5);
-/// A spare may enter when it is where the members were so many heartbeats ago.
+/// A spare may join once it has reached the position that the members had this many heartbeats ago.
 const BEATS_BEHIND_MAX: usize = 6;
 
-/// What a device says of itself to all others, again and again.
+/// The state that a replica periodically sends to all other replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Heartbeat {
-    /// Who it is.
+    /// The sender.
     pub member: Member,
-    /// What it knows the directory to have decided.
+    /// The directory's latest decision, as far as the sender has seen.
     pub group: Group,
-    /// Its build.
     pub build: u64,
-    /// The epoch whose messages it holds; 0 if there is none.
+    /// The epoch whose messages the sender holds, or 0 if there is none.
     pub holds: u64,
-    /// The last command that it has delivered.
+    /// The last command that the sender has delivered.
     pub delivered: LogIndex,
-    /// The same if it delivered all that it holds.
+    /// The value that `delivered` would have if all held batches were delivered.
     pub length: LogIndex,
-    /// What it has executed.
+    /// The last command that the sender has executed, with its checksum.
     pub mark: Mark,
-    /// Whether its storage is no copy.
+    /// False if the sender's storage is known to be a copy.
     pub is_trusted: bool,
-    /// Whether it can execute all requests that it has yet to.
+    /// Whether the sender is able to execute all of its outstanding requests.
     pub can_execute: bool,
-    /// Whether its writes take so long that it would hold the others up.
+    /// Whether the sender's writes are so slow that it would block the other members.
     pub is_slow: bool,
-    /// Whether its host is about to stop.
+    /// Whether the sender's host is shutting down.
     pub stops: bool,
-    /// The execution that it runs or will run next: a command, and the place of a request in it.
+    /// The current or next execution: the log index of a command, and the position of a request
+    /// within it.
     pub execution: (LogIndex, u64),
-    /// Whether it has suspended that execution in order to abandon it.
+    /// Whether the sender has suspended that execution in order to abandon it.
     pub is_suspended: bool,
-    /// The devices that it hears.
+    /// The replicas from which the sender receives heartbeats.
     pub hears: Vec<ReplicaId>,
 }
 
@@ -59,20 +59,22 @@ fields!(Heartbeat, 58, {
     execution, is_suspended, hears,
 });
 
-/// The layer at one device.
+/// One replica's view of the membership and of the other replicas' health.
 #[derive(Debug, Clone)]
 pub(super) struct Epochs {
     pub group: Group,
-    /// When that was news, or this device last woke from a pause.
+    /// When `group` last changed, or this replica last resumed after a pause.
     pub since: Time,
-    /// The devices that are to be members.
+    /// The target membership.
     pub wanted: BTreeSet<ReplicaId>,
-    /// Those whose hosts are heard; none if nobody says so.
+    /// The replicas whose hosts are reachable. `None` until the driver reports them; all hosts
+    /// count as reachable until then.
     pub reachable: Option<BTreeSet<ReplicaId>>,
     heard: BTreeMap<ReplicaId, (Heartbeat, Time)>,
-    /// Those that stay out until then.
+    /// Excluded replicas, each with the time at which its exclusion ends.
     barred: BTreeMap<ReplicaId, Time>,
-    /// What was delivered and executed here at the last heartbeats, the oldest first.
+    /// The last delivered and the last executed command at each of this replica's recent
+    /// heartbeats, oldest first.
     recent: VecDeque<(LogIndex, LogIndex)>,
 }
 
@@ -89,7 +91,8 @@ impl Epochs {
         }
     }
 
-    /// Takes what the directory has decided; whether that is news.
+    /// Adopts a decision of the directory if it is newer than the known one. Returns whether it
+    /// was.
     pub(super) fn learn(&mut self, group: &Group, now: Time) -> bool {
         let is_news = group.version() > self.group.version();
         if is_news {
@@ -103,7 +106,7 @@ impl Epochs {
             .insert(heartbeat.member.replica_id, (heartbeat, now));
     }
 
-    /// This device sends a regular heartbeat.
+    /// Notes this replica's progress and expires old entries. Called for each periodic heartbeat.
     pub(super) fn beat(&mut self, own: &Heartbeat, now: Time) {
         self.recent.push_back((own.delivered, own.mark.number));
         if self.recent.len() > BEATS_BEHIND_MAX {
@@ -113,7 +116,7 @@ impl Epochs {
         self.barred.retain(|_, until| now < *until);
     }
 
-    /// A device has held the others up.
+    /// Temporarily excludes a replica that has blocked the other members.
     pub(super) fn bar(&mut self, replica_id: ReplicaId, now: Time) {
         self.barred.insert(replica_id, now + BARRED);
     }
@@ -124,7 +127,7 @@ impl Epochs {
             .is_none_or(|all| all.contains(&replica_id))
     }
 
-    /// What the others that are heard said last.
+    /// Returns the latest heartbeat of every other reachable replica.
     pub(super) fn others(&self) -> impl Iterator<Item = &Heartbeat> + Clone {
         let all = self.heard.values().map(|(heartbeat, _)| heartbeat);
         all.filter(|other| self.is_reachable(other.member.replica_id))
@@ -135,7 +138,7 @@ impl Epochs {
             .find(|other| other.member.replica_id == replica_id)
     }
 
-    /// Whether another member seems to have failed or restarted.
+    /// Whether another member appears to have failed or restarted.
     pub(super) fn is_gone(&self, member: Member, now: Time) -> bool {
         match self.other(member.replica_id) {
             Some(other) => other.member != member,
@@ -143,7 +146,7 @@ impl Epochs {
         }
     }
 
-    /// Whether every member has said that it holds nothing of the active epoch any more.
+    /// Whether every member has reported that it no longer holds the active epoch.
     fn nobody_holds(&self, own: &Heartbeat) -> bool {
         let active = &self.group.active;
         let has_lost = |one: &&Heartbeat| one.group.active == *active && one.holds < active.number;
@@ -152,27 +155,28 @@ impl Epochs {
         lost.count() == active.members.len()
     }
 
-    /// Whether the state is lost. The directory must agree: a device that is cut off may take an
-    /// epoch for the active one that has long had a successor.
+    /// Whether the state is lost. The directory must have confirmed the loss, because a partitioned
+    /// replica may believe that an epoch is active although it was superseded long ago.
     pub(super) fn is_lost(&self, own: &Heartbeat) -> bool {
         self.group.is_lost() && self.nobody_holds(own)
     }
 
-    /// Asks it to agree, once a donor's last proposal has had time to arrive.
+    /// Returns the proposal that declares the state lost, if no member holds the active epoch. It
+    /// waits long enough for a donor's last proposal to arrive first.
     pub(super) fn loss(&self, own: &Heartbeat, now: Time) -> Option<Proposal> {
         let is_due = !self.group.is_lost() && now.since(self.since) > PATIENCE;
         let version = self.group.version();
         (is_due && self.nobody_holds(own)).then_some(Proposal::Lost { version })
     }
 
-    /// A time that doubles with each epoch that did not become active.
+    /// Doubles `time` for each epoch that failed to become active, up to a factor of 8.
     fn backed_off(&self, time: Duration) -> Duration {
         let (active, latest) = self.group.version();
         time * (1 << latest.saturating_sub(active).saturating_sub(1).min(3))
     }
 
-    /// What this device should ask of the directory now. `differs` tells the devices whose results
-    /// are others than its own.
+    /// Returns the proposal that this replica should send to the directory now, if any. `differs`
+    /// returns true for replicas whose results diverge from this replica's.
     pub(super) fn proposal(
         &self,
         own: &Heartbeat,
@@ -203,8 +207,11 @@ impl Epochs {
         })
     }
 
-    /// After a restart its storage may be an old image. It is the donor if all other members have
-    /// said that they are no better, or if it has waited for that and is no known copy.
+    /// Whether this replica may be the donor. A member that has not restarted always may.
+    ///
+    /// After a restart, its storage may be a stale image. It then becomes the donor only if all
+    /// other members have reported that they are no better candidates, or if it has waited
+    /// `PATIENCE` for those reports and its storage is not known to be a copy.
     fn may_donate(&self, own: &Heartbeat, now: Time) -> bool {
         let active = &self.group.active;
         if active.members.contains(&own.member) {
@@ -240,7 +247,7 @@ impl Epochs {
         own.is_trusted && now.since(self.since) > PATIENCE && !holders.any(is_better)
     }
 
-    /// The members of an epoch whose donor this device would be.
+    /// Returns the members that an epoch would have with this replica as its donor.
     fn members(
         &self,
         own: &Heartbeat,
@@ -296,7 +303,7 @@ impl Epochs {
         members
     }
 
-    /// Whether the others would not have to wait long for it.
+    /// Whether a spare has caught up so far that the members would not have to wait long for it.
     fn is_near(&self, spare: &Heartbeat) -> bool {
         let (delivered, executed) = self.recent.front().copied().unwrap_or_default();
         spare.can_execute

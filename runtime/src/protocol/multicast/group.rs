@@ -1,76 +1,72 @@
-//! Who the members are, as the directory decides it.
+//! Group membership, as decided by the directory.
 //!
-//! All proposals are compare-and-set, so an active epoch gets one active successor, made from the
-//! cut of one of its members. Proposals may be lost, late or doubled.
+//! Every proposal is a compare-and-set. An active epoch therefore has only one active successor,
+//! which starts from the cut of one of its members. Proposals may be lost, delayed or duplicated.
 
 use crate::protocol::ReplicaId;
 use crate::protocol::executive::REPLICAS_MAX;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// A device between one start and the next.
+/// One incarnation of a replica, which lasts from one start to the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Member {
-    /// The device.
     pub replica_id: ReplicaId,
-    /// Another one after each start.
+    /// Changes with every restart.
     pub incarnation: u64,
 }
 
-/// A time with the same members.
+/// A period with fixed members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Epoch {
-    /// From 1 on; that of an epoch which never became active is not used again.
+    /// Starts at 1. A number is never reused, even if its epoch never became active.
     pub number: u64,
-    /// The donor first.
+    /// The first member is the donor.
     pub members: Vec<Member>,
 }
 
-/// What the directory keeps of a server.
+/// The membership record that the directory stores for a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Group {
-    /// The epoch whose history counts.
+    /// The epoch whose history is authoritative.
     pub active: Epoch,
-    /// The one that its donor is installing; without members if the state is lost.
+    /// The epoch that is being installed by its donor. An epoch without members means that the
+    /// state is lost.
     pub next: Option<Epoch>,
 }
 
-/// What a device asks of the directory.
+/// A membership change that a replica requests from the directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Proposal {
-    /// Let the next epoch have these members.
+    /// Creates a next epoch with the given members.
     Renew {
-        /// The highest number given out, as far as the device knows.
+        /// The highest epoch number that the proposer has seen.
         latest: u64,
-        /// The epoch whose messages it holds.
+        /// The epoch whose messages the proposer holds.
         holds: u64,
-        /// The device itself, which is to be the donor, and the others.
+        /// The proposer, which becomes the donor, followed by the other members.
         members: Vec<Member>,
     },
-    /// All members of this epoch have the cut.
-    Ready {
-        /// Its number.
-        number: u64,
-    },
-    /// No member holds the active epoch any more.
+    /// Activates the next epoch, because all of its members have stored the cut.
+    Ready { number: u64 },
+    /// Declares the state lost, because no member holds the active epoch any more.
     Lost {
-        /// The [version](Group::version) of the group that this is said of.
+        /// The [version](Group::version) of the group to which the proposal applies.
         version: (u64, u64),
     },
 }
 
 impl Epoch {
-    /// The devices of its members.
     pub fn replica_ids(&self) -> impl Iterator<Item = ReplicaId> + Clone + '_ {
         self.members.iter().map(|member| member.replica_id)
     }
 
-    /// The place of a device among the members, in whatever incarnation.
+    /// Returns the index of a replica in the member list, ignoring incarnations.
     #[must_use]
     pub fn place(&self, replica_id: ReplicaId) -> Option<usize> {
         self.replica_ids().position(|known| known == replica_id)
     }
 
-    /// The member whose cut it begins with.
+    /// Returns the member whose cut the epoch starts from.
     #[must_use]
     pub fn donor(&self) -> Option<Member> {
         self.members.first().copied()
@@ -78,39 +74,40 @@ impl Epoch {
 }
 
 impl Group {
-    /// That of a new server.
+    /// Returns the group of a new server.
     #[must_use]
     pub fn new(members: Vec<Member>) -> Self {
         let active = Epoch { number: 1, members };
         Self { active, next: None }
     }
 
-    /// The epoch with the highest number.
+    /// Returns the epoch with the highest number.
     #[must_use]
     pub fn latest(&self) -> &Epoch {
         self.next.as_ref().unwrap_or(&self.active)
     }
 
-    /// Grows with each change.
+    /// Returns a version that increases with every change.
     #[must_use]
     pub fn version(&self) -> (u64, u64) {
         (self.active.number, self.latest().number)
     }
 
-    /// Whether the state was found lost. A member whose storage comes back may still go on.
+    /// Whether the state has been declared lost. A member whose storage comes back can still revive
+    /// the group.
     #[must_use]
     pub fn is_lost(&self) -> bool {
         self.latest().members.is_empty()
     }
 
-    /// The devices of both epochs; some come twice.
+    /// Returns the replicas of the active and the next epoch, possibly with duplicates.
     pub fn replica_ids(&self) -> impl Iterator<Item = ReplicaId> + Clone + '_ {
         self.active
             .replica_ids()
             .chain(self.next.iter().flat_map(Epoch::replica_ids))
     }
 
-    /// What a proposal makes of it; none if the proposal does not count.
+    /// Returns the group that results from a proposal, or `None` if the proposal is rejected.
     #[must_use]
     pub fn after(&self, proposal: &Proposal) -> Option<Self> {
         match proposal {

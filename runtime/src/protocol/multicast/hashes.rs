@@ -1,44 +1,45 @@
-//! Whether the replicas come to the same results.
+//! Detects replicas whose results diverge.
 //!
-//! Each keeps a running checksum of the replies and changes of all commands, and tells the others
-//! its latest. A difference stays in all later checksums, so any of them shows it.
+//! Each replica keeps a running checksum of the replies and deltas of all commands, and sends the
+//! latest one to the others. A divergence carries over into all later checksums, so comparing any
+//! of them detects it.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::protocol::{LogIndex, ReplicaId};
 
-/// The checksums after so many commands are kept, for replicas that lag behind.
+/// Number of recent checksums (one per command) kept for comparison with lagging replicas.
 const KEPT_MAX: usize = 1 << 14;
 
-/// What a replica has executed.
+/// A replica's execution progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Mark {
-    /// The last command.
+    /// The last executed command.
     pub number: LogIndex,
-    /// The checksum up to there.
+    /// The running checksum after that command.
     pub hash: u32,
 }
 
 fields!(Mark, 5, { number, hash });
 
-/// What is known of another replica.
+/// The result of comparing checksums with another replica.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Compared {
-    /// The last command that it has said to have executed.
+    /// The last command that the replica has reported as executed.
     pub executed: LogIndex,
-    /// The last one after which it had the same checksum.
+    /// The last command at which the checksums matched.
     pub agreed: LogIndex,
-    /// The first one since then after which it was seen to have another.
+    /// The first command since `agreed` at which a mismatch was observed.
     pub differs: Option<LogIndex>,
-    /// What it said of a command that is not executed here yet.
+    /// A reported checksum for a command that has not been executed here yet.
     ahead: Option<Mark>,
 }
 
-/// The own checksums, and how those of others compare.
+/// This replica's recent checksums, and their comparison with those of other replicas.
 #[derive(Debug, Clone)]
 pub(super) struct Hashes {
     latest: LogIndex,
-    /// The latest first.
+    /// Newest first.
     own: VecDeque<u32>,
     others: BTreeMap<ReplicaId, Compared>,
 }
@@ -63,12 +64,12 @@ impl Hashes {
         }
     }
 
-    /// The next command was executed here.
+    /// Adds the checksum of the command that was just executed here.
     pub(super) fn push(&mut self, own: Mark) {
         assert_eq!(
             own.number,
             self.latest.next(),
-            "commands are executed in order"
+            "commands must be executed in order"
         );
         self.latest = own.number;
         self.own.truncate(KEPT_MAX - 1);
@@ -80,7 +81,7 @@ impl Hashes {
         }
     }
 
-    /// Another replica of the same build says what it has executed.
+    /// Handles a checksum reported by another replica of the same build.
     pub(super) fn heard(&mut self, from: ReplicaId, mark: Mark) {
         let other = self.others.entry(from).or_default();
         other.executed = other.executed.max(mark.number);
@@ -97,7 +98,8 @@ impl Hashes {
         self.others.get(&replica_id).copied().unwrap_or_default()
     }
 
-    /// Whether some of these members differ from `me`, and no majority is known to agree with it.
+    /// Whether some of `members` have diverged from `me`, and no majority is known to agree with
+    /// `me`.
     pub(super) fn is_in_doubt(
         &self,
         me: ReplicaId,

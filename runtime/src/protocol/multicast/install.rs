@@ -1,9 +1,10 @@
-//! From one epoch to the next: seal, cut, install, adopt.
+//! The change from one epoch to the next: seal, cut, install, adopt.
 //!
-//! Whoever learns of a next epoch says no more in the active one. The donor's cut is its history
-//! and then all else that it holds, in the order of stamps: whatever was delivered anywhere is a
-//! prefix of it. The new members lay it aside, and deliver it when the directory has made their
-//! epoch the active one.
+//! 1. Seal: a replica that sees a next epoch stops sending in the active one.
+//! 2. Cut: the donor's cut is its history, followed by all other batches that it holds, sorted by
+//!    stamp. The commands delivered at any replica are a prefix of this cut.
+//! 3. Install: the new members store the cut, without delivering it.
+//! 4. Adopt: they deliver the cut once the directory has made their epoch the active one.
 
 use std::collections::BTreeSet;
 
@@ -17,18 +18,18 @@ use super::{Logical, Pending};
 use crate::clock::Time;
 use crate::protocol::{LogIndex, Output, ReplicaId};
 
-/// What the donor of the next epoch waits for.
+/// The donor's progress in installing the next epoch.
 #[derive(Debug, Clone)]
 pub(super) struct Donation {
     epoch: u64,
-    /// The last command that it had delivered.
+    /// The last command that the donor had delivered when it made the cut.
     after: LogIndex,
-    /// The members that have not said that they have the cut.
+    /// The members that have not yet acknowledged the cut.
     pub missing: BTreeSet<ReplicaId>,
 }
 
 impl Donation {
-    /// What the directory is told when all have the cut.
+    /// Returns the proposal that activates the epoch, once all members have the cut.
     pub(super) fn ready(&self) -> Option<Proposal> {
         self.missing
             .is_empty()
@@ -37,7 +38,7 @@ impl Donation {
 }
 
 impl Logical {
-    /// The directory has decided this, now or long ago.
+    /// Handles a decision of the directory, which may be outdated.
     pub(super) fn handle_group(&mut self, group: &Group, out: &mut Vec<Output>) {
         if self.epochs.learn(group, self.now) {
             self.follow_group();
@@ -46,14 +47,15 @@ impl Logical {
         }
     }
 
-    /// A member speaks in this epoch: so the directory has made it the active one.
+    /// Handles traffic in epoch `number`, which proves that the directory has activated that epoch.
     pub(super) fn is_active(&mut self, number: u64, out: &mut Vec<Output>) {
         if let Some(group) = self.epochs.group.after(&Proposal::Ready { number }) {
             self.handle_group(&group, out);
         }
     }
 
-    /// Does what follows from another group than before.
+    /// Brings this replica in line with a changed group: leaves the current epoch, adopts a stored
+    /// cut if its epoch is now active, and then rejoins or starts donating.
     pub(super) fn follow_group(&mut self) {
         let Group { active, next } = self.epochs.group.clone();
         self.member = None;
@@ -92,7 +94,8 @@ impl Logical {
         }
     }
 
-    /// Storage holds all that this device answers for, once what was written is durable.
+    /// Marks storage as complete: it holds everything that this replica is responsible for. The
+    /// driver is notified once the pending writes are durable.
     pub(super) fn trust_storage(&mut self) {
         self.config.storage = Storage::Whole;
         self.stable.flush_lazy();
@@ -102,11 +105,11 @@ impl Logical {
     fn cut(&mut self, epoch: u64, missing: BTreeSet<ReplicaId>) {
         assert!(
             self.member.is_none(),
-            "the donor has sealed the active epoch"
+            "the donor must have sealed the active epoch"
         );
         assert_eq!(
             self.store.epoch, self.epochs.group.active.number,
-            "and holds it"
+            "the donor must hold the active epoch"
         );
         let batches: Vec<_> = self.store.held.values().cloned().collect();
         self.write(Record::PendingCut {
@@ -125,7 +128,7 @@ impl Logical {
         });
     }
 
-    /// The donor tells those of its cut that do not have it.
+    /// If this replica is the donor, announces its cut to the members that do not have it yet.
     pub(super) fn offer_cut(&self, out: &mut Vec<Output>) {
         if let Some((donation, install)) = self.donation.as_ref().zip(self.part_of_cut(None)) {
             self.send(
@@ -136,7 +139,8 @@ impl Logical {
         }
     }
 
-    /// The batches of the cut from this one on, or none of them.
+    /// Returns the part of the cut that starts at batch `first`. With `None`, returns an
+    /// announcement without batches.
     fn part_of_cut(&self, first: Option<u64>) -> Option<Install> {
         let (donation, pending_cut) = self
             .donation
@@ -167,8 +171,9 @@ impl Logical {
         }
     }
 
-    /// It counts only for the next epoch as it is known here. Then the active one is known too, and
-    /// a cut that was laid aside for that has been adopted.
+    /// Stores a part of a cut, but only if it is for the epoch that this replica knows as the next
+    /// one. In that case the replica also knows the active epoch and has adopted any cut stored for
+    /// it, so the new cut cannot displace that one.
     pub(super) fn handle_install(
         &mut self,
         from: ReplicaId,

@@ -1,6 +1,8 @@
-//! Catching up: a device that takes no part in an epoch copies what others have delivered.
+//! Catching up: a replica that is not participating in an epoch (a *learner*) copies the commands
+//! that other replicas have delivered.
 //!
-//! What anybody has delivered is final, so it is executed at once. One question is open at a time.
+//! A command that any replica has delivered is final, so the learner executes it immediately. Only
+//! one request is outstanding at a time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,20 +18,20 @@ use crate::protocol::offered::{Piece, SNAPSHOT_BYTES_MAX};
 use crate::protocol::{LogIndex, Output, ReplicaId};
 use crate::wire::checksum_from;
 
-/// A question is repeated after so long, doubled up to so many times.
+/// Delay before an unanswered request is retried. It doubles with each retry, at most
+/// `DOUBLINGS_MAX` times.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 const DOUBLINGS_MAX: u32 = 4;
-/// While its writes take longer, a device asks for no more.
+/// A learner requests no more data while its writes take longer than this.
 const WRITE_MAX: Duration = Duration::from_secs(1);
 
-/// What a device has asked for.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Learner {
-    /// When it asked last without an answer, and how often before.
+    /// The outstanding request: when it was last sent, and the number of retries so far.
     open: Option<(Time, u32)>,
-    /// Who answered last.
+    /// The replica that answered most recently.
     source: Option<ReplicaId>,
-    /// The beginning of a snapshot.
+    /// A partly received snapshot.
     incoming: Option<Incoming>,
 }
 
@@ -43,7 +45,7 @@ struct Incoming {
 }
 
 impl Learner {
-    /// Whether a question may leave now; then it counts as open.
+    /// Returns whether a request may be sent now, and if so marks it as outstanding.
     pub(super) fn may_ask(&mut self, now: Time) -> bool {
         self.open = match self.open {
             Some((at, tries)) if now.since(at) < ASK_AGAIN * (1 << tries) => return false,
@@ -59,7 +61,8 @@ impl Learner {
 }
 
 impl Logical {
-    /// Whether its own state is of no use: of another build, or with other results than a member's.
+    /// Whether this replica's state is unusable, because it belongs to a different build or has
+    /// diverged from a member's.
     fn needs_snapshot(&self) -> bool {
         let members = &self.epochs.group.active.members;
         let differs = |other: &Heartbeat| {
@@ -70,14 +73,16 @@ impl Logical {
             || (!members.contains(&self.me) && self.epochs.others().any(differs))
     }
 
-    /// Asks for what it lacks, if somebody has that.
+    /// Requests missing commands or a snapshot, if another replica has them.
     pub(super) fn catch_up(&mut self, out: &mut Vec<Output>) {
         let is_writing = self.stable.is_writing() && self.stable.takes(self.now) > WRITE_MAX;
         if self.member.is_some() || (self.stops && !self.is_outdated) || is_writing {
             return;
         }
         let (delivered, anew) = (self.store.delivered(), self.needs_snapshot());
-        // What it cannot execute soon is left to a snapshot; a draw may be anywhere behind.
+        // With a large backlog, stop fetching commands and leave the rest to a later snapshot. But
+        // keep fetching if the running method is waiting for a recorded value, which may be in any
+        // later command.
         let is_awaited = self
             .epochs
             .group
@@ -137,7 +142,7 @@ impl Logical {
         self.send([source], &question, out);
     }
 
-    /// Another device asks for the commands after this one.
+    /// Answers another replica's request for the commands that follow `after`.
     pub(super) fn handle_catch_up(
         &mut self,
         from: ReplicaId,
@@ -157,7 +162,8 @@ impl Logical {
         }
     }
 
-    /// Sends a piece of a snapshot with at least that number, or has one taken.
+    /// Sends a piece of a snapshot whose log index is at least `has.0`. If there is no such
+    /// snapshot, requests that one be taken.
     pub(super) fn send_snapshot(
         &mut self,
         to: ReplicaId,
@@ -207,7 +213,7 @@ impl Logical {
         } = *piece;
         let delivered = self.store.delivered();
         let is_of_use = number > delivered || (number == delivered && self.needs_snapshot());
-        // One that the driver is still taking would be saved behind it.
+        // If the driver is still taking a snapshot, that older one would be saved after this one.
         if self.member.is_some()
             || self.vote.taking.is_some()
             || !is_of_use

@@ -1,9 +1,10 @@
-//! The first layer: the messages of each source arrive whole, once, and in its order.
+//! Layer 1: the messages of each source arrive complete, exactly once, and in the order sent.
 //!
-//! A message travels in numbered fragments. Members report how many of each source they have
-//! without a gap. A gap is asked for, of the source and then of others: all keep a fragment until
-//! all have it. A source has no more than its window under way, which follows from the reports
-//! alone. Members are named by their places in the epoch.
+//! A message is split into numbered fragments. Members report how many fragments of each source
+//! they have received without a gap. A missing fragment is requested first from its source and then
+//! from other members, so every member keeps a fragment until all members have it. A source has at
+//! most one window of fragments in flight; this flow control relies only on the reports. Members
+//! are identified by their index (`place`) in the epoch's member list.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -12,83 +13,87 @@ use crate::clock::Time;
 use crate::protocol::Bytes;
 use crate::wire::FRAME_BYTES_MAX;
 
-/// With its head, a fragment of this size fits a packet.
+/// Maximum payload of a fragment, chosen so that payload and header fit in one packet.
 const FRAGMENT_BYTES: usize = 1368;
-/// The window at first, at least and at most, in fragments.
+/// Initial, minimum and maximum window size, in fragments.
 const WINDOW_FIRST: u64 = 64;
 const WINDOW_MIN: u64 = 16;
 const WINDOW_MAX: u64 = 1024;
-/// A gap is asked for after the first, then at doubled intervals up to the second.
+/// Delay before a missing fragment is first requested. The delay doubles with each retry, up to
+/// `NAK_LAST`.
 const NAK_FIRST: Duration = Duration::from_millis(2);
 const NAK_LAST: Duration = Duration::from_millis(100);
-/// No more fragments are asked for at once: the question fits a packet.
+/// Maximum number of fragments in one NAK, chosen so that the NAK fits in one packet.
 const NAK_FRAGMENTS_MAX: usize = 128;
-/// A fragment is asked for at once when one has come that was sent so many later.
+/// Reordering threshold. A missing fragment is requested immediately when a fragment arrives whose
+/// number is at least this much higher.
 const OVERTAKEN_BY: u64 = 3;
-/// So many lost in a row show a full buffer; fewer do not shrink the window.
+/// Number of consecutive losses that indicate a full receive buffer. Shorter runs do not shrink the
+/// window.
 const OVERFLOW: usize = 4;
 
 /// A part of a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fragment {
-    /// Whose message it is.
+    /// Index of the member that sent the message.
     pub source: usize,
-    /// Counts the fragments of that source in the epoch, from 1.
+    /// Sequence number among the source's fragments in this epoch, starting at 1.
     pub number: u64,
-    /// Whether it ends its message.
+    /// Whether this is the last fragment of its message.
     pub is_last: bool,
-    /// The part.
     pub bytes: Bytes,
 }
 
-/// A negative acknowledgement: these fragments are missing.
+/// A negative acknowledgement, which requests missing fragments.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Nak {
-    /// Whose.
+    /// Index of the member that originally sent the fragments.
     pub source: usize,
-    /// Their numbers.
+    /// Sequence numbers of the missing fragments.
     pub numbers: Vec<u64>,
 }
 
-/// The layer at one member, for one epoch.
+/// The link state of one member for one epoch.
 #[derive(Debug, Clone)]
 pub(super) struct Link {
     me: usize,
     sources: Vec<Source>,
-    /// Own fragments for which the window has no room yet.
+    /// This member's fragments that are waiting for room in the window.
     unsent: VecDeque<Fragment>,
     window: u64,
     window_max: u64,
-    /// The window grows when all have this fragment.
+    /// The window grows once all members have the fragment with this number.
     round_ends: u64,
-    /// Losses up to this fragment have halved it already.
+    /// The last fragment sent when the window was last halved. Losses up to it do not halve the
+    /// window again.
     halved_at: u64,
-    /// How many fragments came since the last report.
+    /// Number of fragments received since the last report.
     unreported: u64,
 }
 
 #[derive(Debug, Clone, Default)]
 struct Source {
-    /// How many of its fragments each member has without a gap.
+    /// For each member, the number of this source's fragments that it has received without a gap.
     reported: Vec<u64>,
-    /// How many are here without a gap.
+    /// Number of fragments received here without a gap.
     count: u64,
-    /// The highest number that it is known to have sent.
+    /// The highest fragment number that the source is known to have sent.
     highest: u64,
-    /// The last of those that are here: some member may lack them.
+    /// The most recent of the first `count` fragments, kept because some member may still lack
+    /// them.
     kept: VecDeque<Fragment>,
-    /// Those behind a gap.
+    /// Fragments received after a gap.
     early: BTreeMap<u64, Fragment>,
-    /// The beginning of the next message.
+    /// The partly reassembled next message.
     message: Vec<u8>,
-    /// Gaps up to this fragment were asked for because they were overtaken.
+    /// Gaps up to this fragment have already been requested because of `OVERTAKEN_BY`.
     overtaken: u64,
-    /// When the gap is asked for, and how often it was.
+    /// Time of the next NAK for the gap, and the number of NAKs sent so far.
     asking: Option<(Time, u32)>,
 }
 
 impl Source {
-    /// Drops what all members have.
+    /// Drops the fragments that all members have.
     fn trim(&mut self, me: usize) {
         let others = self
             .reported
@@ -113,7 +118,7 @@ impl Source {
 
 impl Link {
     pub(super) fn new(me: usize, members: usize, receive_packets: usize) -> Self {
-        assert!(me < members, "a member has a place");
+        assert!(me < members, "own index must be in the member list");
         let source = Source {
             reported: vec![0; members],
             ..Source::default()
@@ -131,11 +136,11 @@ impl Link {
         }
     }
 
-    /// Takes a message for all others.
+    /// Queues a message for all other members.
     pub(super) fn send(&mut self, message: &[u8]) {
         assert!(
             (1..=FRAME_BYTES_MAX).contains(&message.len()),
-            "batches are bounded"
+            "a message must not be empty or exceed the frame limit"
         );
         let before =
             self.sources.get(self.me).map_or(0, |own| own.count) + self.unsent.len() as u64;
@@ -150,24 +155,27 @@ impl Link {
         }
     }
 
-    /// Whether something waits for the window.
+    /// Whether fragments are waiting for room in the window.
     pub(super) fn is_full(&self) -> bool {
         !self.unsent.is_empty()
     }
 
-    /// The next own fragment that may leave.
+    /// Returns the next fragment to send, if the window has room for it.
     pub(super) fn poll(&mut self) -> Option<Fragment> {
         let own = self.sources.get_mut(self.me)?;
         let fragment = self
             .unsent
             .pop_front_if(|_| (own.kept.len() as u64) < self.window)?;
         own.count += 1;
-        assert_eq!(fragment.number, own.count, "fragments leave in order");
+        assert_eq!(
+            fragment.number, own.count,
+            "fragments must be sent in order"
+        );
         own.kept.push_back(fragment.clone());
         Some(fragment)
     }
 
-    /// A fragment came; gives the messages of its source that are whole by that.
+    /// Handles a received fragment, and returns the messages that it completes.
     pub(super) fn receive(&mut self, fragment: Fragment, now: Time) -> Vec<Vec<u8>> {
         let (mut whole, number) = (Vec::new(), fragment.number);
         let source = self
@@ -184,7 +192,7 @@ impl Link {
             source.count += 1;
             source.asking = None;
             self.unreported += 1;
-            // One that is too long is cut, and is no batch then.
+            // An oversized message is truncated, and then fails to decode as a batch.
             if source.message.len() < FRAME_BYTES_MAX {
                 source.message.extend_from_slice(&next.bytes);
             }
@@ -197,18 +205,18 @@ impl Link {
         whole
     }
 
-    /// Whether a source may be waiting for a report.
+    /// Whether a source may be blocked until it gets a report.
     pub(super) fn is_report_due(&self) -> bool {
         self.unreported >= WINDOW_MIN / 2
     }
 
-    /// How many fragments of each source are here without a gap.
+    /// Returns, for each source, the number of fragments received without a gap.
     pub(super) fn report(&mut self) -> Vec<u64> {
         self.unreported = 0;
         self.sources.iter().map(|source| source.count).collect()
     }
 
-    /// The same of another member.
+    /// Handles another member's report.
     pub(super) fn reported(&mut self, from: usize, counts: &[u64], now: Time) {
         for (place, (source, count)) in self.sources.iter_mut().zip(counts).enumerate() {
             if let Some(known) = source.reported.get_mut(from) {
@@ -225,7 +233,8 @@ impl Link {
         }
     }
 
-    /// The gaps that later fragments have shown since the last time, to be asked of their sources.
+    /// Returns NAKs for the gaps that later fragments have revealed since the last call. Each NAK
+    /// is to be sent to the source of the fragments.
     pub(super) fn overtaken(&mut self) -> Vec<Nak> {
         let nak = |(place, source): (usize, &mut Source)| {
             let last = source
@@ -249,7 +258,7 @@ impl Link {
             .collect()
     }
 
-    /// The gaps that are to be asked for now, and of whom.
+    /// Returns the NAKs whose timers have expired, each with the index of the member to send it to.
     pub(super) fn naks(&mut self, now: Time) -> Vec<(usize, Nak)> {
         let mut naks = Vec::new();
         for (place, source) in self.sources.iter_mut().enumerate() {
@@ -280,7 +289,8 @@ impl Link {
         naks
     }
 
-    /// What is here of the fragments that another member lacks.
+    /// Returns those of the requested fragments that are available here. If the NAK shows a burst
+    /// of losses among this member's own fragments, the window is halved.
     pub(super) fn repair(&mut self, nak: &Nak) -> Vec<Fragment> {
         let Some(source) = self.sources.get(nak.source) else {
             return Vec::new();
@@ -304,13 +314,13 @@ impl Link {
             .collect()
     }
 
-    /// When [`Link::naks`] has something.
+    /// Returns the time at which [`Link::naks`] next has a NAK to send.
     pub(super) fn due(&self) -> Time {
         let asking = self.sources.iter().filter_map(|source| source.asking);
         asking.map(|(at, _)| at).min().unwrap_or(Time::NEVER)
     }
 
-    /// Changes whenever a fragment has come to somebody.
+    /// Returns a value that changes whenever any member is known to have received another fragment.
     pub(super) fn progress(&self) -> u64 {
         let counts = self
             .sources

@@ -1,7 +1,8 @@
-//! Taking part in an epoch: what passes between the link, the order and stable storage.
+//! Participation in an epoch: connects the link layer, the order layer and stable storage.
 //!
-//! What is said goes as datagrams if it can. What has to be said again goes over the connections as
-//! well, so that a carrier that loses everything only makes the group slow.
+//! Messages are first sent as datagrams where possible. Retransmissions also go over the
+//! connections, so a carrier (the datagram transport) that drops every packet only slows the group
+//! down.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,13 +21,14 @@ use crate::clock::Time;
 use crate::protocol::{Output, ReplicaId};
 use crate::wire::{Wire, Writer};
 
-/// An acknowledgement is repeated after so long while something waits; otherwise with heartbeats.
+/// Interval at which an acknowledgement is resent while a delivery or confirmation is pending.
+/// Otherwise it is resent with each heartbeat.
 const ACK_AGAIN: Duration = Duration::from_millis(10);
-/// The first repetition comes sooner, for so long after a fragment was lost.
+/// Shorter delay for the first resend, used for `LOSSY_FOR` after a fragment was lost.
 const ACK_SOON: Duration = Duration::from_millis(1);
 const LOSSY_FOR: Duration = Duration::from_secs(1);
 
-/// What a member has for as long as it takes part in an epoch.
+/// The state that a member keeps while it participates in an epoch.
 #[derive(Debug, Clone)]
 pub(super) struct Membership {
     pub epoch: Epoch,
@@ -34,15 +36,16 @@ pub(super) struct Membership {
     others: Vec<ReplicaId>,
     pub link: Link,
     pub order: Order,
-    /// When the last acknowledgement is repeated once: others may still wait for it.
+    /// When to resend the last acknowledgement. It is resent at least once, because other members
+    /// may still be waiting for it.
     again: Time,
     lossy_until: Time,
-    /// The last fragment of each source that was repaired for each device.
+    /// For each receiver and source, the highest fragment number that has been retransmitted.
     repaired: BTreeMap<(ReplicaId, usize), u64>,
 }
 
 impl Membership {
-    /// None if `me` is no member in this incarnation.
+    /// Returns `None` unless `me`, in this incarnation, is a member of the epoch.
     pub(super) fn new(epoch: &Epoch, me: Member, last: Stamp, config: &Config) -> Option<Self> {
         let place = epoch.members.iter().position(|member| *member == me)?;
         let replica_ids: Vec<ReplicaId> = epoch.replica_ids().collect();
@@ -61,7 +64,7 @@ impl Membership {
         })
     }
 
-    /// Sends a batch to the others.
+    /// Queues a batch for the other members.
     pub(super) fn send(&mut self, batch: &Batch) {
         if !self.others.is_empty() {
             let mut bytes = Writer::with_capacity(batch.size());
@@ -82,7 +85,8 @@ impl Membership {
         )
     }
 
-    /// Sends the fragments that may leave, and one acknowledgement for all that has happened.
+    /// Sends the fragments that the window allows, and one acknowledgement that covers all progress
+    /// since the previous one.
     pub(super) fn flush(&mut self, mark: Mark, now: Time, out: &mut Vec<Output>) {
         for nak in self.link.overtaken() {
             self.ask(nak.source, nak, now, out);
@@ -117,7 +121,7 @@ impl Membership {
         });
     }
 
-    /// Asks the member at this place for fragments; gives the question.
+    /// Sends a NAK as a datagram to the member at index `place`, and returns the message.
     fn ask(&mut self, place: usize, nak: Nak, now: Time, out: &mut Vec<Output>) -> Message {
         self.lossy_until = now + LOSSY_FOR;
         let nak = Message::InEpoch(self.epoch.number, Traffic::Nak(nak));
@@ -153,7 +157,7 @@ impl Membership {
         });
     }
 
-    /// When something is to be repeated or asked for.
+    /// Returns the time at which the next acknowledgement or NAK must be sent.
     pub(super) fn due(&self) -> Time {
         self.again.min(self.link.due())
     }
@@ -206,7 +210,7 @@ impl Logical {
         }
     }
 
-    /// The next message of a source is here. The others are told when it is written.
+    /// Stores the next message of a source. It is acknowledged only once it is durable.
     pub(super) fn hold(&mut self, source: usize, batch: Arc<Batch>) {
         let Some(member) = &mut self.member else {
             return;
@@ -223,21 +227,25 @@ impl Logical {
         });
     }
 
-    /// A message cannot be held, so the epoch cannot go on. To the others this is a restart.
+    /// Leaves the epoch, which cannot continue because this member cannot hold one of its messages.
+    /// The new incarnation makes this look like a restart to the other members.
     fn withdraw(&mut self) {
         self.garbage += 1;
         self.member = None;
         self.me.incarnation = self.random.bits();
     }
 
-    /// Delivers what the order allows, and hands what is new in the history to the execution.
+    /// Delivers all messages that are ready, and passes the new commands to the execution layer.
     pub(super) fn deliver(&mut self, out: &mut Vec<Output>) {
         let member = self.member.as_mut();
         if let Some(last) =
             member.and_then(|member| std::iter::from_fn(|| member.order.deliver()).last())
         {
             self.write(Record::Delivered(last));
-            assert_eq!(self.store.last, last, "what is delivered was held");
+            assert_eq!(
+                self.store.last, last,
+                "a delivered message must have been held"
+            );
         }
         for batch in self.store.after(self.vote.delivered()) {
             self.request_queue.delivered(batch.stamp);
@@ -245,7 +253,7 @@ impl Logical {
         }
     }
 
-    /// Asks for gaps, and repeats the acknowledgement, if it is time.
+    /// Sends the NAKs that are due, and resends the acknowledgement if it is due.
     pub(super) fn repeat(&mut self, out: &mut Vec<Output>) {
         let Some(mut member) = self.member.take() else {
             return;

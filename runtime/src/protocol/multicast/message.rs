@@ -1,4 +1,4 @@
-//! What the devices say to each other. Messages may be joined: each shows where it ends.
+//! Messages between replicas. Each encoding is self-delimiting, so messages can be concatenated.
 
 use std::sync::Arc;
 
@@ -11,76 +11,73 @@ use crate::protocol::LogIndex;
 use crate::protocol::offered::Piece;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// A message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Message {
-    /// Among the members of the epoch with this number; it proves that this became active.
+    /// Traffic between the members of the given epoch. Receiving it proves that the epoch became
+    /// active.
     InEpoch(u64, Traffic),
-    /// How the sender stands.
+    /// The sender's current state.
     Heartbeat(Box<Heartbeat>),
-    /// From the donor: batches of its cut, or none to say that there is one.
+    /// From the donor: some batches of its cut. Without batches, it only announces the cut.
     Install(Install),
-    /// To the donor: send the cut of that epoch, from that batch on.
+    /// To the donor: requests the cut for this epoch, starting at this batch.
     MoreCut(u64, u64),
-    /// To the donor: the cut of this epoch is laid aside, on stable storage.
+    /// To the donor: the sender has durably stored the cut for this epoch.
     Installed(u64),
-    /// Send the commands after this one, or else a snapshot.
+    /// Requests the commands after this log index, or a snapshot if they are not available.
     CatchUp(LogIndex),
-    /// The commands after this one.
+    /// The commands that follow this log index.
     Commands(LogIndex, Vec<Arc<Batch>>),
-    /// Send more of the snapshot with this number, or begin with a later one.
+    /// Requests the next piece of a snapshot, or the first piece of a newer one.
     MoreSnapshot {
-        /// The number.
+        /// Log index of the snapshot.
         number: LogIndex,
-        /// How many bytes of it the sender has.
+        /// Number of bytes received so far.
         offset: u64,
-        /// Their checksum.
+        /// Checksum of those bytes.
         sum: u32,
     },
-    /// A piece of a snapshot.
     Snapshot(Piece),
 }
 
-/// What members say within an epoch.
+/// Messages between members within an epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Traffic {
-    /// A part of a [`Batch`].
+    /// A fragment of a [`Batch`].
     Data(Fragment),
-    /// How far the sender has come in each layer.
+    /// The sender's progress in each layer.
     Ack {
-        /// How many fragments of each source it has.
+        /// For each source, the number of fragments received without a gap.
         fragments: Vec<u64>,
-        /// Which messages it holds.
+        /// The messages that the sender holds.
         ack: Ack,
-        /// What it has executed.
+        /// The last command that the sender has executed, with its checksum.
         mark: Mark,
     },
-    /// Fragments are missing.
+    /// Requests the retransmission of missing fragments.
     Nak(Nak),
 }
 
-/// A part of the cut with which an epoch is to begin.
+/// A part of the cut from which an epoch will start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Install {
-    /// That epoch.
     pub epoch: u64,
-    /// The last command that the donor had delivered; up to there the receiver catches up first.
+    /// The last command that the donor had delivered. The receiver catches up to it first.
     pub after: LogIndex,
-    /// How many batches follow it.
+    /// Total number of batches in the cut after that command.
     pub count: u64,
-    /// How many of them come before these.
+    /// Position of the first element of `batches` among them.
     pub first: u64,
-    /// Some of them.
     pub batches: Vec<Arc<Batch>>,
 }
 
 fields!(Install, 26, { epoch, after, count, first, batches });
 
 impl Message {
-    /// The messages that are joined in these bytes.
+    /// Decodes concatenated messages.
     ///
     /// # Errors
-    /// If the bytes are something else.
+    /// Fails if the bytes are not a sequence of valid messages.
     pub fn all(bytes: &[u8]) -> Result<Vec<Self>, WireError> {
         let (mut from, mut all) = (Reader::new(bytes), Vec::new());
         while from.remaining() > 0 {

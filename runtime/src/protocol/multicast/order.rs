@@ -1,34 +1,36 @@
-//! The second layer: one total order of all messages of an epoch, by Lamport timestamps.
+//! Layer 2: a total order of all messages of an epoch, by Lamport timestamp.
 //!
-//! A message is delivered when every member holds it, and nothing with a smaller stamp can still
-//! come. So whatever any member delivers is a prefix of what each member holds, in the order of
-//! stamps. Members are named by their places in the epoch.
+//! A message is delivered once every member holds it and no message with a smaller stamp can still
+//! arrive. Therefore the messages that any member has delivered are a prefix of the messages that
+//! each member holds, sorted by stamp. Members are identified by their index (`place`) in the
+//! epoch's member list.
 
 use std::collections::VecDeque;
 
 use super::batch::Stamp;
 use crate::protocol::ReplicaId;
 
-/// What a member says of itself. No number ever falls.
+/// A member's cumulative acknowledgement. None of its counters ever decreases.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ack {
-    /// How many messages it has stamped.
+    /// Number of messages that the member has stamped.
     pub sent: u64,
-    /// How many of each source it holds without a gap; on stable storage, if it has any.
+    /// For each source, the number of messages that the member holds without a gap. They are
+    /// durable, if the member has stable storage.
     pub holds: Vec<u64>,
-    /// The last round in which each member has asked for a confirmation of the epoch.
+    /// For each member, the latest round in which it has requested confirmation of the epoch.
     pub asked: Vec<u64>,
 }
 
-/// The layer at one member, for one epoch.
+/// The ordering state of one member for one epoch.
 #[derive(Debug, Clone)]
 pub(super) struct Order {
     me: usize,
     clock: u64,
     sources: Vec<Source>,
-    /// That of the last delivery.
+    /// Stamp of the last delivered message.
     last: Stamp,
-    /// The own acknowledgement has changed since it was sent.
+    /// Whether this member's acknowledgement has changed since it was last sent.
     is_news: bool,
 }
 
@@ -38,7 +40,7 @@ struct Source {
     ack: Ack,
     delivered: u64,
     undelivered: VecDeque<Stamp>,
-    /// The time of its last message here.
+    /// Logical time of the last message received from this source.
     time: u64,
 }
 
@@ -52,16 +54,19 @@ fn at(counts: &[u64], place: usize) -> u64 {
     counts.get(place).copied().unwrap_or(0)
 }
 
-/// Whether that was news.
+/// Raises `counts[place]` to `count`. Returns whether it increased.
 fn raise(counts: &mut [u64], place: usize, count: u64) -> bool {
     let lower = counts.get_mut(place).filter(|known| **known < count);
     lower.map(|known| *known = count).is_some()
 }
 
 impl Order {
-    /// An epoch of these devices, whose history ends with `last`.
+    /// Starts an epoch with the given members, after a history that ends at stamp `last`.
     pub(super) fn new(me: usize, replica_ids: &[ReplicaId], last: Stamp) -> Self {
-        assert!(me < replica_ids.len(), "a member has a place");
+        assert!(
+            me < replica_ids.len(),
+            "own index must be in the member list"
+        );
         let source = |replica_id: &ReplicaId| Source {
             replica_id: *replica_id,
             ack: Ack {
@@ -83,10 +88,13 @@ impl Order {
     }
 
     fn own(&mut self) -> &mut Source {
-        self.sources.get_mut(self.me).expect("a member has a place")
+        self.sources
+            .get_mut(self.me)
+            .expect("own index is in the member list")
     }
 
-    /// The stamp of the next own message, which is then [received](Order::receive) like any other.
+    /// Returns the stamp for this member's next message. The caller must then pass it to
+    /// [`Order::receive`], like the stamp of any other message.
     pub(super) fn stamp(&mut self) -> Stamp {
         self.clock += 1;
         self.own().ack.sent += 1;
@@ -97,7 +105,8 @@ impl Order {
         }
     }
 
-    /// The next message of a source is here; gives how many are. None if it cannot have that stamp.
+    /// Accepts the next message from a source, and returns the number of messages received from
+    /// that source. Returns `None` if the stamp is not valid for that message.
     pub(super) fn receive(&mut self, place: usize, stamp: Stamp) -> Option<u64> {
         let source = self.sources.get_mut(place)?;
         if stamp.replica_id != source.replica_id || stamp.time <= source.time || stamp <= self.last
@@ -110,29 +119,31 @@ impl Order {
         Some(source.received())
     }
 
-    /// So many messages of a source are on stable storage.
+    /// Notes that the first `count` messages of a source are durable.
     pub(super) fn hold(&mut self, place: usize, count: u64) {
         let received = self.sources.get(place).map_or(0, Source::received);
-        assert!(count <= received, "only what came is held");
+        assert!(count <= received, "only received messages can be held");
         let rises = raise(&mut self.own().ack.holds, place, count);
-        assert!(rises, "writes end in order");
+        assert!(rises, "writes must complete in order");
         self.is_news = true;
     }
 
-    /// Whether the others should get an acknowledgement.
     pub(super) fn is_ack_due(&self) -> bool {
         self.is_news
     }
 
-    /// The own acknowledgement, to be sent.
+    /// Returns this member's acknowledgement and marks it as sent.
     pub(super) fn ack(&mut self) -> Ack {
         self.is_news = false;
         self.own().ack.clone()
     }
 
-    /// That of another member came, perhaps after a later one.
+    /// Merges another member's acknowledgement. Acknowledgements may arrive out of order.
     pub(super) fn acknowledged(&mut self, from: usize, ack: &Ack) {
-        assert_ne!(from, self.me, "nobody sends to itself");
+        assert_ne!(
+            from, self.me,
+            "a member must not send acknowledgements to itself"
+        );
         let Some(Source { ack: known, .. }) = self.sources.get_mut(from) else {
             return;
         };
@@ -144,7 +155,8 @@ impl Order {
         self.is_news |= raise(&mut self.own().ack.asked, from, at(&ack.asked, from));
     }
 
-    /// The smallest undelivered stamp, its source, and which message of that source it is.
+    /// Returns the smallest undelivered stamp, the index of its source, and the position of the
+    /// message among that source's messages (from 1).
     fn first(&self) -> Option<(Stamp, usize, u64)> {
         let first = |(place, source): (usize, &Source)| {
             Some((*source.undelivered.front()?, place, source.delivered + 1))
@@ -152,15 +164,16 @@ impl Order {
         self.sources.iter().enumerate().filter_map(first).min()
     }
 
-    /// Whether a message need not wait for this member.
+    /// Whether the message can be delivered as far as `member` is concerned.
     fn allows(member: &Source, (stamp, place, count): (Stamp, usize, u64)) -> bool {
         let holds = at(&member.ack.holds, place) >= count;
-        // What it stamps once it holds the message has a greater time.
+        // Any message that the member stamps after it holds this one has a greater time. So only
+        // messages that it stamped earlier and that are still in flight could precede this one.
         let is_complete = member.received() >= member.ack.sent || member.time >= stamp.time;
         holds && is_complete
     }
 
-    /// The next message in the order, if it may be delivered.
+    /// Delivers the next message in the order, if it is ready, and returns its stamp.
     pub(super) fn deliver(&mut self) -> Option<Stamp> {
         let first @ (stamp, place, _) = self.first()?;
         if !self
@@ -170,10 +183,10 @@ impl Order {
         {
             return None;
         }
-        assert!(stamp > self.last, "delivered stamps rise");
+        assert!(stamp > self.last, "delivered stamps must increase");
         assert!(
             stamp.time <= self.clock,
-            "the clock is not behind what is held"
+            "the logical clock must not be behind a held message"
         );
         let source = self.sources.get_mut(place)?;
         source.undelivered.pop_front();
@@ -182,20 +195,20 @@ impl Order {
         Some(stamp)
     }
 
-    /// The last round of confirmations that this member has begun.
+    /// Returns the latest confirmation round that this member has started.
     pub(super) fn round(&self) -> u64 {
         self.sources
             .get(self.me)
             .map_or(0, |own| at(&own.ack.asked, self.me))
     }
 
-    /// Asks all members to confirm that they are still in this epoch.
+    /// Starts a round that asks all members to confirm that they are still in this epoch.
     pub(super) fn ask(&mut self) {
         let (me, round) = (self.me, self.round() + 1);
         self.is_news |= raise(&mut self.own().ack.asked, me, round);
     }
 
-    /// The last round that all have confirmed.
+    /// Returns the latest round that all members have confirmed.
     pub(super) fn confirmed(&self) -> u64 {
         let rounds = self
             .sources
@@ -204,7 +217,8 @@ impl Order {
         rounds.min().unwrap_or(0)
     }
 
-    /// The members for which the next delivery or confirmation waits; this one may be among them.
+    /// Returns the members that block the next delivery or confirmation, possibly including this
+    /// one.
     pub(super) fn awaited(&self) -> impl Iterator<Item = ReplicaId> + '_ {
         let (first, round) = (self.first(), self.round());
         let is_awaited = move |member: &&Source| {

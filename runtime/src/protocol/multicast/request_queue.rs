@@ -1,9 +1,12 @@
-//! Requests that came to this member, until they are delivered or, as reads, confirmed.
+//! Requests received by this member. Writes stay here until they are delivered, and reads until
+//! they are confirmed.
 //!
-//! What waits is stamped as one batch. What was stamped in an epoch and is not in its cut is
-//! stamped anew, in the same order. A read notes what is held here, which covers all that was
-//! answered in the epoch; it runs when that is executed and all members have confirmed the epoch
-//! since.
+//! Waiting writes are stamped together as one batch. Requests that were stamped in an old epoch but
+//! did not make it into the cut are stamped again, in the same order.
+//!
+//! A read notes the last batch held here. That covers every request answered in this epoch, because
+//! delivery requires all members to hold a batch. The read runs once that batch has been executed
+//! and all members have confirmed the epoch after the read arrived.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,38 +17,41 @@ use crate::clock::Time;
 use crate::protocol::executive::Config;
 use crate::protocol::{LogIndex, Output, Refusal, Request};
 
-/// While so many own batches are undelivered, only a full one follows, up to the second number.
+/// Once this many of a member's batches are undelivered, it stamps only full batches, until
+/// `UNDER_WAY_MAX` are undelivered.
 const UNDER_WAY: usize = 2;
 const UNDER_WAY_MAX: usize = 8;
-/// No request is stamped while a member has more commands than this to execute.
+/// No request is stamped while any member has more than this many unexecuted commands.
 const UNEXECUTED_MAX: u64 = 256;
 /// The same limit in bytes.
 const UNEXECUTED_BYTES_MAX: usize = 64 << 20;
 
-/// What waits.
 #[derive(Debug, Clone, Default)]
 pub(super) struct RequestQueue {
-    /// The epoch that stamps and rounds are of.
+    /// The epoch to which the stamps and confirmation rounds belong.
     epoch: u64,
     unstamped: VecDeque<Request>,
-    /// The size of their calls, and of those of the reads.
+    /// Total size of the calls in `unstamped`, `unasked` and `asked`.
     bytes: usize,
     stamped: VecDeque<Arc<Batch>>,
-    /// The last draw that was stamped: its execution, and which of its draws it is.
+    /// The last recorded value that was stamped: its execution, and its index within that
+    /// execution.
     recorded_value: Option<((LogIndex, u64), Option<usize>)>,
-    /// Reads for which no confirmation was asked yet.
+    /// Reads that are waiting for the next confirmation round.
     unasked: Vec<Request>,
-    /// Those of the last round, and the last stamp that was held when it began.
+    /// The last stamp held when the current confirmation round started, and the reads of that
+    /// round.
     asked: Option<(Stamp, Vec<Request>)>,
 }
 
 impl RequestQueue {
-    /// A batch of any source was delivered.
+    /// Removes a delivered batch from the queue, if this member stamped it.
     pub(super) fn delivered(&mut self, stamp: Stamp) {
         self.stamped.pop_front_if(|own| own.stamp == stamp);
     }
 
-    /// Another epoch has begun, and its cut is delivered.
+    /// Switches to a new epoch whose cut has been delivered. Undelivered requests and unconfirmed
+    /// reads are queued again.
     fn begin(&mut self, epoch: u64) {
         for batch in std::mem::take(&mut self.stamped).iter().rev() {
             for request in batch.requests.iter().rev() {
@@ -58,7 +64,7 @@ impl RequestQueue {
         (self.epoch, self.recorded_value) = (epoch, None);
     }
 
-    /// The requests of the next batch, if it is time for one.
+    /// Takes the requests for the next batch. Returns none if too many batches are in flight.
     fn requests(&mut self, limits: &Config) -> Vec<Request> {
         let is_full =
             self.unstamped.len() >= limits.batch_max || self.bytes >= limits.command_bytes_max;
@@ -77,7 +83,7 @@ impl RequestQueue {
         requests
     }
 
-    /// The draw, unless it was stamped in this epoch.
+    /// Returns the recorded value to stamp, unless it has already been stamped in this epoch.
     fn recorded_value(&mut self, drawn: Option<&RecordedValue>) -> Option<RecordedValue> {
         let recorded_value = drawn?;
         let which = (recorded_value.execution, recorded_value.index());
@@ -86,7 +92,7 @@ impl RequestQueue {
 }
 
 impl Logical {
-    /// A client's request arrived here.
+    /// Queues a client's request, or answers it immediately if it is a retry or must be refused.
     pub(super) fn handle_request(&mut self, request: Request, out: &mut Vec<Output>) {
         let (id, bytes, limits) = (request.id, request.call.len(), &self.config.limits);
         if !self.vote.waiting.insert(id) {
@@ -104,7 +110,8 @@ impl Logical {
                 self.elsewhere()
             }))
         } else {
-            // Those before it may be under way.
+            // `Busy` means that earlier requests of the session have not been executed. They may
+            // still be in flight, so this request is queued anyway.
             let known = self
                 .vote
                 .lookup(&request)
@@ -122,18 +129,18 @@ impl Logical {
         }
     }
 
-    /// Size of the requests that are not stamped yet, and of the reads that are not executed yet.
+    /// Returns the total size of the unstamped requests and the unexecuted reads, in bytes.
     pub(super) fn waiting_bytes(&self) -> usize {
         self.request_queue.bytes + self.vote.read_bytes
     }
 
-    /// Whether it is a member, and is to stay one.
+    /// Whether this replica accepts requests: it must be a member, and be going to remain one.
     pub(super) fn takes_requests(&self) -> bool {
         let group = &self.epochs.group;
         let stays =
             group.active.members.contains(&self.me) && group.latest().members.contains(&self.me);
-        // A request of this build behind legacy ones would keep the right program text from going
-        // on.
+        // If a request of this build followed legacy requests in the history, the program that
+        // matches the legacy requests could no longer continue from there.
         stays && !self.stops && !self.is_in_doubt() && !self.has_legacy_requests()
     }
 
@@ -143,7 +150,7 @@ impl Logical {
         }
     }
 
-    /// Sends those who wait here to another member, if this one answers no more.
+    /// Redirects all waiting clients to another member, if this replica no longer accepts requests.
     pub(super) fn redirect(&mut self, out: &mut Vec<Output>) {
         if !self.vote.waiting.is_empty() && !self.takes_requests() {
             self.request_queue = RequestQueue::default();
@@ -151,14 +158,15 @@ impl Logical {
         }
     }
 
-    /// Whether a replica that has executed this command has too much to do.
+    /// Whether a replica whose last executed command is `executed` has too large a backlog.
     pub(super) fn lags(&self, executed: LogIndex) -> bool {
         let sizes = self.store.after(executed).map(|batch| batch.size());
         self.store.delivered().0.saturating_sub(executed.0) > UNEXECUTED_MAX
             || sizes.sum::<usize>() > UNEXECUTED_BYTES_MAX
     }
 
-    /// Stamps the next batch; whether there was one.
+    /// Stamps and sends the next batch, or switches the queue to a new epoch. Returns whether it
+    /// did either.
     pub(super) fn stamp(&mut self) -> bool {
         let has_room = !self.request_queue.unstamped.is_empty() && self.lagging().next().is_none();
         let Some(member) = &mut self.member else {
@@ -194,14 +202,15 @@ impl Logical {
         true
     }
 
-    /// Hands confirmed reads to the execution, and asks for the confirmation of those that wait.
+    /// Passes confirmed reads to the execution layer, and starts a confirmation round for the reads
+    /// that are waiting.
     pub(super) fn confirm_reads(&mut self) {
         let (Some(member), request_queue) = (&mut self.member, &mut self.request_queue) else {
             return;
         };
         assert_eq!(
             request_queue.epoch, member.epoch.number,
-            "rounds are those of one epoch"
+            "confirmation rounds must belong to the current epoch"
         );
         loop {
             let is_confirmed = member.order.confirmed() == member.order.round();

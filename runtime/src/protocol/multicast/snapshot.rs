@@ -1,8 +1,8 @@
-//! Snapshots, backups, and coming back from stable storage.
+//! Snapshots, backups, and recovery from stable storage.
 //!
-//! A snapshot is the state between two commands. What a device saves has the records of all else
-//! behind it, so that everything written before can be dropped. After a restart the commands since
-//! the snapshot are executed again, with the draws that the history holds.
+//! A snapshot is the state between two commands. When a replica saves one, it appends records for
+//! everything else in its store, so that all earlier writes can be dropped. After a restart, the
+//! commands since the snapshot are executed again, using the recorded values in the history.
 
 use super::batch::Stamp;
 use super::config::Storage;
@@ -16,13 +16,13 @@ use crate::protocol::sessions::Sessions;
 use crate::protocol::{LogIndex, Output, WriteSequence};
 use crate::wire::{Part, Reader, Wire, WireError, Writer};
 
-/// What the executed commands have left, besides the state of the service.
+/// The protocol state that results from the executed commands, apart from the state of the service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Executed {
     pub mark: Mark,
-    /// The stamp of the last of them.
+    /// Stamp of the last executed command.
     pub last: Stamp,
-    /// The latest `now()` of those that release 0.2.0 stamped.
+    /// The latest `now()` among the executed commands that release 0.2.0 stamped.
     pub time: Time,
     pub sessions: Sessions,
     pub journal: Journal,
@@ -42,7 +42,7 @@ impl Default for Executed {
     }
 }
 
-/// What is equal at all replicas after some command.
+/// The state after a given command, which is identical at all replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot {
     pub(super) executed: Executed,
@@ -50,21 +50,23 @@ pub struct Snapshot {
     pub state: Part,
 }
 
-/// The records behind a saved snapshot, and the serial number of the last one that they replace.
+/// The trailer of a saved snapshot: records for the rest of the store, and the serial number of the
+/// last record that they replace.
 type Rest = (Vec<Record>, LogIndex);
 
 impl Snapshot {
-    /// What [`Protocol::snapshot`](crate::protocol::Protocol::snapshot) gave.
+    /// Decodes the bytes returned by [`Protocol::snapshot`](crate::protocol::Protocol::snapshot).
     ///
     /// # Errors
-    /// If the bytes are something else.
+    /// Fails if the bytes are not a snapshot.
     pub fn read(bytes: &Part) -> Result<Self, WireError> {
         let (snapshot, rest) = Self::split(bytes)?;
         Reader::new(rest).finish().map(|()| snapshot)
     }
 
-    /// The initial stable storage for the one member of a group restored from this. The group
-    /// refuses the old sessions; `generation` is the next one of the backup's directory.
+    /// Returns the initial stable storage for the only member of a group that is restored from this
+    /// snapshot. The restored group refuses the old sessions. `generation` is the next session
+    /// generation of the directory in the backup.
     #[must_use]
     pub fn bootstraps(mut self, generation: u64) -> Vec<Part> {
         self.executed.sessions.end_all(generation);
@@ -72,7 +74,7 @@ impl Snapshot {
         self.parts(&(vec![Record::Adopted(1)], LogIndex(0)))
     }
 
-    /// The snapshot with which these bytes begin, and what follows. The state is not copied.
+    /// Splits the bytes into the leading snapshot and the remainder, without copying the state.
     fn split(bytes: &Part) -> Result<(Self, &[u8]), WireError> {
         let mut from = Reader::new(bytes);
         let (executed, length) = (from.value()?, from.bytes()?.len());
@@ -94,14 +96,14 @@ impl Snapshot {
 }
 
 impl Logical {
-    /// Comes to the state that stable storage holds.
+    /// Restores the state from stable storage.
     pub(super) fn read_storage(
         &mut self,
         recovered: &Recovered,
         out: &mut Vec<Output>,
     ) -> Result<(), Damaged> {
         if let Some(bytes) = &recovered.snapshot {
-            let damaged = |error| Damaged::new("the snapshot", error);
+            let damaged = |error| Damaged::new("snapshot", error);
             let (snapshot, rest) = Snapshot::split(bytes).map_err(damaged)?;
             let (records, serial) = Rest::from_bytes(rest).map_err(damaged)?;
             self.skip_to(&snapshot, out);
@@ -113,7 +115,7 @@ impl Logical {
                 .for_each(|record| self.store.apply(record));
         }
         for bytes in &recovered.records {
-            let damaged = |error| Damaged::new("a record", error);
+            let damaged = |error| Damaged::new("record", error);
             let (record, serial) = <(Record, LogIndex)>::from_bytes(bytes).map_err(damaged)?;
             if serial > self.serial.next() {
                 return Err(damaged(WireError::BadValue("serial number")));
@@ -137,15 +139,18 @@ impl Logical {
         });
     }
 
-    /// Goes to the state of another device's snapshot.
+    /// Replaces the state with a snapshot received from another replica.
     pub(super) fn install_snapshot(&mut self, snapshot: &Snapshot, out: &mut Vec<Output>) {
-        assert!(self.member.is_none(), "who takes part lacks nothing");
+        assert!(
+            self.member.is_none(),
+            "an active member must not need a snapshot"
+        );
         self.skip_to(snapshot, out);
         self.save_first(snapshot, out);
     }
 
-    /// Has a snapshot taken when enough was executed, or when the host stops: another build can go
-    /// on from a snapshot alone.
+    /// Requests a snapshot when enough has been executed since the last one, or when the host is
+    /// shutting down. The latter matters because a different build can only resume from a snapshot.
     pub(super) fn plan_snapshot(&mut self) {
         let is_due = self.vote.bytes >= self.config.limits.snapshot_bytes.max(self.offered.bytes());
         let is_last = self.stops
@@ -155,7 +160,8 @@ impl Logical {
         self.vote.wants_snapshot |= (is_due || is_last) && self.vote.taking.is_none();
     }
 
-    /// Whether another build could go on with what is stored, or nobody depends on that.
+    /// Whether no final snapshot is needed before shutdown: either a different build could resume
+    /// from the stored data, or nothing depends on that.
     pub(super) fn is_at_rest(&self) -> bool {
         self.config.storage == Storage::Volatile
             || self.store.epoch == 0
@@ -164,7 +170,6 @@ impl Logical {
             || self.is_outdated
     }
 
-    /// The driver has taken a snapshot.
     pub(super) fn handle_snapshot_taken(
         &mut self,
         number: LogIndex,
@@ -176,7 +181,7 @@ impl Logical {
         };
         assert_eq!(
             executed.mark.number, number,
-            "one snapshot is taken at a time"
+            "only one snapshot may be taken at a time"
         );
         let snapshot = Snapshot { executed, state };
         if self.stops {
@@ -188,7 +193,7 @@ impl Logical {
             .compact(number, self.config.limits.snapshot_bytes / 2);
     }
 
-    /// Saves a snapshot before whatever is written next.
+    /// Saves a snapshot so that it becomes durable before any later write.
     fn save_first(&mut self, snapshot: &Snapshot, out: &mut Vec<Output>) {
         self.stable.end_step(self.now, out);
         self.stable.covered_by_snapshot();

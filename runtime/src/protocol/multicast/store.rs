@@ -1,7 +1,8 @@
-//! What a device keeps on stable storage: the history, what it holds beyond that, and a cut that it
-//! has laid aside.
+//! A replica's persistent state: the history, the batches that are held but not yet delivered, and
+//! a pending cut.
 //!
-//! All of it changes by records alone, and in the same way when they are read again.
+//! This state changes only by applying records, and replaying the records after a restart makes the
+//! same changes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -10,29 +11,30 @@ use super::batch::{Batch, Stamp};
 use crate::protocol::LogIndex;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// One change. On stable storage its serial number follows it.
+/// One change to the store. On stable storage, each record is followed by its serial number.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Record {
-    /// A message of the epoch is here.
+    /// A message of the current epoch was received.
     Held(Arc<Batch>),
-    /// What is held is delivered up to this stamp.
+    /// All held batches up to and including this stamp are delivered.
     Delivered(Stamp),
-    /// The next command of the history, which another device has delivered.
+    /// The next command of the history, copied from a replica that has delivered it.
     Learnt(Arc<Batch>),
-    /// A cut is laid aside, in place of any other. Its batches follow.
+    /// Starts a pending cut, replacing any previous one. Its batches follow as `Cut` records.
     PendingCut {
-        /// The epoch that is to begin with it.
+        /// The epoch that will start from the cut.
         epoch: u64,
-        /// How many batches it has beyond the donor's history.
+        /// Number of batches in the cut beyond the donor's history.
         count: u64,
     },
-    /// The next batch of that cut.
+    /// The next batch of the pending cut.
     Cut(Arc<Batch>),
-    /// The device holds this epoch from now on, and has delivered its cut. 0 stands for none.
+    /// The replica has delivered the cut of this epoch, and holds the epoch from now on. 0 means no
+    /// epoch.
     Adopted(u64),
 }
 
-/// A cut of which nothing may be delivered before its epoch is active.
+/// A stored cut. None of it may be delivered before its epoch is active.
 #[derive(Debug, Clone)]
 pub(super) struct PendingCut {
     pub epoch: u64,
@@ -40,17 +42,17 @@ pub(super) struct PendingCut {
     pub batches: Vec<Arc<Batch>>,
 }
 
-/// The state that the records give.
+/// The state that results from applying the records.
 #[derive(Debug, Clone)]
 pub(super) struct Store {
-    /// The epoch whose messages it holds; 0 if there is none.
+    /// The epoch whose messages this replica holds, or 0 if there is none.
     pub epoch: u64,
-    /// The last command that is in a snapshot alone.
+    /// The last command that is no longer in `history` and is covered only by a snapshot.
     base: LogIndex,
     history: VecDeque<Arc<Batch>>,
     /// Size of `history`.
     history_bytes: usize,
-    /// The stamp of the last command.
+    /// Stamp of the last delivered command.
     pub last: Stamp,
     pub held: BTreeMap<Stamp, Arc<Batch>>,
     pub pending_cut: Option<PendingCut>,
@@ -120,7 +122,8 @@ impl Store {
         }
     }
 
-    /// A cut may begin with what was delivered here before.
+    /// Appends a batch to the history unless it is already there. A cut may start with batches that
+    /// this replica has delivered before.
     fn deliver(&mut self, batch: Arc<Batch>) {
         if batch.stamp > self.last {
             self.last = batch.stamp;
@@ -129,37 +132,36 @@ impl Store {
         }
     }
 
-    /// Size of the commands in memory.
     pub(super) fn history_bytes(&self) -> usize {
         self.history_bytes
     }
 
-    /// The number of the last command.
+    /// Returns the log index of the last delivered command.
     pub(super) fn delivered(&self) -> LogIndex {
         LogIndex(self.base.0 + self.history.len() as u64)
     }
 
-    /// The same if all that is held were delivered.
+    /// Returns the log index that the history would reach if all held batches were delivered.
     pub(super) fn length(&self) -> LogIndex {
         LogIndex(self.delivered().0 + self.held.len() as u64)
     }
 
-    /// Whether all commands after this one are here.
+    /// Whether all commands after `number` are still in memory.
     pub(super) fn reaches_back_to(&self, number: LogIndex) -> bool {
         number >= self.base
     }
 
-    /// Those of them that are.
+    /// Returns the commands after `number` that are still in memory.
     pub(super) fn after(&self, number: LogIndex) -> impl DoubleEndedIterator<Item = &Arc<Batch>> {
         let first = usize::try_from(number.0.saturating_sub(self.base.0)).unwrap_or(usize::MAX);
         self.history.range(first.min(self.history.len())..)
     }
 
-    /// The history is that of a snapshot from now on.
+    /// Replaces the history with a snapshot at log index `number`, whose last stamp is `last`.
     pub(super) fn skip_to(&mut self, number: LogIndex, last: Stamp) {
         assert!(
             number >= self.delivered(),
-            "a snapshot never takes a device back"
+            "a snapshot must not move a replica backwards"
         );
         (self.base, self.last) = (number, last);
         self.history.clear();
@@ -167,11 +169,11 @@ impl Store {
         self.held.retain(|stamp, _| *stamp > last);
     }
 
-    /// Forgets the commands up to this one, but for the last so many bytes of them.
+    /// Drops the commands up to `number`, except for about `keep_bytes` of the most recent ones.
     pub(super) fn compact(&mut self, number: LogIndex, keep_bytes: usize) {
         assert!(
             number <= self.delivered(),
-            "a snapshot holds delivered commands only"
+            "a snapshot must cover only delivered commands"
         );
         let covered = self.history.len() - self.after(number).count();
         let kept = up_to(self.history.range(..covered).rev(), keep_bytes).len();
@@ -180,11 +182,11 @@ impl Store {
         self.base.0 += (covered - kept) as u64;
     }
 
-    /// The records that give this state again, after a snapshot of that command.
+    /// Returns the records that recreate this state on top of a snapshot at log index `number`.
     pub(super) fn records_after(&self, number: LogIndex) -> Vec<Record> {
         assert!(
             self.reaches_back_to(number),
-            "nothing is missing behind a snapshot"
+            "all commands after a snapshot must be in memory"
         );
         let mut records = vec![Record::Adopted(self.epoch)];
         records.extend(self.after(number).cloned().map(Record::Learnt));
@@ -202,7 +204,8 @@ impl Store {
     }
 }
 
-/// The first batches, until they have so many bytes.
+/// Returns the leading batches, up to and including the one at which their total size exceeds
+/// `bytes_max`.
 pub(super) fn up_to<'a>(
     batches: impl Iterator<Item = &'a Arc<Batch>>,
     bytes_max: usize,

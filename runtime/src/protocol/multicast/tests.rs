@@ -1,4 +1,4 @@
-//! Each layer by itself. The laboratory runs them together.
+//! Tests of each layer in isolation. `tests/laboratory` tests the layers together.
 
 mod abandon;
 mod damage;

@@ -1,9 +1,10 @@
-//! The fourth layer: one execution and one reply for all copies of a request, and the same draws at
-//! all replicas.
+//! Layer 4: execution. All copies of a request get one execution and one reply, and all replicas
+//! use the same recorded values.
 //!
-//! Commands are executed in the order of their delivery, one request at a time. A draw is delivered
-//! behind the command whose method waits for it, and goes to that method at once. Nothing but the
-//! history decides what is executed, so the reply table is the same wherever the number is.
+//! Commands are executed in delivery order, one request at a time. A recorded value is delivered
+//! after the command whose method is waiting for it, so it bypasses the queue and is passed to that
+//! method immediately. The history alone determines what is executed, so all replicas have the same
+//! reply table at the same log index.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -20,42 +21,45 @@ use crate::protocol::{
 };
 use crate::wire::checksum_from;
 
-/// The layer at one device.
+/// The execution state of one replica.
 #[derive(Debug, Clone)]
 pub(super) struct Vote {
     build: u64,
-    /// Whether it executes the requests of release 0.2.0: until one contradicts what is stored.
+    /// Whether requests stamped by release 0.2.0 are executed. Cleared when replaying one
+    /// contradicts the stored history.
     accepts_legacy: bool,
-    /// The first stamp of this device since it was started.
+    /// The first stamp that this replica has assigned since it started.
     pub first_own: Option<Stamp>,
-    /// The current execution is stopped until it is abandoned or resumed.
+    /// Whether the current execution is stopped until it is either abandoned or resumed.
     pub is_suspended: bool,
-    /// The executions that are abandoned and not yet passed.
+    /// Abandoned executions that this replica has not passed yet.
     abandoned: BTreeSet<(LogIndex, u64)>,
     pub executed: Executed,
     pub hashes: Hashes,
-    /// The requests for which somebody waits here.
+    /// Requests for which a client is waiting at this replica.
     pub waiting: BTreeSet<RequestId>,
-    /// What is delivered and not executed, and how many requests of the first are.
+    /// Commands that are delivered but not yet executed. `place` is the number of finished requests
+    /// in the first one.
     commands: VecDeque<Arc<Batch>>,
     place: usize,
-    /// The checksum with those.
+    /// The running checksum, including those finished requests.
     hash: u32,
-    /// The draws that count, of the executions that have not ended.
+    /// The recorded values chosen by the total order, for each execution that has not finished.
     recorded_values: BTreeMap<(LogIndex, u64), Vec<Step>>,
-    /// What the running method has drawn here, while no draw is ordered in its place.
+    /// The value that the running method has recorded locally, until the total order delivers a
+    /// value for that step.
     pub drawn: Option<RecordedValue>,
-    /// Confirmed reads, each with the command that is to be executed before it.
+    /// Confirmed reads, each with the last command that must be executed before it.
     pub reads: VecDeque<(LogIndex, Request)>,
-    /// Size of their calls.
+    /// Total size of the calls in `reads`.
     pub read_bytes: usize,
     running: Option<Running>,
     ticket: Ticket,
-    /// The size of the commands since the last snapshot.
+    /// Total size of the commands and their deltas since the last snapshot.
     pub bytes: usize,
-    /// A snapshot is to be taken between two commands.
+    /// Whether to take a snapshot at the next boundary between commands.
     pub wants_snapshot: bool,
-    /// The one that the driver is taking.
+    /// The protocol state for the snapshot that the driver is currently taking.
     pub taking: Option<Executed>,
 }
 
@@ -91,7 +95,7 @@ impl Vote {
         }
     }
 
-    /// Gives up what it was doing, to go on from a snapshot.
+    /// Discards all work in progress and continues from a snapshot.
     pub(super) fn skip_to(&mut self, executed: Executed, out: &mut Vec<Output>) {
         self.cancel(out);
         self.refuse_all(Refusal::Busy, out);
@@ -102,7 +106,7 @@ impl Vote {
         };
     }
 
-    /// Ends the method that runs, and takes it back.
+    /// Cancels the running method and rolls back its changes.
     fn cancel(&mut self, out: &mut Vec<Output>) {
         if self.running.take().is_some() {
             let ticket = self.ticket;
@@ -111,7 +115,7 @@ impl Vote {
         self.drawn = None;
     }
 
-    /// The request of the command whose method runs.
+    /// Returns the id of the running request, unless it is a read.
     pub(super) fn running_command(&self) -> Option<RequestId> {
         match &self.running {
             Some(Running::Command(request)) => Some(request.id),
@@ -119,18 +123,17 @@ impl Vote {
         }
     }
 
-    /// Whether the current execution is abandoned.
     pub(super) fn is_abandoned(&self) -> bool {
         self.abandoned.contains(&self.execution())
     }
 
-    /// Stops the current execution.
+    /// Cancels the current execution, and does not restart it until it is abandoned or resumed.
     pub(super) fn suspend(&mut self, out: &mut Vec<Output>) {
         self.cancel(out);
         self.is_suspended = true;
     }
 
-    /// The execution of a legacy request did not repeat what is stored of it.
+    /// Stops executing legacy requests, because replaying one did not reproduce the stored history.
     pub(super) fn contradicted(&mut self, ticket: Ticket, out: &mut Vec<Output>) {
         if ticket == self.ticket && self.running.is_some() {
             self.cancel(out);
@@ -138,7 +141,8 @@ impl Vote {
         }
     }
 
-    /// Whether it can execute a batch. Draws alone are the same for every build.
+    /// Whether this replica can execute a batch. A batch that carries only a recorded value is
+    /// valid for every build.
     pub(super) fn accepts(&self, batch: &Batch) -> bool {
         batch.requests.is_empty()
             || match batch.rules {
@@ -147,14 +151,14 @@ impl Vote {
             }
     }
 
-    /// Whether the next command is one of release 0.2.0.
+    /// Whether the next command was stamped by release 0.2.0.
     fn replays_legacy(&self) -> bool {
         self.commands
             .front()
             .is_some_and(|batch| batch.rules == Rules::Legacy)
     }
 
-    /// Nobody gets an answer here.
+    /// Refuses every request that is waiting at this replica.
     pub(super) fn refuse_all(&mut self, why: Refusal, out: &mut Vec<Output>) {
         self.reads.clear();
         self.read_bytes = 0;
@@ -162,22 +166,23 @@ impl Vote {
         out.extend(waiting.map(|id| Output::Refused { id, why }));
     }
 
-    /// The last command that is executed.
+    /// Returns the log index of the last executed command.
     pub(super) fn log_index(&self) -> LogIndex {
         self.executed.mark.number
     }
 
-    /// The last one that was delivered.
+    /// Returns the log index of the last delivered command.
     pub(super) fn delivered(&self) -> LogIndex {
         LogIndex(self.log_index().0 + self.commands.len() as u64)
     }
 
-    /// The execution that runs, or is the next.
+    /// Returns the current or next execution, as a log index and the position of a request in that
+    /// command.
     pub(super) fn execution(&self) -> (LogIndex, u64) {
         (self.log_index().next(), self.place as u64)
     }
 
-    /// Takes the next command.
+    /// Queues the next delivered command, and handles its recorded value immediately.
     pub(super) fn deliver(&mut self, batch: &Arc<Batch>, out: &mut Vec<Output>) {
         self.commands.push_back(Arc::clone(batch));
         let current = self.execution();
@@ -215,16 +220,18 @@ impl Vote {
         }
     }
 
-    /// A method hands in what it has learnt.
+    /// Handles a value that the running method has recorded.
     pub(super) fn recorded_value(&mut self, ticket: Ticket, step: Step, out: &mut Vec<Output>) {
         let execution = self.execution();
         match self.running.as_mut().filter(|_| ticket == self.ticket) {
             Some(Running::Command(_)) => {
                 let ordered = self.recorded_values.get(&execution).map_or(0, Vec::len);
-                // Otherwise the one that counts is on its way to the method.
+                // If a value for this step has already been ordered, it is on its way to the
+                // method, and the local one is dropped.
                 self.drawn = Some(RecordedValue { execution, step })
                     .filter(|recorded_value| recorded_value.index() == Some(ordered));
-                // A later method has drawn, so this one had ended without another draw.
+                // If a later method has recorded a value, then the original run of this method
+                // finished without recording another one.
                 let had_ended = self.recorded_values.keys().next_back() > Some(&execution);
                 if self.drawn.is_some() && had_ended && self.replays_legacy() {
                     self.contradicted(ticket, out);
@@ -238,11 +245,12 @@ impl Vote {
         }
     }
 
-    /// Goes on until a method runs, or nothing can.
+    /// Processes reads and commands until a method is running or nothing more can be executed.
     pub(super) fn run(&mut self, out: &mut Vec<Output>) {
         while self.running.is_none() && !self.is_suspended {
             let log_index = self.log_index();
-            // Nothing of a legacy replay is saved before all of it has been seen to fit.
+            // No snapshot is taken during a legacy replay, until the whole replay has matched the
+            // stored history.
             let is_between = self.place == 0 && !self.replays_legacy();
             if is_between && self.taking.is_none() && std::mem::take(&mut self.wants_snapshot) {
                 (self.taking, self.bytes) = (Some(self.executed.clone()), 0);
@@ -272,7 +280,8 @@ impl Vote {
         }
     }
 
-    /// What a request gets without an execution; none if it may be executed now.
+    /// Returns the outcome of a request that must not be executed, or `None` if it may be executed
+    /// now.
     pub(super) fn lookup(&self, request: &Request) -> Option<Result<Bytes, Refusal>> {
         match self
             .executed
@@ -282,7 +291,7 @@ impl Vote {
             Known::Answered(reply) => Some(Ok(reply)),
             Known::Trimmed => Some(Err(Refusal::Trimmed)),
             Known::UnknownSession => Some(Err(Refusal::UnknownSession)),
-            // One that comes too early is passed over, and its client sends it again.
+            // A request that arrives before its predecessor is skipped, and the client retries it.
             Known::New { executed } => (request.id.sequence
                 > executed.max(request.acknowledged) + 1)
                 .then_some(Err(Refusal::Busy)),
@@ -326,7 +335,10 @@ impl Vote {
     }
 
     fn execute(&mut self, request: &Request, stamped: Option<Stamped>, out: &mut Vec<Output>) {
-        assert!(self.running.is_none(), "one execution at a time");
+        assert!(
+            self.running.is_none(),
+            "only one execution may run at a time"
+        );
         self.ticket.0 += 1;
         out.push(Output::Execute {
             ticket: self.ticket,
@@ -341,13 +353,14 @@ impl Vote {
     fn end_command(&mut self, batch: &Batch, out: &mut Vec<Output>) {
         assert!(
             batch.stamp > self.executed.last,
-            "stamps rise along the history"
+            "stamps must increase along the history"
         );
         let log_index = self.log_index().next();
         self.commands.pop_front();
         self.place = 0;
         self.bytes += batch.size();
-        // Only the same program text can execute it again, and nothing would prove that it is.
+        // Only the same program can replay a legacy command, and a later start could not verify
+        // that it is the same. A snapshot avoids another replay.
         self.wants_snapshot |= batch.rules == Rules::Legacy;
         (self.executed.mark.number, self.executed.last) = (log_index, batch.stamp);
         self.executed.mark.hash = self.hash;
@@ -355,7 +368,7 @@ impl Vote {
         out.push(Output::Committed { log_index });
     }
 
-    /// The driver performed an execution.
+    /// Handles the result of an execution from the driver.
     pub(super) fn end(
         &mut self,
         ticket: Ticket,
@@ -366,7 +379,7 @@ impl Vote {
         let is_too_large =
             execution.delta.len() + execution.reply.len() > limits.answer_bytes_max();
         match self.running.take_if(|_| ticket == self.ticket) {
-            // It was undone meanwhile.
+            // The execution has been cancelled and rolled back in the meantime.
             None => {}
             Some(Running::Read { id, calls_servers }) => {
                 out.push(Output::Undo);
@@ -404,10 +417,12 @@ impl Vote {
                     .iter()
                     .for_each(|step| self.executed.journal.count(step));
                 if is_abandoned {
-                    // Calls may have left whose numbers no draw has recorded.
+                    // The method may have sent calls whose sequence numbers are in no recorded
+                    // value. A new session avoids reusing those numbers.
                     self.executed.journal.begin_session();
                 }
-                // A restart executes it again, which takes long if it changed much.
+                // A restart replays this request, which is slow if it made large changes. So the
+                // delta counts towards the next snapshot.
                 self.bytes += execution.delta.len();
                 let answer = Answer {
                     id,
@@ -425,7 +440,7 @@ impl Vote {
         }
     }
 
-    /// Tells whoever waits for a request here.
+    /// Sends the outcome of a request to its client, if the client is waiting at this replica.
     pub(super) fn answer(
         &mut self,
         id: RequestId,
@@ -441,8 +456,8 @@ impl Vote {
     }
 }
 
-/// The checksum with one more execution. The text of an exception is left out: it names lines of
-/// the source, and limits of the host.
+/// Extends the running checksum with one execution. The text of an exception is left out, because
+/// it mentions source lines and the limits of the host.
 fn hash(before: u32, execution: &Execution) -> u32 {
     match execution.verdict {
         Verdict::Completed => {

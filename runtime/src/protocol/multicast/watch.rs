@@ -1,5 +1,5 @@
-//! How the devices watch each other: heartbeats, members that hold the others up, results that
-//! differ, and what the directory is asked because of these.
+//! Mutual monitoring of replicas: heartbeats, detection of slow members and of diverging results,
+//! and the resulting proposals to the directory.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,13 +13,15 @@ use super::install::Donation;
 use super::message::Message;
 use crate::protocol::{Bytes, LogIndex, Output, ReplicaId};
 
-/// No more calls are named when results differ.
+/// Maximum number of calls listed in a report of diverging results.
 const SUSPECTED_CALLS_MAX: usize = 4096;
 
-/// What a member waits for. While this stays the same, it has come no further.
+/// The condition that a member is waiting on. While this value stays the same, the member has made
+/// no progress.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Awaited {
-    /// The members, and what they have executed.
+    /// The members being waited for. Those that lag in execution come with their last executed
+    /// command, the others with 0.
     members: Vec<(ReplicaId, LogIndex)>,
     progress: [u64; 3],
 }
@@ -68,16 +70,18 @@ impl Logical {
         self.handle_group(&group, out);
         self.follow_abandonment(out);
         self.catch_up(out);
-        // One that was not heard before does not know yet that it is.
+        // A replica seen for the first time has not yet had the chance to see that it is reachable,
+        // so the proposal waits for a later heartbeat.
         if !is_new {
             self.propose(out);
         }
     }
 
-    /// What is done with each heartbeat.
+    /// Runs the periodic tasks, once per heartbeat interval.
     pub(super) fn handle_beat(&mut self, out: &mut Vec<Output>) {
         if self.now.since(self.beat) > PATIENCE / 4 {
-            // It was this device that paused, not the others.
+            // This replica was paused, so the silence is not the others' fault. Restart the
+            // timeouts.
             (self.epochs.since, self.awaited.1) = (self.now, self.now);
         }
         self.beat = self.now + self.config.limits.heartbeat;
@@ -91,8 +95,9 @@ impl Logical {
         self.propose(out);
     }
 
-    /// The batches with requests that it has yet to execute, as far as they may differ in their
-    /// build. Another build begins with a snapshot, so its commands are at one end of the history.
+    /// Returns the unexecuted batches with requests that need a check of their build. A new build
+    /// starts from a snapshot, so commands of a different build can only be at either end of the
+    /// history, and the commands in between are skipped.
     fn unexecuted(&self) -> impl Iterator<Item = &Arc<Batch>> {
         let has_requests = |batch: &&Arc<Batch>| !batch.requests.is_empty();
         let mut history = self.store.after(self.vote.log_index()).filter(has_requests);
@@ -100,17 +105,18 @@ impl Logical {
         ends.chain(self.store.held.values().filter(has_requests))
     }
 
-    /// Whether it can execute all requests that it has yet to.
+    /// Whether this replica is able to execute all of its outstanding requests.
     pub(super) fn can_execute(&self) -> bool {
         self.unexecuted().all(|batch| self.vote.accepts(batch))
     }
 
-    /// Whether it has yet to execute requests of release 0.2.0.
+    /// Whether requests stamped by release 0.2.0 remain to be executed.
     pub(super) fn has_legacy_requests(&self) -> bool {
         self.unexecuted().any(|batch| batch.rules == Rules::Legacy)
     }
 
-    /// The members that have too much to execute, and what they have executed.
+    /// Returns the members whose execution backlog is too large, each with its last executed
+    /// command.
     pub(super) fn lagging(&self) -> impl Iterator<Item = (ReplicaId, LogIndex)> {
         let executed = |replica_id| match replica_id == self.me.replica_id {
             true => (replica_id, self.vote.log_index()),
@@ -150,7 +156,7 @@ impl Logical {
             },
             (None, None) => Awaited::default(),
         };
-        // Who is slow itself blames nobody.
+        // A replica that is itself being waited for does not exclude others.
         if awaited != self.awaited.0
             || awaited
                 .members
@@ -170,14 +176,16 @@ impl Logical {
         self.vote.hashes.of(replica_id).differs.is_some()
     }
 
-    /// Whether members have other results, and no majority is known to have those of this one.
+    /// Whether some members have diverged from this replica, and no majority is known to agree with
+    /// it.
     pub(super) fn is_in_doubt(&self) -> bool {
         self.vote
             .hashes
             .is_in_doubt(self.me.replica_id, self.epochs.group.active.replica_ids())
     }
 
-    /// Says once that a member has other results, and which calls may be the reason.
+    /// Reports each diverging member once, along with the calls that may have caused the
+    /// divergence.
     fn report_differences(&mut self, out: &mut Vec<Output>) {
         let differing: BTreeSet<ReplicaId> = self
             .epochs
@@ -209,8 +217,9 @@ impl Logical {
         self.differing = differing;
     }
 
-    /// Asks the directory for what is due, at most once between two heartbeats. In doubt it
-    /// asks for no other members: a suspicion must not decide whose results count.
+    /// Sends any due proposal to the directory, at most once per half heartbeat interval. While it
+    /// is unclear which replicas have diverged, no membership change is proposed: a suspected
+    /// failure must not decide whose results prevail.
     pub(super) fn propose(&mut self, out: &mut Vec<Output>) {
         self.report_differences(out);
         if self.now < self.proposed {
@@ -234,7 +243,7 @@ impl Logical {
         }
     }
 
-    /// A member to which clients can turn.
+    /// Returns another member to which clients can be redirected.
     pub(super) fn other_member(&self) -> Option<ReplicaId> {
         let answers = |member: &&Member| {
             self.epochs

@@ -1,4 +1,4 @@
-//! Two members agree whether a method is abandoned.
+//! Checks that two members agree on whether a method is abandoned.
 
 use super::at;
 use super::damage::config;
@@ -14,20 +14,20 @@ const ID: RequestId = RequestId {
     sequence: 1,
 };
 
-/// Two members whose methods end only when the test says so.
+/// Two members whose methods run until the test calls `finish`.
 struct Pair {
     replica_ids: [Logical; 2],
     group: Group,
     outputs: VecDeque<(usize, Output)>,
     millis: u64,
-    /// The second member reaches neither the first nor the directory.
+    /// Whether the second member is partitioned from the first and from the directory.
     is_cut: bool,
-    /// The executions that each has begun.
+    /// The executions that each member has started.
     begun: [Vec<(Ticket, Mode)>; 2],
 }
 
 impl Pair {
-    /// Both run the method of one request.
+    /// Returns a pair in which both members are running the method of the same request.
     fn running() -> Self {
         let start = |replica_id| {
             Logical::recover(
@@ -126,7 +126,7 @@ impl Pair {
 }
 
 #[test]
-fn a_method_that_runs_at_all_members_is_abandoned_at_all() {
+fn method_running_at_all_members_is_abandoned_everywhere() {
     let mut pair = Pair::running();
     pair.step(1, Input::Abandon(ID));
     pair.run_for(500);
@@ -145,7 +145,7 @@ fn a_method_that_one_member_has_finished_is_not_abandoned() {
 }
 
 #[test]
-fn a_member_that_was_excluded_while_suspended_follows_the_decision_of_the_others() {
+fn member_excluded_while_suspended_follows_the_others_decision() {
     for (is_abandoned, expected) in [(false, Mode::Foreign), (true, Mode::Abandoned)] {
         let mut pair = Pair::running();
         pair.is_cut = true;
@@ -157,11 +157,11 @@ fn a_member_that_was_excluded_while_suspended_follows_the_decision_of_the_others
             pair.run_for(500);
         }
         pair.finish(0);
-        // After this time it is too far behind to become a member again as it is.
+        // After this delay, the second member is too far behind to rejoin without catching up.
         pair.run_for(1000);
         pair.is_cut = false;
         pair.run_for(500);
         assert_eq!(pair.modes(1).last(), Some(&expected));
-        assert!(pair.modes(1).len() > 1, "it is still suspended");
+        assert!(pair.modes(1).len() > 1, "the execution is still suspended");
     }
 }

@@ -1,4 +1,4 @@
-//! Messages and records with a changed byte, or cut short, end in no assertion.
+//! Checks that corrupted or truncated messages and records never trigger an assertion.
 
 use super::at;
 use crate::protocol::executive::{self, Configuration, Recovered};
@@ -42,7 +42,7 @@ struct Three {
     group: Group,
     outputs: VecDeque<(u16, Output)>,
     millis: u64,
-    /// The kinds of messages that were damaged.
+    /// Tags of the message kinds that have been corrupted so far.
     tags: BTreeSet<u8>,
     records: [Vec<Bytes>; 3],
 }
@@ -104,7 +104,7 @@ impl Three {
 }
 
 #[test]
-fn what_is_damaged_is_taken_or_refused_without_a_panic() {
+fn corrupted_messages_and_records_do_not_panic() {
     let start = |replica_id, stored: &Recovered| {
         Logical::recover(config(replica_id), 1, at(0), stored, &mut Vec::new())
     };

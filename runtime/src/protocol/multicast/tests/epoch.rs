@@ -1,4 +1,4 @@
-//! What the directory is asked, and what it makes of that.
+//! Tests of membership proposals, and of how the directory applies them.
 
 use super::at;
 use crate::protocol::multicast::epoch::Epochs;
@@ -59,7 +59,7 @@ fn restarted(replica_id: u16, length: u64) -> Heartbeat {
     }
 }
 
-/// The members that a device proposes when it has heard these others, and no more, for so long.
+/// Returns the members that `own` proposes after `millis`, when only `others` are reachable.
 fn proposed(own: &Heartbeat, others: &[Heartbeat], millis: u64) -> Option<Vec<u16>> {
     let mut epochs = Epochs::new(own.group.clone(), at(0));
     epochs.wanted = [0, 1, 2].map(ReplicaId).into();
@@ -82,7 +82,7 @@ fn proposed(own: &Heartbeat, others: &[Heartbeat], millis: u64) -> Option<Vec<u1
 }
 
 #[test]
-fn the_first_proposal_of_a_member_counts_and_only_the_latest_epoch_becomes_active() {
+fn first_member_proposal_wins_and_only_latest_epoch_is_activated() {
     assert_eq!(first().after(&renew(1, 1, &[2, 0])), None);
     let second = first().after(&renew(1, 1, &[1, 2])).unwrap();
     assert_eq!(second.after(&renew(1, 1, &[0])), None);
@@ -94,7 +94,7 @@ fn the_first_proposal_of_a_member_counts_and_only_the_latest_epoch_becomes_activ
 }
 
 #[test]
-fn a_loss_counts_only_for_the_present_group_and_until_a_member_has_its_storage_back() {
+fn loss_needs_current_version_and_ends_when_storage_returns() {
     let second = first().after(&renew(1, 1, &[1, 2])).unwrap();
     assert_eq!(second.after(&Proposal::Lost { version: (1, 1) }), None);
     let lost = second.after(&Proposal::Lost { version: (1, 2) }).unwrap();
@@ -116,7 +116,7 @@ fn a_loss_counts_only_for_the_present_group_and_until_a_member_has_its_storage_b
 }
 
 #[test]
-fn a_member_that_is_lost_or_stops_is_left_out() {
+fn unreachable_or_stopping_member_is_removed() {
     assert_eq!(proposed(&healthy(0), &[healthy(1)], 9000), None);
     assert_eq!(proposed(&healthy(0), &[], 0), Some(vec![0]));
     let stops = Heartbeat {
@@ -127,7 +127,7 @@ fn a_member_that_is_lost_or_stops_is_left_out() {
 }
 
 #[test]
-fn a_spare_enters_if_it_is_level_of_the_same_build_and_hears_all() {
+fn spare_joins_only_if_caught_up_same_build_and_fully_connected() {
     let with = |change: fn(&mut Heartbeat)| {
         let mut spare = healthy(2);
         change(&mut spare);
@@ -140,7 +140,7 @@ fn a_spare_enters_if_it_is_level_of_the_same_build_and_hears_all() {
 }
 
 #[test]
-fn after_a_restart_the_longer_history_is_the_donor_and_a_copy_never_alone() {
+fn after_restart_longest_history_donates_and_a_lone_copy_never_does() {
     assert_eq!(proposed(&restarted(0, 5), &[restarted(1, 6)], 9000), None);
     assert_eq!(
         proposed(&restarted(1, 6), &[restarted(0, 5)], 0),
@@ -156,7 +156,7 @@ fn after_a_restart_the_longer_history_is_the_donor_and_a_copy_never_alone() {
 }
 
 #[test]
-fn a_donor_that_is_not_heard_gets_some_time() {
+fn unreachable_donor_is_replaced_after_timeout() {
     let own = Heartbeat {
         group: first().after(&renew(1, 1, &[1])).unwrap(),
         ..healthy(0)

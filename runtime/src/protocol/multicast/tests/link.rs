@@ -1,4 +1,4 @@
-//! Fragments, gaps and the window.
+//! Tests of fragmentation, retransmission and flow control.
 
 use super::at;
 use crate::clock::Time;
@@ -17,7 +17,7 @@ fn nak(numbers: &[u64]) -> Nak {
 }
 
 #[test]
-fn messages_of_any_size_come_whole_once_and_in_order_through_a_bad_network() {
+fn messages_arrive_complete_once_and_in_order_over_lossy_network() {
     let mut random = Random::new(1);
     let sizes = [1, 1367, 1368, 1369, 2736, FRAME_BYTES_MAX, 5];
     let sent = sizes.map(|size| {
@@ -43,7 +43,12 @@ fn messages_of_any_size_come_whole_once_and_in_order_through_a_bad_network() {
         receiver.reported(0, &source.report(), now);
         source.reported(1, &receiver.report(), now);
     }
-    assert!(came == sent, "{} of {} came", came.len(), sent.len());
+    assert!(
+        came == sent,
+        "{} of {} messages arrived",
+        came.len(),
+        sent.len()
+    );
     assert_eq!(receiver.due(), Time::NEVER);
 }
 
@@ -64,7 +69,7 @@ fn the_largest_fragment_fits_a_packet() {
 }
 
 #[test]
-fn a_lost_tail_is_asked_for_at_doubled_intervals_of_the_source_and_of_a_holder() {
+fn lost_tail_is_requested_with_backoff_from_source_and_holder() {
     let mut link = Link::new(2, 3, 1000);
     link.reported(0, &[2, 0, 0], at(0));
     link.reported(1, &[2, 0, 0], at(0));
@@ -91,7 +96,7 @@ fn a_lost_tail_is_asked_for_at_doubled_intervals_of_the_source_and_of_a_holder()
 }
 
 #[test]
-fn a_fragment_that_three_have_overtaken_is_asked_for_at_once_and_once() {
+fn fragment_overtaken_by_three_is_requested_immediately_and_once() {
     let (mut source, mut link) = (Link::new(0, 2, 1000), Link::new(1, 2, 1000));
     (0..5).for_each(|_| source.send(b"a"));
     let asked = leaving(&mut source).into_iter().skip(1).map(|fragment| {
@@ -102,7 +107,7 @@ fn a_fragment_that_three_have_overtaken_is_asked_for_at_once_and_once() {
 }
 
 #[test]
-fn any_holder_repairs_until_all_have_the_fragment() {
+fn any_holder_retransmits_until_all_have_the_fragment() {
     let (mut source, mut holder) = (Link::new(0, 3, 1000), Link::new(1, 3, 1000));
     source.send(b"a");
     let fragment = source.poll().unwrap();
@@ -114,7 +119,7 @@ fn any_holder_repairs_until_all_have_the_fragment() {
 }
 
 #[test]
-fn the_window_waits_for_the_slowest_grows_to_its_share_of_the_buffer_and_halves_at_a_burst() {
+fn window_follows_slowest_member_grows_to_buffer_share_and_halves_on_burst_loss() {
     let mut link = Link::new(0, 3, 3 * 66);
     link.send(&vec![0; 1 << 20]);
     let mut sent = 0;

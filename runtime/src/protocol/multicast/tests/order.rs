@@ -1,4 +1,4 @@
-//! When a message is delivered, and when an epoch is confirmed.
+//! Tests of message delivery and epoch confirmation.
 
 use super::stamp;
 use crate::protocol::ReplicaId;
@@ -15,7 +15,7 @@ fn hold(order: &mut Order, stamp: Stamp) {
     order.hold(source, count);
 }
 
-/// Each gets the acknowledgements of the others; what each delivers then.
+/// Exchanges acknowledgements between all members, and returns the stamps that each then delivers.
 fn exchange(all: &mut [Order; 3]) -> [Vec<Stamp>; 3] {
     for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
         let ack = all[from].ack();
@@ -26,7 +26,7 @@ fn exchange(all: &mut [Order; 3]) -> [Vec<Stamp>; 3] {
 }
 
 #[test]
-fn what_all_hold_waits_for_a_smaller_stamp_that_was_sent() {
+fn message_held_by_all_waits_for_smaller_stamp_in_flight() {
     let mut all = three();
     let (a, b) = (all[0].stamp(), all[1].stamp());
     assert_eq!((a, b), (stamp(1, 0), stamp(1, 1)));
@@ -40,7 +40,7 @@ fn what_all_hold_waits_for_a_smaller_stamp_that_was_sent() {
 }
 
 #[test]
-fn a_message_waits_for_the_last_disk_and_not_for_later_ones_of_its_source() {
+fn delivery_waits_for_slowest_disk_but_not_for_later_messages() {
     let mut all = three();
     let (a, _later) = (all[0].stamp(), all[0].stamp());
     all[..2].iter_mut().for_each(|one| hold(one, a));
@@ -51,7 +51,7 @@ fn a_message_waits_for_the_last_disk_and_not_for_later_ones_of_its_source() {
 }
 
 #[test]
-fn a_round_is_confirmed_by_all_and_a_late_acknowledgement_takes_nothing_back() {
+fn round_needs_all_members_and_ignores_stale_acks() {
     let mut all = three();
     let late = all[0].ack();
     all[2].ask();
@@ -64,7 +64,7 @@ fn a_round_is_confirmed_by_all_and_a_late_acknowledgement_takes_nothing_back() {
 }
 
 #[test]
-fn stamps_go_on_from_the_cut_and_others_are_refused() {
+fn stamps_continue_after_cut_and_invalid_stamps_are_rejected() {
     let mut order = Order::new(0, &[ReplicaId(0), ReplicaId(1)], stamp(7, 0));
     assert_eq!(order.receive(1, stamp(7, 1)), None);
     assert_eq!(order.receive(1, stamp(8, 0)), None);

@@ -1,4 +1,4 @@
-//! Copies of requests, draws, and results that differ.
+//! Tests of duplicate requests, recorded values and diverging results.
 
 use super::{at, stamp};
 use crate::protocol::executive::{Config, Configuration};
@@ -29,7 +29,7 @@ fn step(index: u8, value: u8) -> Step {
     }
 }
 
-/// Delivers these requests, and a draw of the first execution.
+/// Delivers a batch with these requests and, optionally, a recorded value for the first execution.
 fn deliver(vote: &mut Vote, sequences: &[u64], step: Option<Step>) -> Vec<Output> {
     let recorded_value = step.map(|step| RecordedValue {
         execution: (LogIndex(1), 0),
@@ -38,7 +38,7 @@ fn deliver(vote: &mut Vote, sequences: &[u64], step: Option<Step>) -> Vec<Output
     deliver_as(vote, Rules::Current, sequences, recorded_value)
 }
 
-/// Delivers a batch. A legacy one is of a build that the replica does not know.
+/// Delivers a batch. A legacy batch gets a build that differs from the replica's.
 fn deliver_as(
     vote: &mut Vote,
     rules: Rules,
@@ -82,7 +82,7 @@ fn end_first(vote: &mut Vote) -> Vec<Output> {
 }
 
 #[test]
-fn a_copy_is_not_executed_and_a_request_before_its_turn_is_passed_over() {
+fn duplicate_and_out_of_order_requests_are_not_executed() {
     let mut vote = Vote::new(BUILD, Executed::default());
     vote.waiting.extend([id(1), id(3)]);
     let [
@@ -92,7 +92,7 @@ fn a_copy_is_not_executed_and_a_request_before_its_turn_is_passed_over() {
         },
     ] = deliver(&mut vote, &[1, 1, 3], None)[..]
     else {
-        panic!("one execution begins");
+        panic!("expected exactly one execution to start");
     };
     assert_eq!((stamped.now, stamped.replica_id), (at(40), ReplicaId(1)));
     let expected = [
@@ -113,7 +113,7 @@ fn a_copy_is_not_executed_and_a_request_before_its_turn_is_passed_over() {
 }
 
 #[test]
-fn the_first_draw_in_the_order_counts_and_its_calls_keep_their_numbers() {
+fn first_ordered_recorded_value_wins_and_its_calls_keep_their_numbers() {
     let mut vote = Vote::new(BUILD, Executed::default());
     deliver(&mut vote, &[1], None);
     vote.recorded_value(Ticket(1), step(0, 10), &mut Vec::new());
@@ -134,7 +134,7 @@ fn the_first_draw_in_the_order_counts_and_its_calls_keep_their_numbers() {
 }
 
 #[test]
-fn the_mark_is_that_of_a_whole_command() {
+fn mark_advances_only_after_a_complete_command() {
     let mut vote = Vote::new(BUILD, Executed::default());
     deliver(&mut vote, &[1, 2], None);
     end_first(&mut vote);
@@ -142,13 +142,13 @@ fn the_mark_is_that_of_a_whole_command() {
 }
 
 #[test]
-fn what_another_build_has_stamped_waits() {
+fn batch_of_another_build_is_not_executed() {
     let mut vote = Vote::new(BUILD + 1, Executed::default());
     assert_eq!(deliver(&mut vote, &[1], None), []);
 }
 
 #[test]
-fn a_difference_is_a_doubt_until_a_majority_agrees() {
+fn divergence_leaves_replica_in_doubt_until_majority_agrees() {
     let mark = |hash| Mark {
         number: LogIndex(1),
         hash,
@@ -164,7 +164,7 @@ fn a_difference_is_a_doubt_until_a_majority_agrees() {
     assert!(!doubts(&hashes, 3) && doubts(&hashes, 2));
 }
 
-/// The mode of the execution that these outputs begin.
+/// Returns the mode of the execution that these outputs start.
 fn begun(out: &[Output]) -> Option<Mode> {
     out.iter().find_map(|output| match output {
         Output::Execute { stamped, .. } => Some(stamped.as_ref()?.mode),
@@ -178,7 +178,7 @@ fn takes_snapshot(out: &[Output]) -> bool {
 }
 
 #[test]
-fn legacy_calls_are_replayed_and_saved_only_when_all_of_them_have_run() {
+fn snapshot_waits_until_legacy_replay_is_complete() {
     let mut vote = Vote::new(BUILD, Executed::default());
     assert_eq!(
         begun(&deliver_as(&mut vote, Rules::Legacy, &[1], None)),
@@ -191,7 +191,7 @@ fn legacy_calls_are_replayed_and_saved_only_when_all_of_them_have_run() {
 }
 
 #[test]
-fn a_legacy_method_that_draws_more_than_it_did_stops_the_replay() {
+fn extra_recorded_value_stops_legacy_replay() {
     let mut vote = Vote::new(BUILD, Executed::default());
     deliver_as(&mut vote, Rules::Legacy, &[1], None);
     let later = RecordedValue {
@@ -211,7 +211,7 @@ fn a_legacy_method_that_draws_more_than_it_did_stops_the_replay() {
 }
 
 #[test]
-fn an_abandoned_method_is_cancelled_and_then_passed_over() {
+fn abandoned_method_is_cancelled_and_then_skipped() {
     let mut vote = Vote::new(BUILD, Executed::default());
     assert_eq!(begun(&deliver(&mut vote, &[1], None)), Some(Mode::Foreign));
     let abandonment = Some(RecordedValue::abandonment((LogIndex(1), 0)));
@@ -221,6 +221,6 @@ fn an_abandoned_method_is_cancelled_and_then_passed_over() {
         [Output::Cancel { ticket: Ticket(1) }, Output::Undo]
     );
     assert_eq!(begun(&out), Some(Mode::Abandoned));
-    // Each member stamps such a draw.
+    // Every member stamps the abandonment, so duplicates must be ignored.
     assert_eq!(deliver_as(&mut vote, Rules::Current, &[], abandonment), []);
 }
