@@ -1,17 +1,22 @@
-//! What outlives a process: each replica's log of records and its snapshot.
+//! Persistent storage: the log of records and the snapshot of each replica.
 //!
-//! A [`Store`] keeps one replica's records in order, and one snapshot that
-//! stands for all records before it. It has no threads, so a simulated one is
-//! as good as the real [`Log`]; [`Volatile`] keeps nothing. A host's stores lie in
-//! a [`Folder`], which one process at a time may use, and a [`GroupCommit`]
-//! thread makes what several replicas write durable together.
+//! A [`Store`] holds one replica's records in order, and one snapshot that replaces all records
+//! before it. A store has no threads, so a simulated one can substitute for the real [`Log`];
+//! [`Volatile`] stores nothing. The stores of a host live in its data [`Folder`], which only one
+//! process may use at a time. A [`GroupCommit`] thread makes the writes of several replicas durable
+//! together.
 //!
-//! Invariants: what [`Store::sync`] has returned for is found again by the next opening, in order
-//! and unchanged, or the opening fails and says where the damage is; what was never synced is found
-//! whole, and is durable from then on, or disappears without a word. [`log`] says what little
-//! damage can pass for such a tail. After any failed write or sync a store accepts nothing more,
-//! because the operating system may have dropped the data and would call the next sync a success.
-//! This module knows nothing of what the records say.
+//! Invariants:
+//!
+//! - Once [`Store::sync`] has returned, the next open either finds all earlier records, in order
+//!   and unchanged, or fails and reports where the damage is.
+//! - A record that was never synced is either found intact, and is durable from then on, or is
+//!   silently discarded. [`log`] describes the one kind of damage that can be mistaken for such an
+//!   unsynced tail.
+//! - After any failed write or sync, a store rejects all further operations, because the operating
+//!   system may have dropped the data and would report the next sync as successful.
+//!
+//! This module does not interpret the contents of records.
 
 pub mod commit;
 mod descriptors;
@@ -37,13 +42,13 @@ pub use owner::{FORMAT, NodeIdentity};
 pub use replicas::Kept;
 pub use room::Room;
 
-/// What the folders of replicas are called: this, and a number.
+/// Prefix of the name of a replica's folder. A number follows it.
 pub const LOG_PREFIX: &str = "server-";
 
-/// No record or snapshot piece handed to a store is longer.
+/// Maximum size of a record or snapshot piece passed to a store, in bytes.
 pub const RECORD_BYTES_MAX: usize = 64 << 20;
 
-/// What the folder of a replica's log is called.
+/// Returns the name of the folder that holds a replica's log.
 #[must_use]
 pub fn log_name(replica: u128) -> String {
     format!("{LOG_PREFIX}{replica}")
@@ -51,40 +56,42 @@ pub fn log_name(replica: u128) -> String {
 
 /// Stable storage of one replica.
 pub trait Store: Send {
-    /// The number that the next record gets; they are numbered from 1 on.
+    /// Returns the number that the next record will get. Numbering starts at 1.
     fn next(&self) -> u64;
 
-    /// Adds a record at the end. It is durable after the next [`Store::sync`] only.
+    /// Appends a record. It is not durable until the next [`Store::sync`].
     ///
     /// # Errors
-    /// If it is too long, or the store has failed before.
+    /// Fails if the record is too long, or if the store has failed earlier.
     fn append(&mut self, record: &[u8]) -> Result<(), StorageError>;
 
-    /// Makes every record so far durable.
+    /// Makes all appended records durable.
     ///
     /// # Errors
-    /// If the disk fails; then the store takes nothing more.
+    /// Fails on an I/O error, after which the store rejects all operations.
     fn sync(&mut self) -> Result<(), StorageError>;
 
-    /// Makes every record so far durable, and begins a snapshot that is to stand for them. It is
-    /// written by itself, on any thread, while records may follow. One at a time.
+    /// Makes all appended records durable, and starts a snapshot that will replace them. The
+    /// snapshot is written separately, on any thread, while more records may be appended. Only one
+    /// snapshot may be in progress at a time.
     ///
     /// # Errors
-    /// If the disk fails; then the store takes nothing more.
+    /// Fails on an I/O error, after which the store rejects all operations.
     fn begin_snapshot(&mut self) -> Result<Box<dyn Snapshot>, StorageError>;
 
-    /// Makes every record so far durable, and fixes them as those that the next snapshot stands
-    /// for. Records that follow are kept, even if they precede [`Store::begin_snapshot`]. This may
-    /// be called while an earlier snapshot is being written.
+    /// Makes all appended records durable, and fixes them as the records that the next snapshot
+    /// will replace. Later records are kept, even if they are appended before
+    /// [`Store::begin_snapshot`]. This may be called while an earlier snapshot is being written.
     ///
     /// # Errors
-    /// If the disk fails; then the store takes nothing more.
+    /// Fails on an I/O error, after which the store rejects all operations.
     fn reserve_snapshot(&mut self) -> Result<(), StorageError>;
 
-    /// Makes the snapshot durable, and with it every record so far, which may be dropped then.
+    /// Durably saves a snapshot that covers all appended records. Those records may then be
+    /// dropped.
     ///
     /// # Errors
-    /// If the disk fails; then the store takes nothing more.
+    /// Fails on an I/O error, after which the store rejects all operations.
     fn save_snapshot(&mut self, snapshot: &[u8]) -> Result<(), StorageError> {
         let mut begun = self.begin_snapshot()?;
         begun.write(&[snapshot.to_vec().into()], &mut || ())?;
@@ -92,37 +99,38 @@ pub trait Store: Send {
     }
 }
 
-/// A snapshot that was begun.
+/// A snapshot in progress.
 pub trait Snapshot: Send {
-    /// Sets aside the disk space for these parts; returns whether there is enough. Without this,
-    /// writing may fill the disk and then wait for room.
+    /// Preallocates disk space for these parts, and returns whether there is enough. Without this
+    /// call, writing may fill the disk and then block until space is freed.
     fn allocate(&mut self, parts: &[Part]) -> bool {
         let _ = parts;
         true
     }
 
-    /// Writes it, in parts that follow one another, and makes that durable, in steps between which
-    /// `pause` is called.
+    /// Writes the concatenated parts and makes them durable. The work is done in steps, with a call
+    /// to `pause` between them.
     ///
     /// # Errors
-    /// If the disk fails; then the snapshot must not be ended.
+    /// Fails on an I/O error, after which [`Snapshot::end`] must not be called.
     fn write(&mut self, parts: &[Part], pause: &mut dyn FnMut()) -> Result<(), StorageError>;
 
-    /// Puts the written snapshot in the place of what it stands for, and returns the files that are
-    /// gone. They take room until they are closed; [`DiskFile::free`] does it without delaying
-    /// others. This does not need the store, whose next write may be waiting for that room.
+    /// Installs the written snapshot in place of the records that it covers, and returns the
+    /// removed files. They occupy disk space until they are closed; [`DiskFile::free`] releases it
+    /// without delaying other writes. This method does not need the store, whose next write may be
+    /// blocked waiting for that space.
     ///
     /// # Errors
-    /// If the disk fails; then the store must not be used any more.
+    /// Fails on an I/O error, after which the store must not be used.
     fn end(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError>;
 }
 
-/// What a store held when it was opened.
+/// The contents of a store when it was opened.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovered {
     /// The newest snapshot.
     pub snapshot: Option<Part>,
-    /// The records since, oldest first.
+    /// The records after the snapshot, oldest first.
     pub records: Vec<Arc<[u8]>>,
 }
 
@@ -134,17 +142,16 @@ impl Recovered {
     }
 }
 
-/// Whose records a store holds; part of every checksum, so that
-/// bytes of another cluster or replica are never taken for one's own.
+/// Identifies the replica to which a store belongs. It is included in every checksum, so that data
+/// of another cluster or replica is never accepted by mistake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Owner {
-    /// The cluster.
     pub cluster: u128,
-    /// The replica within it, as the caller numbers them.
+    /// The replica within the cluster, in the caller's numbering.
     pub replica: u128,
 }
 
-/// The store of a server that is not durable: it remembers nothing.
+/// The store of a server that is not durable. It discards everything.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Volatile;
 

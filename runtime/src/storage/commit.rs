@@ -1,9 +1,12 @@
-//! One thread a host that makes what its replicas write durable.
+//! Group commit: one thread per host makes the writes of all its replicas durable.
 //!
-//! While one round is on its way to the disk, requests gather; the next round takes them all and
-//! then tells all of its tokens. A round that touches one store syncs that; what goes to several
-//! becomes durable in a log that they share, with one sync. So many small writes share few syncs.
-//! Order holds for each store: a token is told after all earlier ones of the same store.
+//! Requests accumulate while a round is being written. The next round takes all of them, and then
+//! reports their write sequence numbers as durable. A round that touches a single store syncs that
+//! store. A round that touches several stores writes their records to a shared log, which needs
+//! only one sync. Many small writes thus share a few syncs.
+//!
+//! Order is preserved for each store: a write is reported only after all earlier writes to the same
+//! store.
 
 mod saving;
 
@@ -18,26 +21,28 @@ use super::{StorageError, Store};
 use crate::wire::Part;
 use saving::{Purpose, Saving, Written};
 
-/// Names a store that a [`GroupCommit`] writes.
+/// Identifies a store that is managed by a [`GroupCommit`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StoreId(pub u64);
 
-/// The shared log among the stores.
+/// The id used for the shared log.
 const SHARED: StoreId = StoreId(u64::MAX);
 
-/// What a round has done.
+/// The results of one round.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Completed {
-    /// Of each store that got something durable, the latest token: the earlier ones are durable
-    /// too.
+    /// For each store that made progress, the latest durable write sequence number. All earlier
+    /// writes to that store are durable too.
     pub durable: Vec<(StoreId, u64)>,
-    /// Stores that failed. They take nothing more, and their replicas must fall silent.
+    /// Stores that failed. They accept no more writes, and their replicas must stop sending
+    /// messages.
     pub failed: Vec<(StoreId, StorageError)>,
-    /// Stores for whose snapshot the disk has no room, with its size. Their logs are whole.
+    /// Stores whose snapshot does not fit on the disk, with its size in bytes. Their logs are
+    /// intact.
     pub without_room: Vec<(StoreId, u64)>,
 }
 
-/// The thread, and the queue before it.
+/// A handle to the commit thread and its request queue.
 pub struct GroupCommit {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
@@ -73,9 +78,9 @@ enum Request {
         purpose: Purpose,
     },
     AfterCompactions(Box<dyn FnOnce() + Send>),
-    /// The work on the snapshot that was begun is over.
+    /// Work on the current snapshot has finished.
     Saved(Result<Written, StorageError>),
-    /// The snapshot that was begun does not fit on the disk. Holds its size in bytes.
+    /// The current snapshot does not fit on the disk. Holds its size in bytes.
     NoRoom(u64),
     Remove(Box<dyn FnOnce() + Send>),
 }
@@ -91,10 +96,10 @@ impl Request {
 }
 
 impl GroupCommit {
-    /// Starts the thread; it calls `completed` after every round that finished or failed something.
+    /// Starts the commit thread, which calls `completed` after every round that has results.
     ///
     /// # Errors
-    /// If the thread cannot be started.
+    /// Fails if the thread cannot be started.
     pub fn start(completed: impl FnMut(Completed) + Send + 'static) -> io::Result<Self> {
         let shared = Arc::new(Shared::default());
         let mut writer = Writer {
@@ -112,14 +117,14 @@ impl GroupCommit {
         })
     }
 
-    /// Gives the stores an empty log that they share: what several append at a time is then durable
-    /// with one sync. Without it, each store is synced by itself.
+    /// Sets the shared log, which must be empty. Concurrent appends to several stores then become
+    /// durable with one sync. Without a shared log, each store is synced separately.
     pub fn share(&self, shared: Box<dyn Store>) {
         let shared = Request::Share(shared);
         self.shared.push(SHARED, shared);
     }
 
-    /// Takes over the store of a replica.
+    /// Takes ownership of a replica's store.
     pub fn add(&self, replica: u128, store: Box<dyn Store>) -> StoreId {
         let mut queue = self.shared.queue();
         let id = StoreId(queue.next_store);
@@ -128,7 +133,8 @@ impl GroupCommit {
         id
     }
 
-    /// Appends records, and tells the token when they are durable. A store's tokens grow.
+    /// Appends records, and reports `write_sequence` once they are durable. The write sequence
+    /// numbers of a store must increase.
     pub fn append(&self, store: StoreId, write_sequence: u64, records: Vec<Arc<[u8]>>) {
         self.shared.push(
             store,
@@ -139,8 +145,9 @@ impl GroupCommit {
         );
     }
 
-    /// Replaces what the store holds by a snapshot, whose parts follow one another. With a token,
-    /// what comes later waits until it is durable, and then the token is told.
+    /// Replaces the contents of a store with a snapshot, given as consecutive parts. If
+    /// `write_sequence` is set, later requests wait until the snapshot is durable, and the number
+    /// is reported at that point.
     pub fn save_snapshot(&self, store: StoreId, write_sequence: Option<u64>, parts: Vec<Part>) {
         let request = Request::snapshot(write_sequence, parts, Purpose::Routine);
         self.shared.push(store, request);
@@ -160,13 +167,13 @@ impl GroupCommit {
         self.shared.push(SHARED, request);
     }
 
-    /// Closes a store, after what was asked of it before, and calls `closed` when nothing is
-    /// written there any more.
+    /// Closes a store after its earlier requests, and calls `closed` once nothing writes to it any
+    /// more.
     pub fn remove(&self, store: StoreId, closed: impl FnOnce() + Send + 'static) {
         self.shared.push(store, Request::Remove(Box::new(closed)));
     }
 
-    /// How often a store or the shared log was synced so far.
+    /// Returns the number of syncs of the stores and the shared log so far.
     #[must_use]
     pub fn syncs(&self) -> u64 {
         self.shared.syncs.load(Ordering::Relaxed)
@@ -174,14 +181,14 @@ impl GroupCommit {
 }
 
 impl Drop for GroupCommit {
-    /// Ends the thread after everything that was asked for.
+    /// Stops the thread after it has finished all queued requests.
     fn drop(&mut self) {
         self.shared.queue().stopping = true;
         self.shared.filled.notify_one();
         if let Some(thread) = self.thread.take()
             && thread.thread().id() != thread::current().id()
         {
-            // A panic of the thread was reported by itself.
+            // If the thread panicked, the panic has already been reported.
             let _ = thread.join();
         }
     }
@@ -197,7 +204,7 @@ impl Shared {
         self.filled.notify_one();
     }
 
-    /// Waits for requests; none at the end, which comes after all snapshots.
+    /// Waits for requests. Returns `None` at shutdown, once all snapshots have finished.
     fn take(&self, is_saving: bool) -> Option<Vec<(StoreId, Request)>> {
         let mut queue = self.queue();
         while queue.requests.is_empty() {
@@ -213,15 +220,15 @@ impl Shared {
     }
 }
 
-/// A round that writes more than this to several stores syncs each of them: writing it twice would
-/// take longer.
+/// Maximum size of a round that goes through the shared log. A larger round syncs each store
+/// instead, because writing the data twice would take longer.
 const SHARED_BYTES_MAX: usize = 1 << 20;
 
 struct Writer<F> {
     shared: Arc<Shared>,
-    /// With the replicas that they belong to.
+    /// Each store, with the replica that it belongs to.
     stores: BTreeMap<StoreId, (u128, Box<dyn Store>)>,
-    /// Those of which a snapshot is being written.
+    /// The stores that have a snapshot in progress.
     saving: BTreeMap<StoreId, Saving>,
     shared_log: Option<SharedLog>,
     /// Callbacks that wait for the compactions in progress.
@@ -229,11 +236,11 @@ struct Writer<F> {
     completed: F,
 }
 
-/// What a round did to a store.
+/// The changes that a round has made to one store.
 #[derive(Default)]
 struct Touched {
     write_sequence: u64,
-    /// What must still become durable.
+    /// Records that are not durable yet.
     records: Records,
 }
 
@@ -330,7 +337,7 @@ impl<F: FnMut(Completed)> Writer<F> {
         completed
     }
 
-    /// Runs an operation on a store that is still there; later requests for a failed one vanish.
+    /// Runs an operation on a store. Does nothing if the store has failed or was removed.
     fn store(
         &mut self,
         id: StoreId,
@@ -380,7 +387,7 @@ impl<F: FnMut(Completed)> Writer<F> {
         self.store(id, |store| store.sync())
     }
 
-    /// Closes a store, with all that was written to it.
+    /// Syncs and closes a store.
     fn remove(
         &mut self,
         id: StoreId,
@@ -397,7 +404,7 @@ impl<F: FnMut(Completed)> Writer<F> {
         }
     }
 
-    /// Syncs all stores, after which nothing needs the shared log.
+    /// Syncs all stores and then empties the shared log, whose records are no longer needed.
     fn empty_shared(&mut self) {
         let Some(mut shared) = self.shared_log.take() else {
             return;

@@ -1,10 +1,10 @@
 //! The file descriptors of a data folder.
 //!
 //! A host may have more logs than its process may open files, and it shares that limit with its
-//! connections and with any service that embeds it. So files are closed while they are idle and
-//! opened again on demand, and a few descriptors are held in reserve. When the process is at its
-//! limit, an operation frees one of these and tries again. If none is left it waits, because a
-//! storage error would end the host.
+//! connections and with any service that embeds it. So idle files are closed and reopened on
+//! demand, and a few descriptors are held in reserve. When the process is at its limit, an
+//! operation closes an idle file or a reserved descriptor and retries. If none is left it waits,
+//! because a storage error would stop the host.
 
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
@@ -16,12 +16,12 @@ use std::time::Duration;
 
 /// Number of descriptors in reserve.
 const RESERVE: usize = 8;
-/// Idle files may take this fraction of the process's limit.
+/// Idle files may use at most 1/`IDLE_SHARE` of the process's descriptor limit.
 const IDLE_SHARE: u64 = 8;
 /// Pause between attempts while there is no descriptor to free.
 const RETRY: Duration = Duration::from_millis(5);
 
-/// Identifies an idle file. Later ones are greater.
+/// Identifies an idle file. Ids increase over time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct IdleId(u64);
 
@@ -52,7 +52,7 @@ fn is_shortage(error: &io::Error) -> bool {
 }
 
 impl Descriptors {
-    /// Descriptors without a reserve, of which at most `idle_max` belong to idle files.
+    /// Returns a pool without a reserve that keeps at most `idle_max` idle files open.
     pub(super) fn new(idle_max: usize) -> Self {
         Self {
             idle_max,
@@ -61,10 +61,10 @@ impl Descriptors {
         }
     }
 
-    /// The descriptors of a host.
+    /// Returns the pool for a host, with its reserve filled.
     ///
     /// # Errors
-    /// If the process cannot open enough files for the reserve.
+    /// Fails if the process cannot open enough files for the reserve.
     pub(super) fn reserve() -> io::Result<Self> {
         let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let descriptors = Self {
@@ -82,10 +82,10 @@ impl Descriptors {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs an operation that opens files, and repeats it while descriptors are short.
+    /// Runs an operation that opens files, and retries it while no descriptor is available.
     ///
     /// # Errors
-    /// Any other error of the operation.
+    /// Returns any other error of the operation.
     pub(super) fn run<T>(&self, mut operation: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         loop {
             match operation() {
@@ -131,7 +131,7 @@ impl Descriptors {
         id
     }
 
-    /// Takes an idle file back, unless it was closed.
+    /// Removes an idle file from the pool and returns it, unless it has been closed.
     pub(super) fn take(&self, id: IdleId) -> Option<File> {
         self.state().idle.remove(&id)
     }
@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shortage_closes_the_oldest_idle_file_first_and_the_reserve_last() {
+    fn shortage_closes_oldest_idle_file_first_and_reserve_last() {
         let descriptors = Descriptors::reserve().unwrap();
         let [old, new] = [(); 2].map(|()| descriptors.keep(placeholder().unwrap()));
         let mut seen = Vec::new();

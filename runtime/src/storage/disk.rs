@@ -1,8 +1,7 @@
-//! The few file operations that a log needs, so that a test can put a
-//! simulated disk beneath it.
+//! The file operations that a log needs, as traits, so that tests can substitute a simulated disk.
 //!
-//! What a disk promises is what POSIX does and no more: bytes survive a power cut
-//! after [`DiskFile::sync`], a file's existence or name after [`Disk::sync_folder`].
+//! A disk gives the POSIX guarantees and no more. A file's contents survive a power failure after
+//! [`DiskFile::sync`], and its existence and name after [`Disk::sync_folder`].
 
 mod real;
 mod simulated;
@@ -14,83 +13,84 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 pub use real::RealDisk;
 pub use simulated::{Simulated, SimulatedReader};
 
-/// So much of a file is given back at a time.
+/// Number of bytes of a removed file that are freed in one step.
 const FREED_BYTES: u64 = 16 << 20;
 
-/// One folder's files.
+/// The files of one folder.
 pub trait Disk: Send {
-    /// Another handle of the same folder.
+    /// Returns another handle to the same folder.
     fn duplicate(&self) -> Box<dyn Disk>;
-    /// The folder, or the file in it, as a person would find it.
+    /// Returns the path of a file for use in messages, or that of the folder if `name` is empty.
     fn describe(&self, name: &str) -> String;
-    /// The names of all files.
+    /// Returns the names of all files.
     ///
     /// # Errors
-    /// The operating system's.
+    /// Fails on an I/O error.
     fn list(&self) -> io::Result<Vec<String>>;
-    /// A file's whole content.
+    /// Reads a whole file.
     ///
     /// # Errors
-    /// The operating system's.
+    /// Fails on an I/O error.
     fn read(&self, name: &str) -> io::Result<Vec<u8>>;
-    /// Makes an empty file, in place of one that may be there.
+    /// Creates an empty file, replacing any existing file of that name.
     ///
     /// # Errors
-    /// The operating system's.
+    /// Fails on an I/O error.
     fn create(&mut self, name: &str) -> io::Result<Box<dyn DiskFile>>;
-    /// Opens a file so that writing goes on at its end.
+    /// Opens a file for appending.
     ///
     /// # Errors
-    /// The operating system's.
+    /// Fails on an I/O error.
     fn open(&mut self, name: &str) -> io::Result<Box<dyn DiskFile>>;
-    /// Gives a file another name, in place of the one that may have it.
+    /// Renames a file, replacing any existing file named `to`.
     ///
     /// # Errors
-    /// The operating system's.
+    /// Fails on an I/O error.
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()>;
     /// Removes a file.
     ///
     /// # Errors
-    /// The operating system's.
+    /// Fails on an I/O error.
     fn remove(&mut self, name: &str) -> io::Result<()>;
-    /// Makes durable which files there are and what their names are.
+    /// Makes the folder's entries durable: which files exist, and their names.
     ///
     /// # Errors
-    /// The operating system's.
+    /// Fails on an I/O error.
     fn sync_folder(&mut self) -> io::Result<()>;
 }
 
-/// A file open for writing at its end. To go on writing after a rename, open it under its new name.
+/// A file that is open for appending. To keep writing after a rename, reopen it under its new name.
 pub trait DiskFile: Send {
-    /// Writes all the bytes.
+    /// Appends all the bytes.
     ///
     /// # Errors
-    /// The operating system's; part of the bytes may be written then.
+    /// Fails on an I/O error, possibly after writing some of the bytes.
     fn write(&mut self, bytes: &[u8]) -> io::Result<()>;
-    /// Writes all the bytes over the first ones of the file.
+    /// Overwrites the start of the file with all the bytes.
     ///
     /// # Errors
-    /// The operating system's; part of the bytes may be written then.
+    /// Fails on an I/O error, possibly after writing some of the bytes.
     fn replace(&mut self, bytes: &[u8]) -> io::Result<()>;
-    /// Cuts the file to this length.
+    /// Truncates the file to this length.
     ///
     /// # Errors
-    /// The operating system's.
+    /// Fails on an I/O error.
     fn truncate(&mut self, bytes: u64) -> io::Result<()>;
-    /// Sets aside space for this many bytes in an empty file; returns false if the disk lacks it.
+    /// Preallocates space for this many bytes in an empty file. Returns false if the disk lacks the
+    /// space.
     fn allocate(&mut self, bytes: u64) -> bool {
         let _ = bytes;
         true
     }
-    /// Gives back the room of a file that has no name any more, in steps between which `pause` is
-    /// called: many blocks at once would hold up all other writes.
+    /// Frees the space of an unlinked file in steps, with a call to `pause` between them. Freeing
+    /// many blocks at once would stall all other writes.
     fn free(&mut self, pause: &mut dyn FnMut()) {
         let _ = pause;
     }
-    /// Makes the content and length durable.
+    /// Makes the contents and length durable.
     ///
     /// # Errors
-    /// The operating system's; never to be tried again.
+    /// Fails on an I/O error. A failed sync must never be retried.
     fn sync(&mut self) -> io::Result<()>;
 }
 
@@ -108,13 +108,13 @@ impl DiskFile for File {
     }
 
     fn free(&mut self, pause: &mut dyn FnMut()) {
-        // Somebody may have linked it to another name: a copy that must stay.
+        // The file may have another hard link, such as a backup, which must stay intact.
         let unnamed = self.metadata().ok().filter(|file| file.nlink() == 0);
         let mut left = unnamed.map_or(0, |file| file.len());
         while left > 0 {
             left = left.saturating_sub(FREED_BYTES);
             if self.set_len(left).is_err() {
-                // Closing it does it at once.
+                // Closing the file frees the rest in one step.
                 return;
             }
             pause();
@@ -132,7 +132,7 @@ mod tests {
     use std::fs::{self, OpenOptions};
     use std::path::PathBuf;
 
-    /// Does to a folder what a log does; gives what is there then.
+    /// Performs the operations that a log uses, and returns the resulting files.
     fn used(disk: &mut dyn Disk) -> Vec<(String, Vec<u8>)> {
         let mut file = disk.create("new").unwrap();
         file.write(b"header record torn").unwrap();
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_simulated_disk_does_what_a_real_one_does() {
+    fn simulated_disk_matches_real_disk() {
         let folder = tempfile::tempdir().unwrap();
         let real = used(&mut RealDisk::new(folder.path().to_owned()));
         let expected = [
@@ -165,9 +165,9 @@ mod tests {
         assert_eq!(used(&mut Simulated::new()), expected);
     }
 
-    /// Who keeps a file under another name, as `cp -l` does, keeps what is in it.
+    /// A hard link, as created by `cp -l`, keeps its contents.
     #[test]
-    fn only_a_file_without_a_name_is_emptied() {
+    fn only_unlinked_files_are_freed() {
         let folder = tempfile::tempdir().unwrap();
         let (name, link) = (folder.path().join("log"), folder.path().join("copy"));
         for is_kept in [true, false] {
@@ -183,9 +183,9 @@ mod tests {
         assert_eq!(fs::read(&link).unwrap(), b"records");
     }
 
-    /// What the system refuses to make durable is not durable.
+    /// If the operating system rejects a sync, the data is not durable.
     #[test]
-    fn a_sync_that_is_refused_is_an_error() {
+    fn rejected_sync_is_an_error() {
         let mut null = OpenOptions::new().write(true).open("/dev/null").unwrap();
         DiskFile::sync(&mut null).unwrap_err();
         let mut gone = RealDisk::new(PathBuf::from("/no/folder"));

@@ -1,68 +1,62 @@
-//! What can go wrong with stable storage.
+//! Storage errors.
 
 use rustix::io::Errno;
 use std::fmt;
 use std::io;
 
-/// Why stable storage cannot be used, or not any more.
+/// The reason why stable storage cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StorageError {
-    /// The operating system refused.
+    /// An operating system call failed.
     Io {
-        /// What was tried: "write", "create".
+        /// The attempted operation, such as "write" or "create".
         action: &'static str,
-        /// On what file or folder.
         path: String,
-        /// What kind of refusal.
         kind: io::ErrorKind,
-        /// The system's own words.
+        /// The operating system's error message.
         why: String,
     },
-    /// Another process uses the folder.
-    InUse {
-        /// The folder.
-        path: String,
-    },
-    /// The folder or file is of another cluster or replica.
+    /// Another process is using the data folder.
+    InUse { path: String },
+    /// The folder or file belongs to another cluster or replica.
     WrongOwner {
-        /// The folder or file.
         path: String,
-        /// Whose it is.
+        /// The actual owner.
         found: String,
-        /// Whose it should be.
+        /// The expected owner.
         expected: String,
     },
-    /// A later release wrote it.
+    /// The file was written by a later release.
     Newer {
-        /// The file.
         path: String,
-        /// Its format.
+        /// The format version of the file.
         found: u32,
-        /// The latest that this program knows.
+        /// The latest format version that this program supports.
         known: u32,
     },
-    /// Bytes that were durable have changed or are gone.
+    /// Data that was durable has been corrupted or lost.
     Damaged {
-        /// The file.
         path: String,
-        /// Where in it.
+        /// Position of the damage in the file, in bytes.
         offset: u64,
-        /// What is wrong there.
+        /// Description of the damage.
         why: String,
     },
     /// A record is longer than [`RECORD_BYTES_MAX`](super::RECORD_BYTES_MAX).
     TooLong,
-    /// The store failed before; the text says how.
+    /// The store failed earlier. Holds the message of the original error.
     Failed(String),
 }
 
 impl StorageError {
-    /// An error of the operating system.
+    /// Wraps an operating system error.
     #[must_use]
     pub fn io(action: &'static str, path: impl Into<String>, error: &io::Error) -> Self {
         let mut why = error.to_string();
         if error.raw_os_error() == Some(Errno::MFILE.raw_os_error()) {
-            why.push_str("; allow this process more (`ulimit -Hn`, or LimitNOFILE= of its service) and start again");
+            why.push_str(
+                "; raise the limit (`ulimit -Hn`, or LimitNOFILE= in the service unit) and restart",
+            );
         }
         Self::Io {
             action,
@@ -72,7 +66,7 @@ impl StorageError {
         }
     }
 
-    /// Damage at a place in a file.
+    /// Returns an error for damage at an offset in a file.
     pub(crate) fn damaged(path: String, offset: usize, why: impl Into<String>) -> Self {
         Self::Damaged {
             path,
@@ -93,7 +87,7 @@ impl fmt::Display for StorageError {
             } => {
                 write!(
                     f,
-                    "the disk is full: cannot {action} {path}; make room and start again"
+                    "the disk is full: cannot {action} {path}; free some space and restart"
                 )
             }
             Self::Io {
@@ -103,7 +97,8 @@ impl fmt::Display for StorageError {
                 ..
             } => write!(
                 f,
-                "cannot {action} {path}: its file system is read-only; `dmesg` may say why; make it writable and start again"
+                "cannot {action} {path}: the file system is read-only; check `dmesg` for the \
+                 cause, make it writable and restart"
             ),
             Self::Io {
                 action,
@@ -111,7 +106,7 @@ impl fmt::Display for StorageError {
                 kind: io::ErrorKind::PermissionDenied,
                 ..
             } => {
-                write!(f, "cannot {action} {path}: this user may not do that")
+                write!(f, "cannot {action} {path}: permission denied")
             }
             Self::Io {
                 action, path, why, ..
@@ -128,15 +123,15 @@ impl fmt::Display for StorageError {
             }
             Self::Newer { path, found, known } => write!(
                 f,
-                "{path} is of format {found}, and this program knows formats up to {known}: use the \
-                 release that wrote it, or a later one; nothing was changed in it"
+                "{path} has format {found}, but this program supports formats up to {known}; use \
+                 the release that wrote it, or a later one; the file was not modified"
             ),
             Self::Damaged { path, offset, why } => write!(
                 f,
-                "{path} is damaged at byte {offset}: {why}; nothing was changed in it"
+                "{path} is damaged at byte {offset}: {why}; the file was not modified"
             ),
             Self::TooLong => f.write_str("a record is too long for the log"),
-            Self::Failed(why) => write!(f, "the store failed before: {why}"),
+            Self::Failed(why) => write!(f, "the store is unusable after an earlier error: {why}"),
         }
     }
 }

@@ -1,10 +1,16 @@
 //! A host's data folder.
 //!
-//! It holds `lock`, which the running kernel has locked; `cluster`, which says [whose](Tenant) it
-//! is; `replicas`, which says which replicas have voted; `programs`, which lists those that have
-//! run here; `shared`, the [log that the replicas share](super::shared); and one folder a replica.
-//! A lock of the operating system, not the file's existence, keeps others out, so nothing is left
-//! over when a kernel is killed.
+//! | entry | content |
+//! | --- | --- |
+//! | `lock` | locked by the running kernel |
+//! | `cluster` | the [identity](NodeIdentity) of the host that owns the folder |
+//! | `replicas` | the replicas that have voted |
+//! | `programs` | the programs that have run here |
+//! | `shared` | the [log that the replicas share](super::shared) |
+//! | `server-N` | the log of one replica |
+//!
+//! Other processes are kept out by an operating system lock, not by the existence of the file, so a
+//! killed kernel leaves no stale lock behind.
 
 use std::fs::{self, File, Metadata, TryLockError};
 use std::io::{self, Read};
@@ -22,14 +28,14 @@ use super::{Log, Owner, Recovered, Room, StorageError, log_name};
 use super::{private, shared};
 use crate::identity::{Facts, JoinState, Known, read_key_file};
 
-/// A data folder that this process alone uses.
+/// A data folder that this process has locked for exclusive use.
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
     node_identity: Mutex<NodeIdentity>,
-    /// Tells this folder from a copy of it.
+    /// Fingerprint that distinguishes this folder from its copies.
     place: u64,
-    /// Where it was at first.
+    /// The `place` that the folder had originally. Copies keep this value.
     began: u64,
     replicas: Mutex<Replicas>,
     descriptors: Arc<Descriptors>,
@@ -38,11 +44,12 @@ pub struct Folder {
 }
 
 impl Folder {
-    /// Opens a host's data folder, which it makes if it is not there, and says how far the host has
-    /// come in belonging to a cluster. What the first release left is converted.
+    /// Opens a host's data folder, creating it if necessary, and returns it with the host's join
+    /// state. A folder written by the first release is converted.
     ///
     /// # Errors
-    /// If it cannot be used, another process uses it, or it is another cluster's or host's.
+    /// Fails if the folder is inaccessible, is in use by another process, or belongs to another
+    /// cluster or host.
     pub fn open(
         path: &Path,
         node_identity: NodeIdentity,
@@ -62,20 +69,20 @@ impl Folder {
         let logs = logs(path, &descriptors)?;
         let found = read_owner(path, &node_identity, !logs.is_empty())?;
         for log in &logs {
-            // It is of no use, and may take the room that a start needs.
+            // An unfinished snapshot is useless, and may occupy disk space that startup needs.
             let _ = fs::remove_file(path.join(log).join(UNFINISHED_SNAPSHOT));
         }
         sync_up_to(known, path).map_err(failed("sync the folder of", path))?;
         private::restrict_folder(path, is_ours);
         let converts = found.is_some_and(|stored| stored.place.is_none());
-        // A folder without a log is one of a replica that has not begun.
+        // A replica folder without log files belongs to a replica that never started.
         let mut begun = Vec::new();
         for name in logs.into_iter().filter(|_| converts) {
             begun.extend(has_log(&path.join(&name), &descriptors)?.then_some(name));
         }
         let room = Arc::<Room>::default();
         let folder = Self {
-            // The process may change its working directory.
+            // Use an absolute path, because the process may change its working directory.
             path: std::path::absolute(path).map_err(failed("find", path))?,
             node_identity: Mutex::new(node_identity),
             place,
@@ -89,7 +96,7 @@ impl Folder {
         };
         let join_state = match found {
             None => JoinState::New,
-            // A copy of a folder that was not finished may be older than its host's votes.
+            // A copy made during bootstrap may be older than votes that its host has cast since.
             Some(stored)
                 if matches!(stored.join_state, JoinState::Bootstrap(_))
                     && stored.place != Some(place) =>
@@ -98,24 +105,26 @@ impl Folder {
             }
             Some(stored) => stored.join_state,
         };
-        // An edited program may have been taken for the one that wrote this, before it was named.
+        // An earlier start may have wrongly assumed that an edited program wrote the first
+        // release's data. If the operator now names the right program, replace the stored classes.
         let node_identity = folder.node_identity().clone();
         let renames = || Ok(node_identity.is_named && !folder.first_classes()?.is_empty());
         if converts || renames()? {
             folder.write(CLASSES, &node_identity.classes.join(BETWEEN_CLASSES))?;
         }
-        // Earlier releases must refuse what this one is about to store.
+        // Upgrade the format version, so that earlier releases reject the data that this one is
+        // about to store.
         if converts || (join_state != JoinState::New && has_earlier_format(path)) {
             folder.store(join_state)?;
         }
         Ok((folder, join_state))
     }
 
-    /// The classes of the program that wrote what the first release left; none if there is nothing
-    /// of it.
+    /// Returns the classes of the program that wrote this folder under the first release. The list
+    /// is empty if the folder has no data from that release.
     ///
     /// # Errors
-    /// If they cannot be read.
+    /// Fails if the file cannot be read.
     pub fn first_classes(&self) -> Result<Vec<String>, StorageError> {
         let path = self.path.join(CLASSES);
         match self.descriptors.run(|| fs::read_to_string(&path)) {
@@ -130,20 +139,20 @@ impl Folder {
         }
     }
 
-    /// The ids of the programs that have run on this folder, the oldest first.
+    /// Returns the ids of the programs that have run on this folder, oldest first.
     ///
     /// # Errors
-    /// If they cannot be read.
+    /// Fails if the file cannot be read.
     pub fn programs(&self) -> Result<Vec<u64>, StorageError> {
         let text = self.read(PROGRAMS)?;
         let ids = text.lines().map(|line| u64::from_str_radix(line, 16));
         Ok(ids.flatten().collect())
     }
 
-    /// Makes it durable that a program has run on this folder.
+    /// Durably records that a program has run on this folder.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails on an I/O error.
     pub fn record_program(&self, id: u64) -> Result<(), StorageError> {
         let ids = self.programs()?;
         let forgotten = (ids.len() + 1).saturating_sub(PROGRAMS_MAX);
@@ -152,7 +161,7 @@ impl Folder {
         self.write(PROGRAMS, &text)
     }
 
-    /// The text of a file; empty if there is none.
+    /// Returns the contents of a file, or an empty string if it does not exist.
     fn read(&self, name: &str) -> Result<String, StorageError> {
         let path = self.path.join(name);
         match self.descriptors.run(|| fs::read(&path)) {
@@ -162,10 +171,10 @@ impl Folder {
         }
     }
 
-    /// Makes it durable how far the host has come.
+    /// Durably stores the host's identity and join state.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails on an I/O error.
     pub fn store(&self, join_state: JoinState) -> Result<(), StorageError> {
         let text = self.node_identity().text(Stored {
             join_state,
@@ -175,10 +184,11 @@ impl Folder {
         self.write(OWNER_FILE, &text)
     }
 
-    /// The host listens: makes it durable where, and with which key, if that was otherwise before.
+    /// Durably stores the host's listen address and key, if they differ from the stored ones.
+    /// Called once the host is listening.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails on an I/O error.
     pub fn listens(&self, join_state: JoinState) -> Result<(), StorageError> {
         let before = Self::owner(&self.path)?;
         match before {
@@ -197,10 +207,10 @@ impl Folder {
         }
     }
 
-    /// Makes it durable which hosts there are.
+    /// Durably stores the list of known hosts, if it has changed.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails on an I/O error.
     pub fn knows(&self, join_state: JoinState, hosts: Vec<Known>) -> Result<(), StorageError> {
         if self.node_identity().known == hosts {
             return Ok(());
@@ -209,16 +219,18 @@ impl Folder {
         self.store(join_state)
     }
 
-    /// Tells this folder from others, and not from copies of it.
+    /// Returns an id that distinguishes this folder from unrelated folders, but not from its
+    /// copies.
     #[must_use]
     pub fn began(&self) -> u64 {
         self.began
     }
 
-    /// Whose the folder at a path is, and how far its host has come; none if it is no host's.
+    /// Returns the identity and join state of the host that owns the folder at `path`, or `None` if
+    /// no host owns it.
     ///
     /// # Errors
-    /// If that cannot be read.
+    /// Fails if the `cluster` file cannot be read or parsed.
     pub fn owner(path: &Path) -> Result<Option<(NodeIdentity, JoinState)>, StorageError> {
         owner_file(&path.join(OWNER_FILE))
     }
@@ -229,7 +241,8 @@ impl Folder {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Writes a file durably: it is the former one or the new one, whenever the power is cut.
+    /// Replaces a file durably and atomically: after a power failure it has either its old or its
+    /// new contents.
     fn write(&self, name: &str, text: &str) -> Result<(), StorageError> {
         let path = self.path.join(name);
         let failed = |action: &'static str| {
@@ -237,7 +250,7 @@ impl Folder {
             move |error: io::Error| StorageError::io(action, shown, &error)
         };
         let temporary = self.path.join(format!("{name}.new"));
-        // One that was left there may be open to others.
+        // A leftover temporary file may be readable by other users.
         let _ = fs::remove_file(&temporary);
         let create = || private::file().create_new(true).open(&temporary);
         let file = self.room.run(|| self.descriptors.run(create));
@@ -268,31 +281,30 @@ impl Folder {
         self.replicas.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes it durable whether a replica has a vote with what it has here.
+    /// Durably records whether a replica may vote with the data that it has in this folder.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails on an I/O error.
     pub fn votes(&self, name: &str, again: bool) -> Result<(), StorageError> {
         self.replicas().votes(name, again)
     }
 
-    /// The folder.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The operations that wait for space on its disk.
+    /// Returns the tracker of operations that are waiting for disk space.
     #[must_use]
     pub fn room(&self) -> &Room {
         &self.room
     }
 
-    /// Opens a replica's log, or begins one, and says what is kept there of what the replica
-    /// answered.
+    /// Opens or creates a replica's log. Also returns whether the log still holds everything that
+    /// the replica has acknowledged.
     ///
     /// # Errors
-    /// If the log cannot be used, is another owner's, or is damaged.
+    /// Fails if the log is inaccessible, belongs to another owner, or is damaged.
     pub fn open_log(
         &self,
         cluster: u128,
@@ -307,10 +319,12 @@ impl Folder {
         let has_log = has_log(&path, &self.descriptors)?;
         let kept = self.replicas().kept(name, has_log);
         if kept == Kept::Lost {
-            // Before there is a folder that could be taken for the one that is lost.
+            // Record the loss before creating a new folder, which could be mistaken for the lost
+            // one.
             self.replicas().lost(name)?;
             if path.is_dir() {
-                // What a removal left that was not finished, or a copy without a vote.
+                // This is the remainder of an interrupted removal, or data copied by a replica that
+                // had no vote yet.
                 self.remove_all(&path).map_err(failed("remove"))?;
             }
         }
@@ -327,11 +341,12 @@ impl Folder {
         Ok((log, recovered, kept))
     }
 
-    /// Opens the log that all replicas share, before any of their own is opened. Gives those what
-    /// they lack of it, and empties it.
+    /// Opens the shared log, replays its records into the replicas' logs that lack them, and
+    /// empties it. Must be called before any replica's log is opened.
     ///
     /// # Errors
-    /// If it or a log cannot be used, is another owner's, or is damaged.
+    /// Fails if the shared log or a replica's log is inaccessible, belongs to another owner, or is
+    /// damaged.
     pub fn open_shared_log(&self, cluster: u128) -> Result<Log, StorageError> {
         let (mut shared, found, kept) = self.open_log(cluster, SHARED, u128::MAX)?;
         if kept == Kept::Lost {
@@ -342,28 +357,29 @@ impl Folder {
         shared::replay(&mut shared, &shown, &found, |replica| {
             let name = log_name(replica);
             let path = self.path.join(&name);
-            // The folder of one that is gone may be half removed.
+            // The folder of a removed replica may still partly exist.
             let is_here = self.replicas().is_known(&name) && path.is_dir();
             is_here.then_some((self.disk(path), Owner { cluster, replica }))
         })?;
         Ok(shared)
     }
 
-    /// The names of the replicas that have a log here.
+    /// Returns the names of the replicas' log folders.
     ///
     /// # Errors
-    /// If the folder cannot be read.
+    /// Fails if the data folder cannot be read.
     pub fn logs(&self) -> Result<Vec<String>, StorageError> {
         logs(&self.path, &self.descriptors)
     }
 
-    /// Removes the log of a replica that is no more.
+    /// Removes the log of a replica that no longer exists.
     ///
     /// # Errors
-    /// If it cannot be removed.
+    /// Fails on an I/O error.
     pub fn remove_log(&self, name: &str) -> Result<(), StorageError> {
         let path = self.path.join(name);
-        // What is said first must hold when only half of the folder is there.
+        // Mark the replica as lost first, which stays true if a crash leaves the folder half
+        // removed.
         self.replicas().lost(name)?;
         self.remove_all(&path)
             .and_then(|()| self.sync())
@@ -375,19 +391,20 @@ impl Folder {
 /// The folder of the shared log.
 const SHARED: &str = "shared";
 
-/// The file with the classes of the program that wrote what the first release left, and what stands
-/// between them.
+/// The file that lists the classes of the program that wrote this folder under the first release,
+/// and the separator between its entries.
 const CLASSES: &str = "classes";
 const BETWEEN_CLASSES: &str = "\n\n";
 
-/// The file with the ids of the programs that have run here, one a line, and their maximum number.
+/// The file that lists the ids of the programs that have run here, one per line, and the maximum
+/// number of ids kept.
 const PROGRAMS: &str = "programs";
 const PROGRAMS_MAX: usize = 1000;
 
-/// The file that says whose a folder is.
+/// The file that identifies the owner of the folder.
 const OWNER_FILE: &str = "cluster";
 
-/// Whether an entry of a data folder is one that a host writes.
+/// Whether an entry of a data folder has a name that a host uses.
 fn is_ours(name: &str) -> bool {
     let name = name.strip_suffix(".new").unwrap_or(name);
     let replica = name.strip_prefix(super::LOG_PREFIX);
@@ -409,14 +426,16 @@ fn lock(folder: &Path) -> Result<(File, u64), StorageError> {
         }
         Err(TryLockError::Error(error)) => return Err(failed("lock", error)),
     }
-    let about = lock.metadata().map_err(|error| failed("look at", error))?;
+    let about = lock
+        .metadata()
+        .map_err(|error| failed("read the metadata of", error))?;
     Ok((lock, place(&about)))
 }
 
 /// Reads an invitation. Returns the invited host and the id of its cluster.
 ///
 /// # Errors
-/// One line that says what is wrong with the file.
+/// Returns a one-line description of the problem with the file.
 pub fn read_invitation(path: &Path) -> Result<(NodeIdentity, u128), String> {
     let shown = path.display().to_string();
     let text = read_key_file(path, "kernel invite NAME")?;
@@ -428,14 +447,15 @@ pub fn read_invitation(path: &Path) -> Result<(NodeIdentity, u128), String> {
         .map(|(node_identity, stored)| (node_identity, stored.join_state))
     {
         Some((node_identity, JoinState::Member(cluster))) => Ok((node_identity, cluster)),
-        Some(_) | None => Err(format!("{shown} is no invitation")),
+        Some(_) | None => Err(format!("{shown} is not an invitation")),
     }
 }
 
-/// Whose a folder is, as such a file or an invitation says; none if there is no file.
+/// Reads a host's identity and join state from a `cluster` file or an invitation. Returns `None` if
+/// the file does not exist.
 ///
 /// # Errors
-/// If it cannot be read or says nothing of the kind.
+/// Fails if the file cannot be read or parsed.
 pub fn owner_file(path: &Path) -> Result<Option<(NodeIdentity, JoinState)>, StorageError> {
     let shown = path.display().to_string();
     let text = match fs::read_to_string(path) {
@@ -452,12 +472,13 @@ pub fn owner_file(path: &Path) -> Result<Option<(NodeIdentity, JoinState)>, Stor
         None => Err(StorageError::damaged(
             shown,
             0,
-            "it does not say whose it is",
+            "the file does not contain a valid node identity",
         )),
     }
 }
 
-/// What makes a data folder that of a new host of a cluster.
+/// Returns the text of an invitation, which initialises the data folder of a new host of the
+/// cluster.
 #[must_use]
 pub fn invitation(node_identity: &NodeIdentity, cluster: u128) -> String {
     let join_state = JoinState::Member(cluster);
@@ -484,14 +505,14 @@ fn logs(path: &Path, descriptors: &Descriptors) -> Result<Vec<String>, StorageEr
     Ok(names)
 }
 
-/// Whether an earlier release wrote the file that says whose this folder is.
+/// Whether the `cluster` file was written by an earlier release.
 fn has_earlier_format(folder: &Path) -> bool {
     let text = fs::read_to_string(folder.join(OWNER_FILE)).unwrap_or_default();
     !text.starts_with(&format!("format {}\n", owner::FORMAT))
 }
 
-/// Whether a replica has a log in its folder: an empty one is as good as none. A folder that cannot
-/// be read is an error, because a replica without a log is started anew.
+/// Whether a replica's folder contains a log. An empty folder counts as no log. An unreadable
+/// folder is an error, because a replica without a log is restarted from scratch.
 fn has_log(folder: &Path, descriptors: &Descriptors) -> Result<bool, StorageError> {
     if !folder.is_dir() {
         return Ok(false);
@@ -509,8 +530,9 @@ fn has_log(folder: &Path, descriptors: &Descriptors) -> Result<bool, StorageErro
     descriptors.run(search).map_err(failed)
 }
 
-/// Tells a folder from its copies, by a file that is made once: a copy is another file, made at
-/// another time. Where it is mounted, and on which machine, is of no matter.
+/// Returns a fingerprint that distinguishes a folder from its copies. It hashes the inode and
+/// creation time of the lock file, which is created only once; a copy is a different file, created
+/// at a different time. The mount point and the machine do not affect the result.
 fn place(lock: &Metadata) -> u64 {
     let made = lock.created().ok();
     let made = made.and_then(|made| made.duration_since(UNIX_EPOCH).ok());
@@ -526,16 +548,17 @@ fn sync(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-/// Makes it durable that a folder exists: each folder above it down from `known`, which was there
-/// before, and at least the one that it is in. An earlier start may have ended before it did so.
+/// Makes the existence of `folder` durable by syncing its ancestors up to `known`, which existed
+/// before. The parent is always synced, because an earlier start may have crashed before doing so.
 fn sync_up_to(known: &Path, folder: &Path) -> io::Result<()> {
     let folder = folder.canonicalize()?;
     let known = known.canonicalize()?;
     for above in folder.ancestors().skip(1) {
         match sync(above) {
-            // Whose folders this user may not read made them durable.
+            // The owner of a folder that this user cannot read is assumed to have made it durable.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
-            // Some file systems, such as those that only show others, cannot be synced.
+            // Some file systems, such as those that only expose other file systems, cannot be
+            // synced.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => {}
             synced => synced?,
         }
@@ -546,7 +569,7 @@ fn sync_up_to(known: &Path, folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// What the folder says of whose it is; nothing in a new one.
+/// Reads the `cluster` file and checks it against `node_identity`. Returns `None` for a new folder.
 fn read_owner(
     folder: &Path,
     node_identity: &NodeIdentity,
@@ -565,9 +588,11 @@ fn read_owner(
     let mut text = String::new();
     match file.take(owner::BYTES_MAX).read_to_string(&mut text) {
         Ok(_) => node_identity.read(&text, &shown).map(Some),
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            Err(StorageError::damaged(shown, 0, "it is no text"))
-        }
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => Err(StorageError::damaged(
+            shown,
+            0,
+            "the file is not valid UTF-8",
+        )),
         Err(error) => Err(StorageError::io("read", shown, &error)),
     }
 }

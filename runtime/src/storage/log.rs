@@ -1,29 +1,28 @@
-//! The log engine: records in segment files, a snapshot file, in one folder.
+//! The log engine: one folder with segment files of records, a snapshot file and a mark.
 //!
-//! - A **segment** `log-N` holds records N, N+1, … after a short header. When it is long
-//!   enough the next one begins; only the last one can have an unfinished tail, because a
-//!   new one is created after the old one is synced.
-//! - A **snapshot** `snapshot-N` stands for all records below N. It is written
-//!   beside, synced, renamed, and the folder synced, before anything older is removed.
-//! - What was not marked as durable when the log is opened is written again, into a segment of its
-//!   own, before anybody relies on it. A segment ends where the next one begins, also if there is
-//!   more in it.
-//! - Every record's CRC-32C covers whose log it is and its number, so stale or misplaced
-//!   blocks are no records; and every record says how far the log was durable
-//!   when it was written. That is how an unfinished tail and damage are told apart: a bad record
-//!   is *damage* if a good record that follows it says it was durable, and then the log is refused,
-//!   never cut. It is an unfinished tail if nothing that follows says so.
+//! - A **segment** `log-N` holds a short header followed by records N, N+1, … When it reaches its
+//!   size limit, a new segment is started. The old segment is synced before the new one is created,
+//!   so only the last segment can have a torn tail.
+//! - A **snapshot** `snapshot-N` replaces all records below N. It is written to a temporary file,
+//!   synced and renamed, and the folder is synced, before any older file is removed.
+//! - When the log is opened, records that are not marked as durable are rewritten into a segment of
+//!   their own before anything relies on them. A segment logically ends where the next one starts,
+//!   even if its file contains more records.
+//! - The CRC-32C of each record covers the log's owner and the record's number, so stale or
+//!   misplaced blocks are not accepted as records. Each record also stores the number up to which
+//!   the log was durable when the record was written. This distinguishes a torn tail from damage.
+//!   An invalid record is *damage* if a later valid record shows that it was durable; the log is
+//!   then rejected, never truncated. If nothing shows that it was durable, it is a torn tail.
+//! - No later record vouches for the records of the last sync. The **mark** does: it stores the
+//!   number up to which the log was durable. It is a separate file, and hence in different disk
+//!   blocks. It is written after each sync, but is not synced itself. A log that ends before its
+//!   mark is damaged, which also detects a file that is missing or was replaced by an older one.
 //!
-//! - Nothing follows the records of the last sync. For them there is the **mark**, a file of its
-//!   own, hence in other blocks, which says how far the log was durable and is written after each
-//!   sync, but not synced. A log that ends before what its mark says is damaged, also where a file
-//!   is missing or was replaced by an older one.
-//!
-//! What is left (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST
-//! 2018, call it entanglement of crash and corruption): the records of the last sync before a power
-//! cut, if they are damaged and the operating system had not yet written the mark. Then the replica
-//! knows less than it promised, and nothing here can tell. That all of the folder is gone, or an
-//! older one, the [data folder](super::Folder) notices.
+//! One case remains undetected: the records of the last sync before a power failure are damaged,
+//! and the operating system had not yet written the mark. The replica has then lost data that it
+//! acknowledged, and this module cannot notice. Alagappan et al. ("Protocol-Aware Recovery for
+//! Consensus-Based Storage", FAST 2018) call this the entanglement of crash and corruption. If the
+//! whole folder is missing or is an older copy, the [data folder](super::Folder) detects it.
 
 mod mark;
 mod record;
@@ -38,7 +37,7 @@ use super::disk::{Disk, DiskFile};
 use super::shared::Records;
 use super::{Owner, RECORD_BYTES_MAX, Recovered, Snapshot, StorageError, Store};
 
-/// A segment that is longer than this is followed by a new one.
+/// Segment size at which a new segment is started.
 const SEGMENT_BYTES: usize = 64 << 20;
 
 /// Capacity that the write buffer keeps between syncs. A host may have thousands of logs.
@@ -52,34 +51,35 @@ pub struct Log {
     mark: Box<dyn DiskFile>,
     /// The number of the current segment's first record.
     segment: u64,
-    /// Bytes in the current segment.
+    /// Size of the current segment, in bytes.
     length: usize,
     /// The number of the next record.
     next: u64,
     /// Every record up to this number is durable.
     durable: u64,
-    /// Records that are not written yet.
+    /// Encoded records that have not been written yet.
     pending: Vec<u8>,
 
-    /// The first record that the next snapshot does not stand for, if that is fixed already.
+    /// The first record that the next snapshot will not cover, if that has already been fixed.
     reserved: Option<u64>,
     segment_bytes: usize,
     failed: Option<String>,
 }
 
 impl Log {
-    /// Opens the log in this folder, or begins one if the folder is empty.
+    /// Opens the log in this folder, or creates one if the folder is empty.
     ///
     /// # Errors
-    /// If the folder cannot be used, belongs to another owner, or is damaged.
+    /// Fails if the folder is inaccessible, belongs to another owner, or is damaged.
     pub fn open(disk: Box<dyn Disk>, owner: Owner) -> Result<(Self, Recovered), StorageError> {
         Self::open_with(disk, owner, SEGMENT_BYTES)
     }
 
-    /// Gives the log in this folder what it lacks of the records that the host's shared log holds.
+    /// Adds to the log in this folder the records that it lacks and that the host's shared log
+    /// holds.
     ///
     /// # Errors
-    /// As [`Log::open`]; also if it lacks some that the shared log does not hold.
+    /// Fails like [`Log::open`], and also if there is a gap between the log and the shared records.
     pub(super) fn complete(
         disk: Box<dyn Disk>,
         owner: Owner,
@@ -88,7 +88,7 @@ impl Log {
         Self::open_completed(disk, owner, SEGMENT_BYTES, shared).map(drop)
     }
 
-    /// As [`Log::open`], with segments of another length.
+    /// Like [`Log::open`], but with a custom segment size.
     pub(crate) fn open_with(
         disk: Box<dyn Disk>,
         owner: Owner,
@@ -116,13 +116,14 @@ impl Log {
                 let file = reopen(disk.as_mut(), found.segment, length)?;
                 (found.segment, (file, length))
             }
-            // Also where its header can be read: the sync of that may have failed.
+            // Recreate an empty segment even if its header is readable, because the sync of the
+            // header may have failed.
             _ => {
                 let created = create_segment(disk.as_mut(), owner, found.segment)?;
                 (found.segment, created)
             }
         };
-        // Whatever was found is durable now.
+        // All recovered records are durable now.
         let mark = mark::create(disk.as_mut(), owner, found.next - 1)?;
         let log = Self {
             disk,
@@ -142,7 +143,7 @@ impl Log {
         Ok((log, found.recovered))
     }
 
-    /// Runs an operation; if it fails, nothing is tried again.
+    /// Runs an operation. After a failure, all later operations fail without being attempted.
     fn guarded<T>(
         &mut self,
         operation: impl FnOnce(&mut Self) -> Result<T, StorageError>,
@@ -183,7 +184,7 @@ impl Log {
         Ok(())
     }
 
-    /// Goes on in a new segment; all records are durable.
+    /// Starts a new segment. All records must be durable.
     fn begin_segment(&mut self) -> Result<(), StorageError> {
         assert!(self.pending.is_empty() && self.durable == self.next - 1);
         if self.segment == self.next {
@@ -194,7 +195,7 @@ impl Log {
         Ok(())
     }
 
-    /// Reserves all records so far for a snapshot: those that follow are in segments of their own.
+    /// Reserves all records so far for a snapshot. Later records go into new segments.
     fn reserve(&mut self) -> Result<(), StorageError> {
         self.write_and_sync()?;
         self.begin_segment()?;
@@ -202,7 +203,7 @@ impl Log {
         Ok(())
     }
 
-    /// Begins a snapshot of the reserved records, or else of all records so far.
+    /// Starts a snapshot of the reserved records, or of all records so far if none are reserved.
     fn begin(&mut self) -> Result<snapshot::Unfinished, StorageError> {
         match self.reserved {
             Some(_) => self.write_and_sync()?,
@@ -222,7 +223,7 @@ impl Store for Log {
         if let Some(why) = &self.failed {
             return Err(StorageError::Failed(why.clone()));
         }
-        // Refused before anything is written, so the log is as good as before.
+        // Nothing has been written yet, so the log remains usable after this error.
         if record.len() > RECORD_BYTES_MAX {
             return Err(StorageError::TooLong);
         }
@@ -259,7 +260,7 @@ impl Store for Log {
     }
 }
 
-/// A new segment whose header and name are durable.
+/// Creates a segment and makes its header and its name durable.
 fn create_segment(
     disk: &mut dyn Disk,
     owner: Owner,
@@ -280,9 +281,9 @@ fn create_segment(
     Ok((file, header.len()))
 }
 
-/// Writes the records from `first` on again, into a segment of their own. After a sync that failed,
-/// the system may take for durable what never reached the disk: what is read then comes from
-/// memory, and no later sync writes it.
+/// Rewrites the records from `first` onwards into a segment of their own. After a failed sync, the
+/// operating system may treat data as written although it never reached the disk. Reads then return
+/// that data from the page cache, and no later sync writes it.
 fn write_again(
     disk: &mut dyn Disk,
     owner: Owner,
@@ -312,8 +313,8 @@ fn write_again(
     Ok((file, bytes.len()))
 }
 
-/// The last segment, without what follows its good records: stale bytes there could
-/// otherwise line up with records to come.
+/// Opens the last segment and truncates it after its valid records. Stale bytes left there could
+/// otherwise line up with future records and be accepted as valid.
 fn reopen(
     disk: &mut dyn Disk,
     first: u64,
@@ -325,7 +326,7 @@ fn reopen(
     let mut file = disk.open(&name).map_err(|error| failed("open", error))?;
     file.truncate(length as u64)
         .map_err(|error| failed("truncate", error))?;
-    // What was read may have been in the page cache only.
+    // The recovered records may have existed only in the page cache.
     file.sync().map_err(|error| failed("sync", error))?;
     disk.sync_folder()
         .map_err(|error| failed("sync the folder of", error))?;

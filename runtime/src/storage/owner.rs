@@ -1,8 +1,8 @@
-//! The file `cluster` of a data folder: whose the folder is.
+//! The `cluster` file of a data folder, which identifies the folder's owner.
 //!
-//! Text, one fact a line, and a checksum at the end. The first release had one line,
-//! `cluster NUMBER host NAME`, where the number was made of the names of the program and of all
-//! hosts; it is converted when it is opened.
+//! It is a text file with one field per line and a checksum at the end. The first release wrote a
+//! single line, `cluster NUMBER host NAME`, where the number was derived from the names of the
+//! program and of all hosts. Such a file is converted when the folder is opened.
 
 use super::StorageError;
 use crate::identity::{Facts, JoinState, Known, Secret};
@@ -10,49 +10,50 @@ use std::fmt::Write as _;
 
 pub use crate::identity::FORMAT;
 
-/// The file is no longer.
+/// Maximum size of the file, in bytes.
 pub(super) const BYTES_MAX: u64 = 1 << 20;
 
-/// The host whose a data folder is, as it is started.
+/// The identity of the host that owns a data folder, as configured at startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeIdentity {
     /// The name of the program.
     pub program: String,
     /// The name of the host.
     pub host: String,
-    /// Its number.
+    /// The number of the host.
     pub number: u16,
-    /// Where it listens.
+    /// The host's listen address.
     pub listen: String,
-    /// The names of the hosts that founded its cluster, in the order of their numbers.
+    /// The names of the hosts that bootstrapped the cluster, ordered by host number.
     pub hosts: Vec<String>,
-    /// The hosts that it knows.
+    /// The hosts known to this host.
     pub known: Vec<Known>,
-    /// The private key of the host, or of a program that has such a file.
+    /// The private key of the host, or of a client program that uses a file of this format.
     pub key: Option<Secret>,
-    /// What admits the host that joins with such a file.
+    /// The secret that admits a new host, if the file is an invitation.
     pub invitation: Option<Secret>,
-    /// The number that the first release gave such a cluster.
+    /// The cluster id that the first release would have derived for this configuration.
     pub first_format: u128,
-    /// The classes of the program that wrote what that release left, by their numbers.
+    /// The classes of the program that wrote the folder under the first release, ordered by class
+    /// number.
     pub classes: Vec<String>,
-    /// Whether somebody said which program that was: otherwise it is taken for the one that is
-    /// started first.
+    /// Whether the operator specified that program. Otherwise it is assumed to be the first program
+    /// started on the folder.
     pub is_named: bool,
 }
 
-/// What the file says.
+/// The fields of the file other than the node identity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Stored {
     pub join_state: JoinState,
-    /// Where the folder was when that was written; none in the first format.
+    /// Fingerprint of the folder when the file was written. `None` in the first format.
     pub place: Option<u64>,
-    /// Where it was at first: a copy says the same. None in an invitation.
+    /// The folder's original fingerprint, which copies keep. `None` in an invitation.
     pub began: Option<u64>,
 }
 
 impl NodeIdentity {
-    /// The text of the file.
+    /// Returns the contents of the file.
     pub(super) fn text(&self, stored: Stored) -> String {
         let (cluster, join_state) = match stored.join_state {
             JoinState::New => (0, "new"),
@@ -81,10 +82,11 @@ impl NodeIdentity {
         Facts::text(text)
     }
 
-    /// Reads the file, which is at `path`.
+    /// Parses the contents of the file and checks that it belongs to this host. `path` is used in
+    /// errors.
     ///
     /// # Errors
-    /// If it is newer than this program, damaged, or of another host.
+    /// Fails if the file has a newer format, is damaged, or belongs to another host.
     pub(super) fn read(&self, text: &str, path: &str) -> Result<Stored, StorageError> {
         let Some(rest) = text.strip_prefix("format ") else {
             return self.read_first_format(text, path);
@@ -97,7 +99,13 @@ impl NodeIdentity {
                 known: FORMAT,
             });
         }
-        let damaged = || StorageError::damaged(path.to_owned(), 0, "it does not say whose it is");
+        let damaged = || {
+            StorageError::damaged(
+                path.to_owned(),
+                0,
+                "the file does not contain a valid node identity",
+            )
+        };
         let (owner, stored) = Self::parse(text).ok_or_else(damaged)?;
         self.compare(path, "program", &owner.program, &self.program)?;
         self.compare(path, "host", &owner.host, &self.host)?;
@@ -111,7 +119,7 @@ impl NodeIdentity {
         Ok(stored)
     }
 
-    /// What such a text says; none if it is damaged. An invitation is one, too.
+    /// Parses a `cluster` file or an invitation. Returns `None` if it is damaged.
     pub(super) fn parse(text: &str) -> Option<(Self, Stored)> {
         let facts = Facts::of(text)?;
         let fact = |name: &'static str| facts.one(name);
@@ -179,7 +187,8 @@ impl NodeIdentity {
                 expected,
             });
         }
-        // What the first release had begun to write it voted on.
+        // The first release voted as soon as it had started writing the folder, so the host counts
+        // as a member.
         Ok(Stored {
             join_state: JoinState::Member(cluster),
             place: None,

@@ -10,7 +10,8 @@ const OTHERS: u32 = 0o077;
 /// Marks a folder that several users share, such as /tmp.
 const STICKY: u32 = 0o1000;
 
-/// Options that open a file for writing. If they create it, only its owner can read it.
+/// Returns options that open a file for writing. A file created with them is readable only by its
+/// owner.
 #[must_use]
 pub fn file() -> OpenOptions {
     let mut options = OpenOptions::new();
@@ -18,8 +19,8 @@ pub fn file() -> OpenOptions {
     options
 }
 
-/// Creates a folder for its owner alone, unless it exists. Missing parents get the usual
-/// permissions.
+/// Creates a folder that only its owner can access, unless it exists. Missing parents get the
+/// default permissions.
 pub(super) fn create_folder(path: &Path) -> io::Result<()> {
     if let Some(parent) = path.parent() {
         fs::create_dir_all(parent)?;
@@ -27,8 +28,8 @@ pub(super) fn create_folder(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
-/// Closes an existing data folder to other users: the entries whose names `is_ours` accepts, and
-/// the folder itself unless it holds other things too.
+/// Removes other users' access to an existing data folder. This applies to the entries whose names
+/// `is_ours` accepts, and to the folder itself unless it also has other entries.
 ///
 /// Errors are ignored. The folder may belong to another user, as a mounted volume often does, and
 /// not every file system has permissions.
@@ -49,7 +50,7 @@ pub(super) fn restrict_folder(path: &Path, is_ours: fn(&str) -> bool) {
     }
 }
 
-/// Takes all permissions from the group and from others; returns whether that changed anything.
+/// Removes all permissions of the group and of others. Returns whether that changed anything.
 fn restrict(path: &Path) -> bool {
     let mode = fs::metadata(path).map_or(0, |about| about.permissions().mode());
     mode & OTHERS != 0
@@ -62,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_with_other_content_stays_open_but_our_files_do_not() {
+    fn folder_with_foreign_entries_keeps_permissions_but_own_files_are_restricted() {
         let top = tempfile::tempdir().unwrap();
         let at = |name: &str| top.path().join(name);
         fs::create_dir(at("ours")).unwrap();

@@ -1,9 +1,10 @@
-//! The file `replicas` of a data folder: which replicas have begun here, and where.
+//! The `replicas` file of a data folder: the replicas that have started here, each with the
+//! fingerprint (`place`) that the data folder had at the time.
 //!
-//! A replica votes only after its folder and then a line here are durable. So one whose folder is
-//! missing although it has a line lost its data, and one whose line names another place has a copy
-//! of it, which may be older than its votes. Lines are only added; the last one about a replica
-//! counts.
+//! A replica votes only after its folder, and then its line in this file, are durable. So a replica
+//! that has a line but no folder has lost its data. A replica whose line has a different
+//! fingerprint is running on a copy, which may be older than its votes. The file is append-only,
+//! and the last line about a replica wins.
 
 use super::{Room, StorageError, private};
 use std::collections::BTreeMap;
@@ -16,42 +17,42 @@ use std::sync::Arc;
 const NAME: &str = "replicas";
 const LOST: &str = "lost";
 const GONE: &str = "gone";
-/// The place of a replica whose data turned out to be old: it is no folder's.
+/// The fingerprint recorded for a replica whose data turned out to be stale. It matches no folder.
 const NOWHERE: u64 = 0;
 
-/// What is kept here of a replica.
+/// How much of a replica's data this folder still holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kept {
-    /// All that it answered.
+    /// Everything that the replica has acknowledged.
     All,
-    /// A copy, which may be older than what it answered.
+    /// A copy, which may lack data that the replica has acknowledged.
     Copy,
-    /// It answered before and has nothing of it.
+    /// Nothing, although the replica has acknowledged data before.
     Lost,
 }
 
-/// What the last line about a replica says.
+/// The state recorded in the last line about a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Line {
-    /// It votes, with the data folder at this place.
+    /// The replica votes with the data folder that has this fingerprint.
     Votes(u64),
     Lost,
 }
 
-/// The lines.
+/// The open `replicas` file and its parsed contents.
 #[derive(Debug)]
 pub(super) struct Replicas {
     path: PathBuf,
     file: File,
     room: Arc<Room>,
     lines: BTreeMap<String, Line>,
-    /// Where the data folder is.
+    /// Fingerprint of the data folder.
     place: u64,
 }
 
 impl Replicas {
-    /// Reads the lines, without those about replicas that are gone. `known` are replicas of which
-    /// the first release left data and no lines.
+    /// Reads the file, dropping the lines of removed replicas. `known` lists replicas that have
+    /// data from the first release, which did not write this file.
     pub(super) fn open(
         folder: &Path,
         place: u64,
@@ -70,7 +71,8 @@ impl Replicas {
         for name in known {
             lines.insert(name.clone(), Line::Votes(place));
         }
-        // Written anew, so that what the last process left unfinished is not in the way.
+        // Rewrite the file, so that a partial line left by the previous process cannot corrupt the
+        // next one.
         let text = lines.iter().fold(String::new(), |mut text, (name, line)| {
             let _ = writeln!(text, "{}", shown(name, *line));
             text
@@ -100,7 +102,7 @@ impl Replicas {
         })
     }
 
-    /// What is kept of a replica whose folder is there or not.
+    /// Returns how much of a replica's data is left, given whether its folder exists.
     pub(super) fn kept(&self, name: &str, has_folder: bool) -> Kept {
         match self.lines.get(name) {
             None => Kept::All,
@@ -111,23 +113,25 @@ impl Replicas {
         }
     }
 
-    /// A replica votes from now on; or does not, because what it has is older than its answers.
+    /// Records that a replica votes from now on or, if `again` is false, that it must not vote
+    /// because its data is older than its acknowledgements.
     pub(super) fn votes(&mut self, name: &str, again: bool) -> Result<(), StorageError> {
         let place = if again { self.place } else { NOWHERE };
         self.add(name, Line::Votes(place))
     }
 
-    /// A replica has lost what it answered.
+    /// Records that a replica has lost data that it had acknowledged.
     pub(super) fn lost(&mut self, name: &str) -> Result<(), StorageError> {
         self.add(name, Line::Lost)
     }
 
-    /// Whether a replica has begun here, and neither lost its data nor is being removed.
+    /// Whether a replica has started here, has not lost its data, and is not being removed.
     pub(super) fn is_known(&self, name: &str) -> bool {
         matches!(self.lines.get(name), Some(Line::Votes(_)))
     }
 
-    /// Something is lost that any of them may have answered.
+    /// Marks the data of all replicas as stale, after the loss of records that any of them may have
+    /// acknowledged.
     pub(super) fn all_are_old(&mut self) -> Result<(), StorageError> {
         let voting = self.lines.iter();
         let voting = voting.filter(|(_, line)| matches!(line, Line::Votes(_)));
@@ -135,7 +139,7 @@ impl Replicas {
         names.iter().try_for_each(|name| self.votes(name, false))
     }
 
-    /// A replica is no more, and nothing about it need be known.
+    /// Records that a replica has been removed and can be forgotten.
     pub(super) fn gone(&mut self, name: &str) -> Result<(), StorageError> {
         if self.lines.remove(name).is_none() {
             return Ok(());
@@ -169,7 +173,7 @@ fn shown(name: &str, line: Line) -> String {
 
 fn parse(text: &str) -> BTreeMap<String, Line> {
     let mut lines = BTreeMap::new();
-    // What stands behind the last end of a line was not durable, and nothing depends on it.
+    // Text after the last newline was never durable, so nothing depends on it.
     let whole = text
         .rfind('\n')
         .map_or("", |end| text.get(..end).unwrap_or(""));

@@ -1,8 +1,8 @@
-//! Waiting for room on a full disk.
+//! Waiting for space on a full disk.
 //!
-//! A storage error ends the host, and a full disk must not. So an operation that the file system
-//! refuses for lack of space or quota is repeated until it succeeds. A sync is never repeated:
-//! after a failed one the system may have dropped the data.
+//! A storage error stops the host, but a full disk must not. So an operation that fails for lack of
+//! space or quota is retried until it succeeds. A sync is never retried, because the operating
+//! system may have dropped the data after a failed one.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -12,7 +12,7 @@ use std::time::Duration;
 /// Pause between attempts.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// The operations of one data folder that wait for space.
+/// Tracks the operations of one data folder that are waiting for disk space.
 #[derive(Debug, Default)]
 pub struct Room {
     may_wait: AtomicBool,
@@ -28,13 +28,13 @@ pub(super) fn is_lacking(error: &io::Error) -> bool {
 }
 
 impl Room {
-    /// Makes operations wait from now on. Until then a full disk is an error, so that a host which
-    /// cannot even start says so.
+    /// Makes operations wait for space from now on. Before this call a full disk is an error, so
+    /// that a host that cannot even start reports the problem.
     pub fn begin_waiting(&self) {
         self.may_wait.store(true, Ordering::Relaxed);
     }
 
-    /// Makes waiting operations fail, because the host stops.
+    /// Makes waiting operations fail. Called when the host shuts down.
     pub fn end_waiting(&self) {
         self.may_wait.store(false, Ordering::Relaxed);
     }
@@ -45,10 +45,10 @@ impl Room {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
-    /// Runs an operation that needs space, and repeats it while there is none.
+    /// Runs an operation, and retries it while the disk is full and waiting is enabled.
     ///
     /// # Errors
-    /// Any other error of the operation.
+    /// Returns any other error of the operation.
     pub(super) fn run<T>(&self, mut operation: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         let must_wait = |result: &io::Result<T>| {
             result.as_ref().is_err_and(is_lacking) && self.may_wait.load(Ordering::Relaxed)
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_operation_is_repeated_until_there_is_room() {
+    fn operation_is_retried_until_space_is_available() {
         let room = Room::default();
         room.begin_waiting();
         let mut errors = vec![io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded];
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_stops_waits_no_longer() {
+    fn shutdown_ends_waiting() {
         let (room, full) = (Room::default(), File::create("/dev/full").unwrap());
         room.begin_waiting();
         std::thread::scope(|scope| {

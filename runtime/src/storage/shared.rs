@@ -1,10 +1,10 @@
-//! The log that all replicas of a host share: what several of them write at the same time becomes
-//! durable there, with one sync.
+//! The log shared by all replicas of a host. Concurrent writes of several replicas become durable
+//! in it with a single sync.
 //!
-//! Each of its records holds records of several logs, with the numbers that they have there. The
-//! logs write them down with their next own sync, and all of them are synced before the shared log
-//! is emptied. So each log lacks at most what stands here, and is given that at the next start,
-//! before anything else is written.
+//! Each shared record holds records of several replica logs, along with their numbers in those
+//! logs. A replica log writes these records itself at its next sync, and all replica logs are
+//! synced before the shared log is emptied. So any durable record that a replica log lacks is in
+//! the shared log. It is replayed at the next start, before anything else is written.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,23 +13,23 @@ use super::disk::Disk;
 use super::{Log, Owner, Recovered, StorageError, Store};
 use crate::wire::{Reader, WireError, Writer};
 
-/// When the shared log holds so much, the logs are synced and it is emptied.
+/// Size at which the replica logs are synced and the shared log is emptied.
 const BYTES_MAX: usize = 32 << 20;
 
-/// Records of one log, by their numbers.
+/// Records of one log, keyed by record number.
 pub(super) type Records = BTreeMap<u64, Arc<[u8]>>;
 
-/// The shared log, as it is written.
+/// The write side of the shared log.
 pub(super) struct SharedLog {
     store: Box<dyn Store>,
-    /// What it holds by now.
+    /// Number of bytes written since the log was last emptied.
     bytes: usize,
-    /// Of whom.
+    /// The replicas that have records in the log.
     replicas: BTreeSet<u128>,
 }
 
 impl SharedLog {
-    /// Goes on with an empty one.
+    /// Wraps a store, which must be empty.
     pub(super) fn new(store: Box<dyn Store>) -> Self {
         Self {
             store,
@@ -41,7 +41,7 @@ impl SharedLog {
     /// Makes records of several logs durable.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub(super) fn write(&mut self, parts: &[(u128, &Records)]) -> Result<(), StorageError> {
         let mut record = Writer::new();
         for (replica, records) in parts {
@@ -57,10 +57,11 @@ impl SharedLog {
         self.write_record(record.as_slice())
     }
 
-    /// A log is no more: if one of its name begins anew, nothing here is about that.
+    /// Records that a replica's log was removed, so that its records are not replayed into a new
+    /// log of the same name.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub(super) fn forget(&mut self, replica: u128) -> Result<(), StorageError> {
         if !self.replicas.remove(&replica) {
             return Ok(());
@@ -77,15 +78,14 @@ impl SharedLog {
         self.store.sync()
     }
 
-    /// Whether it is time to empty it.
     pub(super) fn is_full(&self) -> bool {
         self.bytes >= BYTES_MAX
     }
 
-    /// Drops everything: the logs have it.
+    /// Drops all records. The replica logs must have been synced.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub(super) fn empty(&mut self) -> Result<(), StorageError> {
         if self.bytes > 0 {
             self.store.save_snapshot(&[])?;
@@ -95,11 +95,11 @@ impl SharedLog {
     }
 }
 
-/// Gives the logs what they lack of what was found in the shared log, and empties that. `folder`
-/// says where a replica's log is, if it still has one.
+/// Replays the records found in the shared log into the replica logs that lack them, and then
+/// empties the shared log. `folder` returns the location of a replica's log, if it still has one.
 ///
 /// # Errors
-/// If the shared log or a log cannot be used, or is damaged.
+/// Fails if the shared log or a replica log is inaccessible or damaged.
 pub(super) fn replay(
     shared: &mut dyn Store,
     shown: &str,
@@ -119,7 +119,7 @@ pub(super) fn replay(
     shared.save_snapshot(&[])
 }
 
-/// What a shared log holds of each log.
+/// Decodes the shared records and groups their contents by replica.
 fn read(shared: &[Arc<[u8]>]) -> Result<BTreeMap<u128, Records>, WireError> {
     let mut logs: BTreeMap<u128, Records> = BTreeMap::new();
     for record in shared {

@@ -1,13 +1,14 @@
-//! Snapshots of stores, written by threads of their own while other writes go on.
+//! Writes snapshots on background threads while other writes continue.
 //!
-//! If something depends on the snapshot, all that is asked of the same store later waits for it.
-//! Otherwise records may follow at once, and become durable first. A store writes one snapshot at a
-//! time: one more, on which nothing depends, is left out unless it is a compaction. That one
-//! reserves its place in the log and is written next, so records need not wait for it.
+//! If later writes depend on a snapshot (it has a write sequence number), all later requests for
+//! that store wait for it. Otherwise records can be appended immediately, and may become durable
+//! before the snapshot. A store writes one snapshot at a time. A second snapshot that nothing
+//! depends on is skipped, unless it is a compaction. A compaction reserves its position in the log
+//! and is written next, so records need not wait for it.
 //!
-//! No snapshot is written before the disk has room for all of it, or it would take the space that
-//! the logs need. Without room, one on which nothing depends is left out. Any other waits until
-//! there is room, or until its store is closed.
+//! A snapshot is written only when the disk has room for all of it; otherwise it would use up the
+//! space that the logs need. Without room, a snapshot that nothing depends on is skipped. Any other
+//! snapshot waits until there is room, or until its store is closed.
 
 use super::{Completed, Request, Shared, StoreId, Touched, Writer};
 
@@ -25,28 +26,29 @@ const RETRY: Duration = Duration::from_millis(200);
 /// The reason for a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// It shortens the log. A later snapshot would do as well.
+    /// The snapshot shortens the log. A later one would serve equally well.
     Routine,
-    /// It removes data from the disk, so it must be written.
+    /// The snapshot removes data from the disk, so it must be written.
     Compaction,
 }
 
-/// The result of the work on a snapshot.
+/// The outcome of an attempt to write a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Written {
     All,
-    /// The disk has no room for it.
+    /// The disk has no room for the snapshot.
     Nothing,
 }
 
 /// A snapshot that is being written.
 pub(super) struct Saving {
     purpose: Purpose,
-    /// What is to be told when it is durable, if something depends on it.
+    /// The write sequence number to report once the snapshot is durable, if later writes depend on
+    /// it.
     write_sequence: Option<u64>,
-    /// The compaction that is written next. The store has reserved its place.
+    /// The compaction to write next. The store has already reserved its position in the log.
     compaction: Option<Vec<Part>>,
-    /// What was asked of the store since and has to wait, in order.
+    /// Later requests for the store that are waiting for the snapshot, in order.
     held: Vec<Request>,
     /// Set when the removal of the store is among the held requests.
     is_removed: Arc<AtomicBool>,
@@ -61,7 +63,7 @@ impl Saving {
             || self.held.iter().any(compacts)
     }
 
-    /// Whether this has to wait for the snapshot.
+    /// Whether `request` must wait for this snapshot.
     fn holds(&self, request: &Request) -> bool {
         let is_free = match request {
             Request::Append { .. } => self.write_sequence.is_none(),
@@ -75,7 +77,7 @@ impl Saving {
 }
 
 impl<F: FnMut(Completed)> Writer<F> {
-    /// Gives the request back, unless it has to wait for a snapshot of its store.
+    /// Returns the request if it can run now. Otherwise queues it behind its store's snapshot.
     pub(super) fn now_or_later(&mut self, id: StoreId, request: Request) -> Option<Request> {
         match self.saving.get_mut(&id) {
             Some(saving) if saving.holds(&request) => {
@@ -89,8 +91,8 @@ impl<F: FnMut(Completed)> Writer<F> {
         }
     }
 
-    /// Begins a snapshot of a store, or leaves it out or defers it if one is being written.
-    /// Returns whether everything before it is durable now.
+    /// Starts a snapshot of a store. If another one is in progress, skips or defers the new one.
+    /// Returns whether all earlier records are durable now.
     pub(super) fn begin_snapshot(
         &mut self,
         id: StoreId,
@@ -129,12 +131,14 @@ impl<F: FnMut(Completed)> Writer<F> {
         Ok(true)
     }
 
-    /// The store, unless a compaction follows the snapshot that lacks room: that one may fit.
+    /// Returns the store to report as lacking room. Returns `None` if a compaction is queued behind
+    /// the snapshot, because the compaction may fit.
     pub(super) fn lacks_room(&self, id: StoreId) -> Option<StoreId> {
         self.saving.get(&id)?.compaction.is_none().then_some(id)
     }
 
-    /// A snapshot is written, or could not be: what waited for it comes before everything else.
+    /// Finishes a snapshot, whether or not it was written. The requests that waited for it move to
+    /// the front of the queue.
     pub(super) fn end_snapshot(
         &mut self,
         id: StoreId,
@@ -146,7 +150,8 @@ impl<F: FnMut(Completed)> Writer<F> {
             return Ok(());
         };
         if written == Ok(Written::Nothing) && saving.write_sequence.take().is_some() {
-            // The store is being closed, and nothing that depends on the snapshot may be stored.
+            // The store is being closed without the snapshot, so writes that depend on the snapshot
+            // must not be stored.
             saving
                 .held
                 .retain(|request| matches!(request, Request::Remove(_)));
@@ -166,19 +171,19 @@ impl<F: FnMut(Completed)> Writer<F> {
     }
 }
 
-/// The work on one snapshot, for a thread of its own.
+/// The task of writing one snapshot, which runs on its own thread.
 struct Job {
     id: StoreId,
     snapshot: Box<dyn Snapshot>,
     parts: Vec<Part>,
-    /// Something depends on it, so it waits for room.
+    /// Whether to wait for disk space, because later writes depend on the snapshot.
     must_wait: bool,
     is_removed: Arc<AtomicBool>,
     shared: Arc<Shared>,
 }
 
 impl Job {
-    /// Writes the snapshot, tells the commit thread, and gives back the room of the old files.
+    /// Writes the snapshot, notifies the commit thread, and frees the space of the obsolete files.
     fn run(mut self) {
         let (id, shared) = (self.id, Arc::clone(&self.shared));
         if !self.allocate() {
@@ -206,7 +211,8 @@ impl Job {
         }
     }
 
-    /// Returns whether the snapshot has its room.
+    /// Allocates disk space for the snapshot, waiting if `must_wait` is set. Returns whether it
+    /// succeeded.
     fn allocate(&mut self) -> bool {
         if self.snapshot.allocate(&self.parts) {
             return true;

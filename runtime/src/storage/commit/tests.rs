@@ -1,4 +1,4 @@
-//! Stores that one thread writes.
+//! Tests of the commit thread.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::channel;
@@ -49,7 +49,7 @@ impl Store for Gated {
 }
 
 #[test]
-fn requests_that_gather_during_a_sync_share_the_next_one() {
+fn requests_queued_during_a_sync_share_the_next_sync() {
     let disk = Simulated::new();
     let (log, _) = Log::open(Box::new(disk.clone()), OWNER).unwrap();
     let (open, gate) = channel();
@@ -81,7 +81,7 @@ fn requests_that_gather_during_a_sync_share_the_next_one() {
 }
 
 #[test]
-fn several_stores_complete_in_one_round_or_more_and_a_snapshot_counts() {
+fn appends_and_snapshots_of_several_stores_become_durable() {
     let disks = [Simulated::new(), Simulated::new()];
     let (done, rounds) = channel();
     let commit = GroupCommit::start(move |completed| done.send(completed).unwrap()).unwrap();
@@ -142,10 +142,10 @@ impl Snapshot for Waiting {
     }
 }
 
-/// While a snapshot is written, other stores go on; its own store does if nothing depends on the
-/// snapshot, and else waits for it.
+/// Other stores continue while a snapshot is written. The snapshot's own store continues only if
+/// nothing depends on the snapshot.
 #[test]
-fn a_snapshot_delays_only_what_depends_on_it() {
+fn snapshot_delays_only_dependent_writes() {
     for write_sequence in [None, Some(2)] {
         let disks = [Simulated::new(), Simulated::new()];
         let (done, rounds) = channel();
@@ -175,7 +175,7 @@ fn a_snapshot_delays_only_what_depends_on_it() {
 }
 
 #[test]
-fn a_compaction_waits_for_an_earlier_snapshot_and_is_not_left_out() {
+fn compaction_waits_for_earlier_snapshot_and_is_not_skipped() {
     let disk = Simulated::new();
     let ((open, gate), (done, compacted)) = (channel(), channel());
     let commit = GroupCommit::start(|_| ()).unwrap();
@@ -201,7 +201,7 @@ fn a_compaction_waits_for_an_earlier_snapshot_and_is_not_left_out() {
 }
 
 #[test]
-fn appends_go_on_while_a_compaction_waits_and_are_not_dropped_by_it() {
+fn appends_continue_during_queued_compaction_and_survive_it() {
     let disk = Simulated::new();
     let ((open, gate), (done, rounds)) = (channel(), channel());
     let commit = GroupCommit::start(move |completed| done.send(completed).unwrap()).unwrap();
@@ -223,7 +223,7 @@ fn appends_go_on_while_a_compaction_waits_and_are_not_dropped_by_it() {
 }
 
 #[test]
-fn what_follows_the_end_of_a_store_is_not_written() {
+fn appends_after_removal_are_not_written() {
     let disk = Simulated::new();
     let (done, rounds) = channel();
     let commit = GroupCommit::start(move |completed| done.send(completed).unwrap()).unwrap();
@@ -244,7 +244,7 @@ fn what_follows_the_end_of_a_store_is_not_written() {
 }
 
 #[test]
-fn a_failed_sync_is_told_and_never_followed_by_success() {
+fn failed_sync_is_reported_and_never_followed_by_success() {
     let disk = Simulated::new();
     let (done, rounds) = channel();
     let commit = GroupCommit::start(move |completed| done.send(completed).unwrap()).unwrap();
@@ -263,7 +263,7 @@ fn a_failed_sync_is_told_and_never_followed_by_success() {
     assert!(rounds.recv().is_err());
 }
 
-/// One folder of a disk.
+/// A subfolder of a simulated disk.
 #[derive(Clone)]
 struct Within {
     disk: Simulated,
@@ -326,7 +326,7 @@ fn owner(replica: u128) -> Owner {
     }
 }
 
-/// Opens shared and logs, as a host that starts does.
+/// Opens the shared log and the replica logs, as a host does at startup.
 fn open_all(disk: &Simulated) -> Result<(Log, Vec<(Log, Recovered)>), StorageError> {
     let folder = |replica| Within::new(disk, &log_name(replica));
     let place = Box::new(Within::new(disk, "shared"));
@@ -338,14 +338,14 @@ fn open_all(disk: &Simulated) -> Result<(Log, Vec<(Log, Recovered)>), StorageErr
     Ok((shared, logs.collect::<Result<_, _>>()?))
 }
 
-/// What one replica wrote, and how much of it is durable for certain.
+/// The records that one replica wrote, and the number of them that are known to be durable.
 #[derive(Default)]
 struct Written {
     records: Vec<Arc<[u8]>>,
     durable: usize,
 }
 
-/// Numbers that look like chance.
+/// A xorshift pseudorandom number generator.
 struct Dice(u64);
 
 impl Dice {
@@ -357,7 +357,8 @@ impl Dice {
     }
 }
 
-/// Compares what was found with what was written, and goes on from there.
+/// Checks the recovered records against the written ones, and resets `written` to the recovered
+/// state.
 fn check(written: &mut Written, found: &Recovered) {
     let base = found.snapshot.as_ref().map_or(0, |snapshot| {
         u64::from_le_bytes(*snapshot.first_chunk().unwrap()) as usize
@@ -369,7 +370,7 @@ fn check(written: &mut Written, found: &Recovered) {
     written.durable = end;
 }
 
-/// Writes rounds until the disk fails; says whether it did not.
+/// Writes rounds until the disk fails. Returns true if all rounds succeeded.
 fn write_rounds(
     disk: &Simulated,
     all: &mut [Written],
@@ -395,7 +396,7 @@ fn write_rounds(
             .insert(StoreId(replica), (u128::from(replica), store));
     }
     let is_whole = write_all(&mut writer, all, dice, incarnation);
-    // No thread of this life may touch the disk after the power cut.
+    // No thread of this incarnation may touch the disk after the power failure.
     let mut running = writer.saving.len();
     while running > 0 {
         running -= writer.shared.take(true).unwrap().len();
@@ -435,7 +436,7 @@ fn write_all(
             }
         }
         let mut completed = writer.round(requests);
-        // Some snapshots are still being written when the next records come.
+        // Leave some snapshots in progress when the next records arrive.
         while completed.failed.is_empty() && !writer.saving.is_empty() && dice.below(4) > 0 {
             let next = writer.shared.take(true).unwrap();
             let more = writer.round(next);
@@ -455,10 +456,10 @@ fn write_all(
     true
 }
 
-/// The power is cut after every operation in turn, and again in later lives, and everything is
-/// opened again.
+/// Simulates a power failure after each operation in turn, and more in later incarnations, and
+/// reopens all logs each time.
 #[test]
-fn what_became_durable_together_survives_a_power_cut_after_every_operation() {
+fn group_commits_survive_power_failure_after_any_operation() {
     let mut dice = Dice(0x2545_f491_4f6c_dd1d);
     for operations in 0.. {
         let mut completed = true;
@@ -484,9 +485,8 @@ fn what_became_durable_together_survives_a_power_cut_after_every_operation() {
     }
 }
 
-/// Many replicas that write at the same time need one sync.
 #[test]
-fn what_several_stores_write_at_once_needs_one_sync() {
+fn concurrent_writes_to_several_stores_need_one_sync() {
     let disk = Simulated::new();
     let (shared, logs) = open_all(&disk).unwrap();
     let mut writer = Writer {
@@ -557,8 +557,8 @@ impl Snapshot for CrampedSnapshot {
     }
 }
 
-/// Stores a record, a snapshot that lacks room and another record, and then does `next`. Returns
-/// what is on the disk, and the last token that was told.
+/// Stores a record, a snapshot that does not fit, and another record, and then calls `next`.
+/// Returns the contents of the disk, and the last write sequence number that was reported durable.
 fn without_room(
     write_sequence: Option<u64>,
     next: fn(&GroupCommit, StoreId, &AtomicBool),
@@ -595,7 +595,7 @@ fn close(commit: &GroupCommit, id: StoreId) {
 }
 
 #[test]
-fn a_snapshot_without_room_is_left_out_if_nothing_depends_on_it() {
+fn snapshot_without_room_is_skipped_if_nothing_depends_on_it() {
     let (found, told) = without_room(None, |_, _, _| ());
     assert_eq!((found.snapshot, told), (None, 3));
     assert_eq!(found.records, [record("before"), record("after")]);
@@ -611,7 +611,7 @@ fn a_snapshot_on_which_records_depend_waits_for_room() {
 }
 
 #[test]
-fn a_store_that_is_closed_meanwhile_keeps_nothing_that_depends_on_the_snapshot() {
+fn store_closed_while_waiting_for_room_drops_dependent_writes() {
     let removed = without_room(Some(2), |commit, id, _| close(commit, id));
     let stopped = without_room(Some(2), |_, _, _| ());
     for (found, told) in [removed, stopped] {

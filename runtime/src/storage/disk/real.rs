@@ -1,7 +1,7 @@
-//! A folder of the operating system, whose idle files need no [descriptor](Descriptors).
+//! A folder in the real file system. Its idle files do not need a [descriptor](Descriptors).
 //!
-//! A file stays open from a write until the sync that follows, because the system may report a
-//! failed write only to descriptors that were open at the time.
+//! A file stays open from a write until the following sync, because the operating system may report
+//! a failed write only to descriptors that were open at the time.
 
 use super::{Disk, DiskFile};
 use crate::storage::descriptors::{Descriptors, IdleId};
@@ -14,7 +14,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// A folder of the operating system.
+/// A folder in the real file system.
 #[derive(Clone, Debug)]
 pub struct RealDisk {
     folder: PathBuf,
@@ -22,21 +22,21 @@ pub struct RealDisk {
     room: Arc<Room>,
 }
 
-/// A file that is opened again if it was closed while it was idle.
+/// A file that may be closed while it is idle, and is reopened on demand.
 struct RealFile {
     path: PathBuf,
     inode: u64,
     length: u64,
     descriptors: Arc<Descriptors>,
     room: Arc<Room>,
-    /// The file, while it has changes that are not synced.
+    /// The open file, while it has unsynced changes.
     unsynced: Option<File>,
-    /// Its place among the idle files otherwise.
+    /// Otherwise, its key among the idle files.
     idle: Option<IdleId>,
 }
 
 impl RealDisk {
-    /// The folder, which must exist.
+    /// Wraps a folder, which must exist.
     #[must_use]
     pub fn new(folder: PathBuf) -> Self {
         Self::sharing(
@@ -46,7 +46,7 @@ impl RealDisk {
         )
     }
 
-    /// A folder that shares its descriptors and its disk with others.
+    /// Wraps a folder that shares its file descriptors and disk space with other folders.
     pub(in crate::storage) fn sharing(
         folder: PathBuf,
         descriptors: Arc<Descriptors>,
@@ -89,7 +89,7 @@ impl Disk for RealDisk {
         self.descriptors.run(|| {
             let mut names = Vec::new();
             for entry in fs::read_dir(&self.folder)? {
-                // A name that is not UTF-8 is none of ours.
+                // A host never creates a name that is not UTF-8.
                 if let Ok(name) = entry?.file_name().into_string() {
                     names.push(name);
                 }
@@ -138,12 +138,12 @@ impl RealFile {
         }
         let file = self.descriptors.run(|| private::file().open(&self.path))?;
         if file.metadata()?.ino() != self.inode {
-            return Err(io::Error::other("it was replaced by another file"));
+            return Err(io::Error::other("the file was replaced by another one"));
         }
         Ok(file)
     }
 
-    /// Makes a change that a sync will follow. It is repeated while the disk is full.
+    /// Applies a change, retrying while the disk is full. The file stays open until the next sync.
     fn change(&mut self, change: impl Fn(&File) -> io::Result<()>) -> io::Result<()> {
         let file = self.take()?;
         let file = self.unsynced.insert(file);
@@ -159,7 +159,8 @@ impl DiskFile for RealFile {
         Ok(())
     }
 
-    /// The file stays idle if it was: this is for the mark of a log, which is never synced.
+    /// An idle file stays idle. This method is used for the mark of a log, whose updates are never
+    /// synced.
     fn replace(&mut self, bytes: &[u8]) -> io::Result<()> {
         let is_idle = self.unsynced.is_none();
         self.change(|file| file.write_all_at(bytes, 0))?;
@@ -177,10 +178,11 @@ impl DiskFile for RealFile {
     }
 
     fn allocate(&mut self, bytes: u64) -> bool {
-        // Other errors are left to the writes. Not every file system can allocate in advance.
+        // Other errors are left for the writes to report. Not every file system supports
+        // preallocation.
         let Ok(file) = self.take() else { return true };
         let file = self.unsynced.insert(file);
-        // An attempt that fails fills the disk for a moment, so a hopeless one is not made.
+        // A failed attempt briefly fills the disk, so check the free space first.
         let fits = |system: StatVfs| {
             system.f_blocks == 0 || system.f_bavail.saturating_mul(system.f_frsize) >= bytes
         };
@@ -190,14 +192,14 @@ impl DiskFile for RealFile {
         let allocated = fallocate(&*file, FallocateFlags::KEEP_SIZE, 0, bytes);
         let is_lacking = allocated.is_err_and(|error| room::is_lacking(&error.into()));
         if is_lacking {
-            // A part may have been allocated.
+            // Release any space that was allocated before the failure.
             let _ = file.set_len(0);
         }
         !is_lacking
     }
 
     fn free(&mut self, pause: &mut dyn FnMut()) {
-        // If it was closed meanwhile, the system has freed it.
+        // If the file has already been closed, the operating system has freed its space.
         if let Some(mut file) = self.take_if_open() {
             file.free(pause);
             self.descriptors.close(file);
@@ -230,7 +232,7 @@ mod tests {
         replica: 2,
     };
 
-    /// A folder that closes every file as soon as it is idle.
+    /// Returns a folder that closes every file as soon as it is idle.
     fn closing(folder: &tempfile::TempDir) -> RealDisk {
         RealDisk::sharing(
             folder.path().to_owned(),
@@ -240,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_goes_on_in_files_that_were_closed() {
+    fn log_reopens_closed_files() {
         let folder = tempfile::tempdir().unwrap();
         let open = || Log::open(Box::new(closing(&folder)), OWNER).unwrap();
         let add = |log: &mut Log, record: &str| {
@@ -253,7 +255,7 @@ mod tests {
         add(&mut log, "one");
         add(&mut log, "two");
         drop(log);
-        // Without the mark, the last records are written again into a file that is renamed.
+        // Without the mark, the last records are rewritten into a file that is then renamed.
         fs::remove_file(folder.path().join("durable")).unwrap();
         add(&mut open().0, "three");
         let (_, found) = open();
@@ -262,13 +264,13 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_was_replaced_while_it_was_closed_is_not_written() {
+    fn file_replaced_while_closed_is_not_written() {
         let folder = tempfile::tempdir().unwrap();
         let mut disk = closing(&folder);
         let mut file = disk.create("log").unwrap();
         disk.create("other").unwrap();
         disk.rename("other", "log").unwrap();
         let error = file.write(b"record").unwrap_err();
-        assert_eq!(error.to_string(), "it was replaced by another file");
+        assert_eq!(error.to_string(), "the file was replaced by another one");
     }
 }

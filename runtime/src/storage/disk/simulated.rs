@@ -1,4 +1,4 @@
-//! A disk that loses what POSIX lets it lose, and fails when told to.
+//! A simulated disk that loses any data that POSIX allows it to lose, and fails on request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::{Disk, DiskFile};
 
-/// A simulated folder; clones are the same one, as after a restart of the process.
+/// A simulated folder. Clones share their contents, so a clone can model a restarted process.
 #[derive(Clone, Debug, Default)]
 pub struct Simulated {
     state: Arc<Mutex<State>>,
@@ -15,13 +15,13 @@ pub struct Simulated {
 
 #[derive(Debug, Default)]
 struct State {
-    /// What the process sees.
+    /// The folder entries that the process sees.
     names: BTreeMap<String, u64>,
-    /// What a power cut leaves of it for certain.
+    /// The folder entries that are certain to survive a power failure.
     durable_names: BTreeMap<String, u64>,
     files: BTreeMap<u64, Content>,
     next_file: u64,
-    /// Operations until the disk fails, for ever.
+    /// Number of operations left before the disk starts failing.
     operations_left: Option<u64>,
     bytes_max: Option<usize>,
     syncs: u64,
@@ -30,14 +30,14 @@ struct State {
 #[derive(Debug, Default)]
 struct Content {
     bytes: Vec<u8>,
-    /// So many of them are durable.
+    /// Length of the durable prefix of `bytes`.
     synced: usize,
-    /// Durable bytes that followed those and were cut off since.
+    /// Durable bytes that followed that prefix and were removed by an unsynced truncation.
     cut_off: Vec<u8>,
-    /// The first bytes as they are durable, if they were replaced since.
+    /// The durable version of the first bytes, if they have been overwritten since the last sync.
     replaced: Vec<u8>,
-    /// Bytes of syncs that failed: they can be read until the power is cut, and no later sync
-    /// writes them.
+    /// Ranges whose sync failed. They stay readable until a power failure, but no later sync writes
+    /// them.
     dropped: Vec<Range<usize>>,
 }
 
@@ -50,7 +50,7 @@ impl Content {
         }
     }
 
-    /// What a power cut leaves, where so many of the bytes that are not synced survive.
+    /// Returns the contents after a power failure. `keep` chooses how many unsynced bytes survive.
     fn left(&self, mut keep: impl FnMut(usize) -> usize) -> Vec<u8> {
         let (synced, unsynced) = self.bytes.split_at(self.synced.min(self.bytes.len()));
         let survive = if self.cut_off.is_empty() {
@@ -75,7 +75,7 @@ impl Content {
 }
 
 impl State {
-    /// Counts one operation that changes the disk.
+    /// Counts one operation that modifies the disk, and fails if none are left.
     fn operate(&mut self) -> io::Result<()> {
         match &mut self.operations_left {
             None => Ok(()),
@@ -96,7 +96,6 @@ impl State {
 }
 
 impl Simulated {
-    /// An empty folder.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -106,30 +105,32 @@ impl Simulated {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets so many more operations that change the disk succeed, and then none; `None` heals it.
+    /// Lets this many more modifying operations succeed, and fails all later ones. `None` repairs
+    /// the disk.
     pub fn fail_after(&self, operations: Option<u64>) {
         self.state().operations_left = operations;
     }
 
-    /// Makes the disk full once its files hold so many bytes.
+    /// Sets the capacity of the disk, in bytes.
     pub fn limit(&self, bytes: Option<usize>) {
         self.state().bytes_max = bytes;
     }
 
-    /// Whether it fails by now, as it was told to.
+    /// Whether the count set by `fail_after` has run out.
     #[must_use]
     pub fn has_failed(&self) -> bool {
         self.state().operations_left == Some(0)
     }
 
-    /// How often a file was synced.
+    /// Returns the number of successful file syncs.
     #[must_use]
     pub fn syncs(&self) -> u64 {
         self.state().syncs
     }
 
-    /// Cuts the power. Of every file the synced bytes survive, and of the others as many as `keep`
-    /// says, given their number; of unsynced names those survive for which `keep(1)` is 1.
+    /// Simulates a power failure. The synced bytes of every file survive. `keep` receives the
+    /// number of unsynced bytes and returns how many of them survive. An unsynced change to a name
+    /// survives if `keep(1)` returns 1.
     pub fn power_cut(&self, mut keep: impl FnMut(usize) -> usize) {
         let mut state = self.state();
         let state = &mut *state;
@@ -152,16 +153,16 @@ impl Simulated {
         state.operations_left = None;
     }
 
-    /// A file's bytes, to be looked at.
+    /// Returns the contents of a file, for inspection.
     #[must_use]
     pub fn bytes(&self, name: &str) -> Option<Vec<u8>> {
         self.read(name).ok()
     }
 
-    /// Reads a file from its beginning, with what is written to it meanwhile.
+    /// Returns a reader that starts at the beginning of a file and also sees later writes.
     ///
     /// # Errors
-    /// If there is no such file.
+    /// Fails if the file does not exist.
     pub fn reader(&self, name: &str) -> io::Result<SimulatedReader> {
         Ok(SimulatedReader {
             file: self.state().file(name)?,
@@ -170,7 +171,7 @@ impl Simulated {
         })
     }
 
-    /// There is such a file, and was before any power cut.
+    /// Creates a file whose name and contents are already durable.
     pub fn put(&self, name: &str, bytes: Vec<u8>) {
         let mut state = self.state();
         let file = state.next_file;
@@ -180,10 +181,10 @@ impl Simulated {
         state.files.insert(file, Content::durable(bytes));
     }
 
-    /// Makes durable whether there are files of such names.
+    /// Makes the folder entries durable whose names `which` accepts, including their removal.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk has failed.
     pub fn sync_names(&self, mut which: impl FnMut(&str) -> bool) -> io::Result<()> {
         let mut state = self.state();
         state.operate()?;
@@ -195,7 +196,7 @@ impl Simulated {
         Ok(())
     }
 
-    /// Replaces a file's bytes, as bad hardware would.
+    /// Replaces the contents of a file, as faulty hardware would.
     pub fn overwrite(&self, name: &str, bytes: Vec<u8>) {
         let mut state = self.state();
         if let Ok(file) = state.file(name) {
@@ -276,7 +277,7 @@ impl Disk for Simulated {
     }
 }
 
-/// A file that is read from its beginning.
+/// A sequential reader of a simulated file.
 #[derive(Debug)]
 pub struct SimulatedReader {
     state: Arc<Mutex<State>>,

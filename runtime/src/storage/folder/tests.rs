@@ -1,4 +1,4 @@
-//! Data folders that are shared, copied, lost or of an earlier release.
+//! Tests of data folders that are in use, copied, lost, or written by an earlier release.
 
 use super::*;
 use crate::storage::Store;
@@ -25,7 +25,7 @@ fn open(folder: &Path, host: &str) -> Result<(Folder, JoinState), StorageError> 
     Folder::open(folder, node_identity(host))
 }
 
-/// The folder of host a, which is a member.
+/// Opens the folder as host a, and makes that host a cluster member.
 fn member(folder: &Path) -> Folder {
     let (host, join_state) = open(folder, "a").unwrap();
     if join_state == JoinState::New {
@@ -61,7 +61,7 @@ fn two_kernels_never_use_one_folder() {
 }
 
 #[test]
-fn a_folder_says_how_far_its_host_has_come_and_whose_it_is() {
+fn folder_stores_join_state_and_rejects_other_owners() {
     let folder = tempfile::tempdir().unwrap();
     let (host, join_state) = open(folder.path(), "a").unwrap();
     assert_eq!(join_state, JoinState::New);
@@ -108,7 +108,8 @@ fn the_folder_of_the_first_release_is_converted() {
     assert_eq!(host.first_classes().unwrap(), node_identity("a").classes);
     assert_eq!(host.open_log(0xabc, "server-3", 3).unwrap().2, Kept::All);
     drop(host);
-    // Another program was taken for the one that wrote this, until that is named.
+    // The first program started is assumed to have written the folder, until another one is named
+    // explicitly.
     for is_named in [false, true, false] {
         let mut other = node_identity("a");
         (other.classes, other.is_named) = (vec!["bank".to_owned()], is_named);
@@ -128,7 +129,7 @@ fn the_folder_of_the_first_release_is_converted() {
 }
 
 #[test]
-fn a_newer_or_damaged_folder_is_refused_and_not_touched() {
+fn newer_or_damaged_folder_is_rejected_and_not_modified() {
     let folder = tempfile::tempdir().unwrap();
     drop(member(folder.path()));
     let path = folder.path().join(OWNER_FILE);
@@ -138,7 +139,7 @@ fn a_newer_or_damaged_folder_is_refused_and_not_touched() {
     for (text, expected) in [
         (
             newer.as_str(),
-            "is of format 4, and this program knows formats up to 3",
+            "has format 4, but this program supports formats up to 3",
         ),
         (changed.as_str(), "is damaged at byte 0"),
         ("", "belongs to , not to cluster"),
@@ -154,10 +155,9 @@ fn a_newer_or_damaged_folder_is_refused_and_not_touched() {
     assert!(error.to_string().contains("the file is missing"), "{error}");
 }
 
-/// Whatever was not durable before a crash, and whether or not it happened in the midst of a
-/// line.
+/// The loss is remembered across restarts, even if a crash left a partial line in `replicas`.
 #[test]
-fn a_replica_without_its_folder_has_lost_its_data_for_good() {
+fn replica_without_its_folder_stays_lost() {
     let folder = tempfile::tempdir().unwrap();
     let host = member(folder.path());
     for server in 1..=2 {
@@ -183,7 +183,7 @@ fn a_replica_without_its_folder_has_lost_its_data_for_good() {
 }
 
 #[test]
-fn a_copy_of_a_folder_is_known_as_one_until_the_replica_votes() {
+fn copied_folder_is_detected_until_the_replica_votes() {
     let folder = tempfile::tempdir().unwrap();
     let host = member(&folder.path().join("data"));
     host.open_log(CLUSTER, "server-1", 1).unwrap();
@@ -199,7 +199,7 @@ fn a_copy_of_a_folder_is_known_as_one_until_the_replica_votes() {
         }
         fs::write(copied.join("again"), "").unwrap();
     }
-    // One that was copied while its cluster was founded may have voted since.
+    // A folder copied during bootstrap counts as new, because the original may have voted since.
     let bootstrap = folder.path().join("founding");
     let (host, _) = open(&bootstrap, "a").unwrap();
     host.store(JoinState::Bootstrap(5)).unwrap();
@@ -210,9 +210,9 @@ fn a_copy_of_a_folder_is_known_as_one_until_the_replica_votes() {
     assert_eq!(open(&copied, "a").unwrap().1, JoinState::New);
 }
 
-/// An emptied folder is none; and one whose removal was interrupted is removed.
+/// An emptied folder counts as missing, and an interrupted removal is completed.
 #[test]
-fn what_is_left_of_a_folder_is_never_taken_for_its_data() {
+fn leftovers_of_a_replica_folder_are_not_used_as_data() {
     let folder = tempfile::tempdir().unwrap();
     let host = member(folder.path());
     for server in 1..=2 {
@@ -237,7 +237,7 @@ fn what_is_left_of_a_folder_is_never_taken_for_its_data() {
 }
 
 #[test]
-fn a_path_that_is_no_folder_is_a_clear_error() {
+fn path_through_a_file_is_a_clear_error() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("file");
     fs::write(&file, "x").unwrap();
@@ -245,7 +245,7 @@ fn a_path_that_is_no_folder_is_a_clear_error() {
     assert!(error.to_string().starts_with("cannot create "), "{error}");
 }
 
-/// What cannot be looked at is not taken for new.
+/// A folder whose `cluster` file is inaccessible must not be treated as new.
 #[test]
 fn an_identity_that_cannot_be_opened_is_a_clear_error() {
     let folder = tempfile::tempdir().unwrap();
@@ -282,7 +282,7 @@ fn a_folder_that_cannot_be_synced_is_an_error() {
     sync(Path::new("/no/folder")).unwrap_err();
 }
 
-/// A file that cannot be read is not one without anything in it.
+/// An unreadable file must not be treated as empty.
 #[test]
 fn a_log_that_cannot_be_read_is_a_clear_error() {
     for part in ["log-", "snapshot-", "durable"] {

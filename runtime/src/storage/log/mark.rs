@@ -1,21 +1,20 @@
-//! The mark: a small file that says up to which record the log was durable.
+//! The mark: a small file that stores the number of the last record known to be durable.
 //!
-//! It is written after each sync of the log, over what it said before, and not synced itself: so it
-//! says the truth whenever it survives, costs a write into memory, and is on the disk as soon as
-//! the operating system gets to it. A bad mark says nothing.
+//! It is overwritten after each sync of the log, but is not synced itself. So any version that
+//! survives a crash is correct, an update costs only a write to the page cache, and it reaches the
+//! disk whenever the operating system writes it back. An invalid mark is ignored.
 
 use super::record::{self, MARK};
 use crate::storage::disk::{Disk, DiskFile};
 use crate::storage::{Owner, StorageError};
 use std::io;
 
-/// What the file is called.
 pub(super) const NAME: &str = "durable";
 
-/// The number that the mark says, if there is one and it is good.
+/// Returns the record number in the mark, or `None` if the mark is missing or invalid.
 ///
 /// # Errors
-/// If the file cannot be read.
+/// Fails if the file cannot be read, or has a newer format.
 pub(super) fn read(
     disk: &dyn Disk,
     names: &[String],
@@ -31,10 +30,10 @@ pub(super) fn read(
     Ok(found.and_then(|(found_owner, durable)| (found_owner == owner).then_some(durable)))
 }
 
-/// The file of the mark, with this number in it, durably.
+/// Durably creates the mark with the given record number.
 ///
 /// # Errors
-/// The disk's.
+/// Fails on an I/O error.
 pub(super) fn create(
     disk: &mut dyn Disk,
     owner: Owner,
@@ -51,10 +50,10 @@ pub(super) fn create(
     Ok(file)
 }
 
-/// Writes another number.
+/// Overwrites the record number in the mark, without syncing.
 ///
 /// # Errors
-/// The disk's.
+/// Fails on an I/O error.
 pub(super) fn write(
     file: &mut dyn DiskFile,
     disk: &dyn Disk,

@@ -1,22 +1,24 @@
-//! What stands in a segment.
+//! The on-disk format of a segment. Sizes are in bytes, and integers are little-endian.
 //!
-//! Header (56 bytes): magic, cluster, replica, number of the first record, CRC-32C, zero. The mark
-//! is such a header with another magic. Record: CRC-32C (4), payload length (4), number (8),
-//! durable number (8), payload, zeros up to a multiple of 8. The CRC covers the owner and
-//! everything after it but the zeros.
+//! Header (56): magic (8), cluster (16), replica (16), number of the first record (8), CRC-32C of
+//! the preceding fields (4), zeros (4). The mark consists of such a header with a different magic.
+//!
+//! Record: CRC-32C (4), payload length (4), record number (8), number of the last durable record
+//! (8), payload, zero padding up to a multiple of 8. The CRC covers the owner (cluster and
+//! replica), followed by every field after the CRC except the padding.
 
 use crate::storage::{Owner, RECORD_BYTES_MAX, StorageError};
 use crate::wire::checksum;
 
-/// Begins a segment.
+/// Magic number of a segment.
 pub(super) const SEGMENT: [u8; 8] = *b"CMSLlog1";
-/// Begins the mark.
+/// Magic number of the mark.
 pub(super) const MARK: [u8; 8] = *b"CMSLmrk1";
-/// What a segment is called until it is whole, if records are written again in it.
+/// Temporary name of a segment of rewritten records, until it is complete.
 pub(super) const UNFINISHED: &str = "log.new";
 pub(super) const HEADER_BYTES: usize = 56;
 pub(super) const RECORD_HEADER_BYTES: usize = 24;
-/// Records begin at multiples of this, so that a search for the next one is short.
+/// Records start at multiples of this offset, which shortens the scan for the next valid record.
 pub(super) const ALIGNMENT: usize = 8;
 
 pub(super) fn segment_name(first: u64) -> String {
@@ -27,7 +29,7 @@ pub(super) fn snapshot_name(first: u64) -> String {
     format!("snapshot-{first:016x}")
 }
 
-/// The number in a file's name, if it is such a file.
+/// Returns the record number in a file name, if the name is `prefix` followed by 16 hex digits.
 pub(super) fn number_in(name: &str, prefix: &str) -> Option<u64> {
     let digits = name.strip_prefix(prefix)?;
     if digits.len() != 16 {
@@ -56,7 +58,8 @@ pub(super) fn header(magic: [u8; 8], owner: Owner, number: u64) -> Vec<u8> {
     header
 }
 
-/// What a header says: whose, and its number; nothing if it is no such header, or not all of one.
+/// Returns the owner and the number in a header, or `None` if the header is invalid, incomplete or
+/// has a different magic.
 pub(super) fn read_header(magic: [u8; 8], bytes: &[u8]) -> Option<(Owner, u64)> {
     let header = bytes.get(..HEADER_BYTES)?;
     let (checked, rest) = header.split_at_checked(48)?;
@@ -75,8 +78,10 @@ pub(super) fn read_header(magic: [u8; 8], bytes: &[u8]) -> Option<(Owner, u64)> 
     good.then_some((owner, number))
 }
 
-/// Refuses a file that says that it is of a later format than this one. Its checksum is right: what
-/// is not damaged only. So a header, and what a snapshot begins and ends with, never change.
+/// Rejects a file whose magic has a newer format version than `magic`. The caller must have
+/// verified the checksum, so that damage is not mistaken for a newer format. For that to work, no
+/// later format may change the layout of a header, or the leading magic and trailing checksum of a
+/// snapshot.
 pub(super) fn check_format(path: &str, magic: [u8; 8], found: [u8; 8]) -> Result<(), StorageError> {
     let ([kind @ .., known], [found_kind @ .., found]) = (magic, found);
     let format = |digit: u8| u32::from(digit.wrapping_sub(b'0'));
@@ -90,7 +95,7 @@ pub(super) fn check_format(path: &str, magic: [u8; 8], found: [u8; 8]) -> Result
     Ok(())
 }
 
-/// The same for a file that begins with a header.
+/// Applies `check_format` to a file that starts with a header, if the header's checksum is valid.
 pub(super) fn check_header(path: &str, magic: [u8; 8], bytes: &[u8]) -> Result<(), StorageError> {
     match bytes.first_chunk() {
         Some(found) if read_header(*found, bytes).is_some() => check_format(path, magic, *found),
@@ -98,7 +103,7 @@ pub(super) fn check_header(path: &str, magic: [u8; 8], bytes: &[u8]) -> Result<(
     }
 }
 
-/// Appends a record to bytes that begin at a multiple of [`ALIGNMENT`] in the file.
+/// Appends a record to a buffer that will be written at a multiple of [`ALIGNMENT`] in the file.
 pub(super) fn encode(to: &mut Vec<u8>, owner: Owner, number: u64, durable: u64, payload: &[u8]) {
     let length = u32::try_from(payload.len()).expect("the caller checks the length");
     let mut checked = [0; RECORD_HEADER_BYTES - 4];
@@ -112,17 +117,17 @@ pub(super) fn encode(to: &mut Vec<u8>, owner: Owner, number: u64, durable: u64, 
     to.resize(to.len().next_multiple_of(ALIGNMENT), 0);
 }
 
-/// A record that was found.
+/// A decoded record.
 pub(super) struct Record<'a> {
     pub(super) number: u64,
     pub(super) durable: u64,
     pub(super) payload: &'a [u8],
-    /// All its bytes in the file.
+    /// Size in the file, including header and padding.
     pub(super) length: usize,
 }
 
-/// The record that begins here, if a good one does. `plausible` looks at its number before the
-/// checksum is taken.
+/// Decodes the record at the start of `bytes`, if it is valid. `plausible` can reject the record
+/// number before the checksum is computed.
 pub(super) fn decode(
     bytes: &[u8],
     owner: Owner,

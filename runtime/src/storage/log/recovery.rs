@@ -1,4 +1,4 @@
-//! Reads a log's folder back.
+//! Recovers a log from the files in its folder.
 
 use std::sync::Arc;
 
@@ -8,22 +8,22 @@ use crate::storage::disk::{Disk, DiskFile};
 use crate::storage::shared::Records;
 use crate::storage::{Owner, Recovered, StorageError};
 
-/// What was found in the folder.
+/// The result of recovery.
 pub(super) struct Found {
     pub(super) recovered: Recovered,
-    /// The segment to go on in, by its first number.
+    /// The segment in which to continue, identified by its first record number.
     pub(super) segment: u64,
-    /// Its good bytes; none if it must be created.
+    /// Length of the valid part of that segment, or `None` if the segment must be created.
     pub(super) last_segment_bytes: Option<usize>,
     /// The number of the next record.
     pub(super) next: u64,
-    /// Where the records begin that the mark does not cover, if there are any: their first number
-    /// and its offset in the segment.
+    /// The number and the segment offset of the first record that the mark does not cover, if there
+    /// is one.
     pub(super) tail: Option<(u64, usize)>,
 }
 
-/// Reads snapshot and segments, and goes on with what the shared log holds; removes nothing but
-/// what a newer snapshot stands for.
+/// Reads the snapshot and the segments, and then appends the missing records from the shared log.
+/// Removes only files that the newest snapshot has made obsolete.
 pub(super) fn recover(
     disk: &mut dyn Disk,
     owner: Owner,
@@ -56,7 +56,7 @@ pub(super) fn recover(
         .filter(|&n| n >= first)
         .collect();
     if newest_snapshot.is_some() && segments.is_empty() {
-        // The segment was durable before the snapshot got its name.
+        // A snapshot gets its final name only after the segment that follows it is durable.
         return Err(missing(disk, first));
     }
     for (index, &segment) in segments.iter().enumerate() {
@@ -73,12 +73,12 @@ pub(super) fn recover(
     if durable.is_some_and(|durable| durable >= found.next) {
         let path = disk.describe(&record::segment_name(found.segment));
         let end = found.last_segment_bytes.unwrap_or(0);
-        let why = format!("record {} was durable", found.next);
+        let why = format!("durable record {} is missing or corrupt", found.next);
         return Err(StorageError::damaged(path, end, why));
     }
     add_shared(disk, &mut found, shared)?;
     if newest_snapshot.is_some() {
-        // Its name may not be durable yet.
+        // The snapshot's name may not be durable yet.
         disk.sync_folder()
             .map_err(|error| StorageError::io("sync the folder of", disk.describe(""), &error))?;
         remove_older(disk, first)?;
@@ -86,13 +86,13 @@ pub(super) fn recover(
     Ok(found)
 }
 
-/// Adds what the log has not come to write down itself.
+/// Adds the records from the shared log that had not yet been written to this log.
 fn add_shared(disk: &dyn Disk, found: &mut Found, shared: &Records) -> Result<(), StorageError> {
     for (number, payload) in shared.range(found.next..) {
         let end = found.last_segment_bytes.unwrap_or(HEADER_BYTES);
         if *number != found.next {
             let path = disk.describe(&record::segment_name(found.segment));
-            let why = format!("record {} was durable", found.next);
+            let why = format!("durable record {} is missing or corrupt", found.next);
             return Err(StorageError::damaged(path, end, why));
         }
         found.tail.get_or_insert((*number, end));
@@ -102,8 +102,8 @@ fn add_shared(disk: &dyn Disk, found: &mut Found, shared: &Records) -> Result<()
     Ok(())
 }
 
-/// Removes every file that the snapshot of this number makes superfluous, and gives them: to close
-/// them takes long.
+/// Removes every file that snapshot `first` makes obsolete. Returns the files still open, because
+/// closing them is slow.
 pub(super) fn remove_older(
     disk: &mut dyn Disk,
     first: u64,
@@ -116,7 +116,7 @@ pub(super) fn remove_older(
             .any(|number| number < first);
         if older || name == snapshot::UNFINISHED || name == record::UNFINISHED {
             let path = disk.describe(&name);
-            // One that cannot be opened is closed at once.
+            // If the file cannot be opened, removing it frees its space immediately.
             removed.extend(disk.open(&name));
             disk.remove(&name)
                 .map_err(|error| StorageError::io("remove", path, &error))?;
@@ -125,7 +125,7 @@ pub(super) fn remove_older(
     Ok(removed)
 }
 
-/// Refuses what belongs to another owner.
+/// Returns an error unless `found` is the expected owner.
 pub(super) fn check_owner(path: String, found: Owner, expected: Owner) -> Result<(), StorageError> {
     let name = |what: &str, id: u128| format!("{what} {id:x}");
     let (found, expected) = if found.cluster != expected.cluster {
@@ -158,18 +158,18 @@ fn missing(disk: &dyn Disk, segment: u64) -> StorageError {
     StorageError::damaged(path, 0, "the file is missing")
 }
 
-/// What is to be read of a segment.
+/// The range of records to read from a segment.
 struct Range {
-    /// The number of its first record, after which it is called.
+    /// The number of the first record, which is also in the file name.
     first: u64,
-    /// Where the next segment begins. What this one has from there on was written again; none for
-    /// the last segment.
+    /// The first record of the next segment, or `None` for the last segment. Any records from that
+    /// number onwards in this segment have been rewritten, and are ignored.
     end: Option<u64>,
-    /// The last record that the mark says was durable.
+    /// The last durable record according to the mark.
     durable: u64,
 }
 
-/// Adds one segment's records to what was found.
+/// Adds the records of one segment to `found`.
 fn read_segment(
     disk: &dyn Disk,
     owner: Owner,
@@ -185,9 +185,10 @@ fn read_segment(
     record::check_header(&path, record::SEGMENT, &bytes)?;
     found.segment = segment;
     let Some((header_owner, first)) = record::read_header(record::SEGMENT, &bytes) else {
-        // A header is durable before the first record is written.
+        // A header is durable before the first record is written, so an invalid header followed by
+        // a valid record is damage.
         let unfinished = is_last && !durable_follows(&bytes, owner, segment, 0);
-        let damaged = || StorageError::damaged(path, 0, "the file's header is wrong");
+        let damaged = || StorageError::damaged(path, 0, "the file header is invalid");
         return if unfinished { Ok(()) } else { Err(damaged()) };
     };
     check_owner(path.clone(), header_owner, owner)?;
@@ -195,7 +196,7 @@ fn read_segment(
         return Err(StorageError::damaged(
             path,
             0,
-            "the file has another number than its name",
+            "the record number in the header does not match the file name",
         ));
     }
     let mut offset = HEADER_BYTES;
@@ -208,7 +209,7 @@ fn read_segment(
             if is_last && !durable_follows(rest, owner, next, next) {
                 break;
             }
-            let why = format!("record {next} is wrong");
+            let why = format!("record {next} is corrupt");
             return Err(StorageError::damaged(path, offset, why));
         };
         if is_last && next > range.durable {
@@ -224,8 +225,9 @@ fn read_segment(
     Ok(())
 }
 
-/// Whether a good record in these bytes says that record `number` was durable when it was written.
-/// With `durable` 0 any good record from `number` on will do.
+/// Whether `bytes` contain a valid record, numbered `number` or higher, that was written when
+/// record `durable` was already durable. If `durable` is 0, any valid record from `number` onwards
+/// qualifies.
 fn durable_follows(bytes: &[u8], owner: Owner, number: u64, durable: u64) -> bool {
     let numbers_max = number.saturating_add((bytes.len() / ALIGNMENT) as u64);
     let mut offset = 0;

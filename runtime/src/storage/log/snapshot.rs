@@ -1,5 +1,7 @@
-//! Snapshot files: magic, cluster, replica, first record number, length, payload, BLAKE3 of all
-//! before.
+//! Snapshot files.
+//!
+//! Layout, with sizes in bytes: magic (8), cluster (16), replica (16), number of the first record
+//! after the snapshot (8), payload length (8), payload, BLAKE3 hash of all preceding bytes (32).
 
 use super::record::snapshot_name;
 use crate::storage::disk::{Disk, DiskFile};
@@ -8,18 +10,19 @@ use crate::thread;
 use crate::wire::{Part, Reader, WireError, Writer};
 
 const MAGIC: [u8; 8] = *b"CMSLsnp1";
-/// What a file is called until it is whole.
+/// Temporary name of a snapshot file, until it is complete.
 pub(in crate::storage) const UNFINISHED: &str = "snapshot.new";
 
 /// Size of the header and the checksum.
 const FRAME_BYTES: u64 = 56 + 32;
 
-/// So much is written before it is synced. Commits of others wait for no more than this at a time.
+/// Number of bytes written between syncs. Other commits wait for at most this much data at a time.
 const SYNCED_BYTES: usize = 1 << 20;
-/// So much takes a tenth of a millisecond to hash and to hand to the system.
+/// Number of bytes per write. Hashing and writing this much takes about 0.1 ms.
 const WRITTEN_BYTES: usize = 128 << 10;
 
-/// A snapshot that is being written, beside what it is to stand for.
+/// A snapshot that is being written to a temporary file, while the files that it will replace still
+/// exist.
 pub(super) struct Unfinished {
     disk: Box<dyn Disk>,
     file: Box<dyn DiskFile>,
@@ -46,7 +49,7 @@ pub(super) fn begin(
     })
 }
 
-/// Puts the snapshot of all records below `first` in place, durably: it is written.
+/// Durably renames the fully written snapshot of all records below `first` to its final name.
 fn install(disk: &mut dyn Disk, first: u64) -> Result<(), StorageError> {
     let name = snapshot_name(first);
     let path = disk.describe(&name);
@@ -108,7 +111,8 @@ impl Unfinished {
     }
 }
 
-/// Reads a snapshot that must be there and whole, because it was durable before it got its name.
+/// Reads a snapshot. It was durable before it got its final name, so a missing or incomplete file
+/// is an error.
 pub(super) fn load(disk: &dyn Disk, owner: Owner, first: u64) -> Result<Part, StorageError> {
     let name = snapshot_name(first);
     let path = disk.describe(&name);
@@ -119,23 +123,25 @@ pub(super) fn load(disk: &dyn Disk, owner: Owner, first: u64) -> Result<Part, St
     let damaged = |why: &str| StorageError::damaged(path.clone(), 0, why);
     let (content, sum) = bytes
         .split_last_chunk::<32>()
-        .ok_or_else(|| damaged("the snapshot is cut short"))?;
+        .ok_or_else(|| damaged("the snapshot is truncated"))?;
     if blake3::hash(content) != blake3::Hash::from_bytes(*sum) {
-        return Err(damaged("the snapshot's checksum is wrong"));
+        return Err(damaged("the snapshot's checksum does not match"));
     }
     if let Some(magic) = content.first_chunk() {
         super::record::check_format(&path, MAGIC, *magic)?;
     }
     let (found, number, snapshot) =
-        parse(content).map_err(|error| damaged(&format!("the snapshot: {error}")))?;
+        parse(content).map_err(|error| damaged(&format!("invalid snapshot: {error}")))?;
     super::recovery::check_owner(path.clone(), found, owner)?;
     if number != first {
-        return Err(damaged("the snapshot has another number than its name"));
+        return Err(damaged(
+            "the record number in the snapshot does not match its file name",
+        ));
     }
     let end = content.len();
     bytes
         .part(end - snapshot.len()..end)
-        .ok_or_else(|| damaged("the snapshot is cut short"))
+        .ok_or_else(|| damaged("the snapshot is truncated"))
 }
 
 fn parse(content: &[u8]) -> Result<(Owner, u64, &[u8]), WireError> {

@@ -1,4 +1,4 @@
-//! What a log gives back after cuts, damage and failures of every kind.
+//! Tests of log recovery after truncation, corruption and failures.
 
 mod failures;
 
@@ -18,7 +18,7 @@ fn open(disk: &Simulated) -> Result<(Log, Recovered), StorageError> {
     Log::open_with(Box::new(disk.clone()), OWNER, 400)
 }
 
-/// A record of its own length and content for each number.
+/// Returns a payload whose length and content depend on the record number.
 fn payload(number: u64) -> Vec<u8> {
     vec![number as u8; (number as usize * 7) % 40]
 }
@@ -27,7 +27,8 @@ fn payloads(numbers: std::ops::RangeInclusive<u64>) -> Vec<Arc<[u8]>> {
     numbers.map(|number| payload(number).into()).collect()
 }
 
-/// A log with these records, each synced, in long segments.
+/// Returns a disk with a log of `count` records, each synced separately, with the default segment
+/// size.
 fn written(count: u64) -> Simulated {
     let disk = Simulated::new();
     let (mut log, _) = Log::open(Box::new(disk.clone()), OWNER).unwrap();
@@ -38,13 +39,13 @@ fn written(count: u64) -> Simulated {
     disk
 }
 
-/// The mark becomes what it was with so many records.
+/// Resets the mark to its value after `count` records.
 fn mark_as_with(count: u64, disk: &Simulated) {
     disk.overwrite(mark::NAME, written(count).bytes(mark::NAME).unwrap());
 }
 
 #[test]
-fn records_come_back_across_segments() {
+fn records_are_recovered_across_segments() {
     let disk = Simulated::new();
     let mut count = 0;
     for _ in 0..20 {
@@ -60,7 +61,7 @@ fn records_come_back_across_segments() {
 }
 
 #[test]
-fn a_cut_at_every_byte_of_the_last_three_records_leaves_the_records_before_it() {
+fn truncation_at_any_byte_of_unsynced_tail_keeps_earlier_records() {
     let whole = written(12).bytes(&segment_name(1)).unwrap();
     let ends: Vec<usize> = (9..=12)
         .map(|n| written(n).bytes(&segment_name(1)).unwrap().len())
@@ -72,12 +73,16 @@ fn a_cut_at_every_byte_of_the_last_three_records_leaves_the_records_before_it() 
         mark_as_with(9, &disk);
         let survive = 8 + ends.iter().filter(|&&end| end <= cut).count() as u64;
         let (mut log, found) = open(&disk).unwrap();
-        assert_eq!(found.records, payloads(1..=survive), "cut at {cut}");
-        // Going on does not bring anything back.
+        assert_eq!(found.records, payloads(1..=survive), "truncated at {cut}");
+        // Appending must not resurrect the discarded records.
         log.append(b"new").unwrap();
         log.sync().unwrap();
         let (_, found) = open(&disk).unwrap();
-        assert_eq!(found.records.len() as u64, survive + 1, "cut at {cut}");
+        assert_eq!(
+            found.records.len() as u64,
+            survive + 1,
+            "truncated at {cut}"
+        );
     }
 }
 
@@ -92,16 +97,16 @@ fn every_flipped_bit_of_a_middle_record_is_reported_and_nothing_is_changed() {
         bad[bit / 8] ^= 1 << (bit % 8);
         disk.overwrite(&segment_name(1), bad.clone());
         let Err(StorageError::Damaged { offset, .. }) = open(&disk) else {
-            panic!("bit {bit} of {start}..{end} went unnoticed");
+            panic!("flipped bit {bit} in {start}..{end} was not detected");
         };
         assert_eq!(offset, start as u64);
         assert_eq!(disk.bytes(&segment_name(1)), Some(bad));
     }
 }
 
-/// The records behind say it themselves, whether there is a mark or not.
+/// The later records prove that it was durable, with or without a mark.
 #[test]
-fn a_middle_record_that_is_wrong_is_reported_without_a_mark_as_well() {
+fn corrupt_middle_record_is_reported_without_a_mark() {
     let (start, end) = [5, 6]
         .map(|count| written(count).bytes(&segment_name(1)).unwrap().len())
         .into();
@@ -115,22 +120,22 @@ fn a_middle_record_that_is_wrong_is_reported_without_a_mark_as_well() {
     let mut flipped = good.clone();
     flipped[start + 30] ^= 1;
     unmarked(flipped);
-    // A good record in the place of another one.
+    // A valid record at the position of another one.
     let mut misplaced = good.clone();
     misplaced.splice(start..end, good[end..].to_vec());
     unmarked(misplaced);
 }
 
-/// Nothing in the log itself says that its last record was durable; the mark does.
+/// Only the mark shows that the last record was durable.
 #[test]
-fn every_flipped_bit_and_every_cut_of_the_last_synced_record_is_reported() {
+fn any_bit_flip_or_truncation_of_last_synced_record_is_reported() {
     let good = written(12).bytes(&segment_name(1)).unwrap();
     let start = written(11).bytes(&segment_name(1)).unwrap().len();
     let refused = |bad: Vec<u8>, what: String| {
         let disk = written(12);
         disk.overwrite(&segment_name(1), bad.clone());
         let Err(StorageError::Damaged { offset, .. }) = open(&disk) else {
-            panic!("{what} went unnoticed");
+            panic!("{what} was not detected");
         };
         assert_eq!(offset, start as u64);
         assert_eq!(disk.bytes(&segment_name(1)), Some(bad));
@@ -141,31 +146,33 @@ fn every_flipped_bit_and_every_cut_of_the_last_synced_record_is_reported() {
         refused(bad, format!("bit {bit}"));
     }
     for cut in start..good.len() {
-        refused(good[..cut].to_vec(), format!("a cut at {cut}"));
+        refused(good[..cut].to_vec(), format!("truncation at {cut}"));
     }
 }
 
 #[test]
-fn a_log_whose_only_file_is_gone_or_empty_is_no_new_log() {
+fn log_with_missing_or_empty_segment_is_not_treated_as_new() {
     for records in 1..4 {
         let disk = written(records);
         disk.overwrite(&segment_name(1), Vec::new());
         assert!(matches!(open(&disk), Err(StorageError::Damaged { .. })));
         disk.clone().remove(&segment_name(1)).unwrap();
         let Err(error) = open(&disk) else {
-            panic!("a new log was begun")
+            panic!("a new log was created")
         };
         assert!(
-            error.to_string().contains("record 1 was durable"),
+            error
+                .to_string()
+                .contains("durable record 1 is missing or corrupt"),
             "{error}"
         );
     }
 }
 
-/// The mark is no reason to refuse what is whole: logs that were written before there was one have
-/// none.
+/// An intact log is accepted whatever the state of its mark. Logs written before the mark was
+/// introduced have none.
 #[test]
-fn a_bad_mark_or_none_says_nothing() {
+fn invalid_or_missing_mark_is_ignored() {
     let good = written(3).bytes(mark::NAME).unwrap();
     for bit in 0..good.len() * 8 {
         let disk = written(3);
@@ -177,17 +184,21 @@ fn a_bad_mark_or_none_says_nothing() {
     for cut in 0..good.len() {
         let disk = written(3);
         disk.overwrite(mark::NAME, good[..cut].to_vec());
-        assert_eq!(open(&disk).unwrap().1.records, payloads(1..=3), "cut {cut}");
+        assert_eq!(
+            open(&disk).unwrap().1.records,
+            payloads(1..=3),
+            "truncated at {cut}"
+        );
     }
     let disk = written(3);
     disk.clone().remove(mark::NAME).unwrap();
     assert_eq!(open(&disk).unwrap().1.records, payloads(1..=3));
-    // From then on there is one.
+    // Opening the log recreates the mark.
     assert_eq!(disk.bytes(mark::NAME), Some(good));
 }
 
 #[test]
-fn a_header_cut_at_every_byte_is_written_again_before_records_follow_it() {
+fn truncated_header_is_rewritten_before_records_are_appended() {
     let header = written(0).bytes(&segment_name(1)).unwrap();
     assert_eq!(header.len(), HEADER_BYTES);
     for cut in 0..=header.len() {
@@ -198,13 +209,13 @@ fn a_header_cut_at_every_byte_is_written_again_before_records_follow_it() {
         log.append(b"first").unwrap();
         log.sync().unwrap();
         let (_, found) = open(&disk).unwrap();
-        assert_eq!(found.records.len(), 1, "cut at {cut}");
+        assert_eq!(found.records.len(), 1, "truncated at {cut}");
     }
 }
 
-/// Blocks of another file that a disk left in a new one are no records of it.
+/// Stale blocks of another file that end up in a new segment are not accepted as its records.
 #[test]
-fn old_records_behind_a_header_that_was_not_synced_say_nothing() {
+fn stale_records_after_unsynced_header_are_ignored() {
     let old = written(1).bytes(&segment_name(1)).unwrap();
     let disk = Simulated::new();
     let (mut log, _) = open(&disk).unwrap();
@@ -219,9 +230,9 @@ fn old_records_behind_a_header_that_was_not_synced_say_nothing() {
     assert!(found.records.is_empty());
 }
 
-/// A block that was written to the wrong file is none of this one, even where its number fits.
+/// A block that was written to the wrong file is rejected, even if its record number fits.
 #[test]
-fn records_of_another_log_say_nothing() {
+fn records_of_another_log_are_ignored() {
     let other = Simulated::new();
     let owner = Owner {
         replica: 0x5f,
@@ -265,7 +276,7 @@ fn a_zeroed_or_missing_middle_is_reported() {
     for bad in [vec![0; good.len()], Vec::new()] {
         disk.overwrite(middle, bad);
         let error = open(&disk).map(|_| ()).unwrap_err().to_string();
-        assert!(error.contains("the file's header is wrong"), "{error}");
+        assert!(error.contains("the file header is invalid"), "{error}");
     }
     disk.overwrite(middle, good[..good.len() - 8].to_vec());
     assert!(open(&disk).is_err());
@@ -274,7 +285,7 @@ fn a_zeroed_or_missing_middle_is_reported() {
 }
 
 #[test]
-fn a_batch_whose_middle_was_lost_before_its_sync_is_an_unfinished_tail() {
+fn batch_with_hole_before_its_sync_is_a_torn_tail() {
     let disk = Simulated::new();
     let (mut log, _) = Log::open(Box::new(disk.clone()), OWNER).unwrap();
     log.append(&payload(1)).unwrap();
@@ -285,7 +296,8 @@ fn a_batch_whose_middle_was_lost_before_its_sync_is_an_unfinished_tail() {
     }
     log.sync().unwrap();
     let mut bytes = disk.bytes(&segment_name(1)).unwrap();
-    // As if the power had failed during the sync: later blocks are there, an earlier one is not.
+    // As if the power had failed during the sync: later blocks were written, but an earlier one was
+    // not.
     bytes[synced..synced + 50].fill(0);
     disk.overwrite(&segment_name(1), bytes);
     mark_as_with(1, &disk);
@@ -294,7 +306,7 @@ fn a_batch_whose_middle_was_lost_before_its_sync_is_an_unfinished_tail() {
 }
 
 #[test]
-fn a_snapshot_stands_for_the_records_before_it() {
+fn snapshot_replaces_earlier_records() {
     let disk = Simulated::new();
     let (mut log, _) = open(&disk).unwrap();
     for number in 1..=30 {
@@ -332,12 +344,12 @@ fn every_flipped_bit_of_a_snapshot_is_reported() {
     disk.clone().remove(&segment_name(2)).unwrap();
     assert!(
         open(&disk).is_err(),
-        "the segment after a snapshot is durable before it"
+        "the segment after a snapshot must exist"
     );
 }
 
 #[test]
-fn another_owner_is_told_whose_log_it_is() {
+fn wrong_owner_error_names_the_actual_owner() {
     let disk = written(2);
     let other = Owner {
         cluster: 0xc2,
@@ -368,7 +380,7 @@ fn another_owner_is_told_whose_log_it_is() {
 }
 
 #[test]
-fn a_record_that_is_too_long_is_refused_and_the_log_goes_on() {
+fn oversized_record_is_rejected_and_log_stays_usable() {
     let disk = Simulated::new();
     let (mut log, _) = open(&disk).unwrap();
     assert_eq!(
@@ -381,9 +393,9 @@ fn a_record_that_is_too_long_is_refused_and_the_log_goes_on() {
     assert!(open(&disk).unwrap().1.records == [longest]);
 }
 
-/// After a restart, too, a record says no more of those before it than is true.
+/// Even after a restart, a record never claims that an unsynced record is durable.
 #[test]
-fn a_batch_after_a_restart_that_was_not_synced_is_an_unfinished_tail() {
+fn unsynced_batch_after_restart_is_a_torn_tail() {
     let disk = written(3);
     let whole = disk.bytes(&segment_name(1)).unwrap().len();
     let (mut log, _) = Log::open(Box::new(disk.clone()), OWNER).unwrap();
@@ -412,7 +424,7 @@ fn a_log_is_new_if_it_has_neither_snapshot_nor_records() {
 }
 
 #[test]
-fn files_of_a_later_format_are_refused_by_name_and_left_as_they_are() {
+fn files_of_newer_format_are_rejected_and_not_modified() {
     for name in [segment_name(13), snapshot_name(13), mark::NAME.to_owned()] {
         let disk = written(12);
         let (mut log, _) = open(&disk).unwrap();
@@ -430,7 +442,7 @@ fn files_of_a_later_format_are_refused_by_name_and_left_as_they_are() {
         }
         disk.overwrite(&name, later.clone());
         let error = open(&disk).map(|_| ()).unwrap_err();
-        let expected = format!("{name} is of format 2, and this program knows formats up to 1");
+        let expected = format!("{name} has format 2, but this program supports formats up to 1");
         assert!(error.to_string().contains(&expected), "{error}");
         assert_eq!(disk.bytes(&name), Some(later));
     }

@@ -1,8 +1,9 @@
-//! Disks that fail, and power that is cut.
+//! Tests of disk failures and power failures.
 
 use super::*;
 
-/// Works until the disk fails; returns how many records and which snapshot were promised.
+/// Writes until the disk fails. Returns the last record and the last snapshot that were reported
+/// durable.
 fn work(disk: &Simulated, from: u64) -> (u64, Option<u8>) {
     let Ok((mut log, found)) = open(disk) else {
         return (0, None);
@@ -29,9 +30,9 @@ fn work(disk: &Simulated, from: u64) -> (u64, Option<u8>) {
     (durable, snapshot)
 }
 
-/// Fails the disk at each operation in turn, cuts the power, and opens again.
+/// Fails the disk at each operation in turn, simulates a power failure, and reopens the log.
 #[test]
-fn what_was_durable_survives_a_power_cut_after_every_operation() {
+fn durable_records_survive_power_failure_after_any_operation() {
     let mut random = 0x2545_f491_4f6c_dd1d_u64;
     let mut keep = move |max: usize| {
         random ^= random << 13;
@@ -68,11 +69,11 @@ fn what_was_durable_survives_a_power_cut_after_every_operation() {
             return;
         }
     }
-    panic!("the work was never completed");
+    panic!("the workload never completed");
 }
 
 #[test]
-fn a_full_disk_is_said_to_be_full_and_loses_nothing() {
+fn full_disk_is_reported_and_loses_nothing() {
     let disk = Simulated::new();
     let (mut log, _) = open(&disk).unwrap();
     disk.limit(Some(300));
@@ -110,16 +111,16 @@ fn a_failed_sync_is_final() {
     ));
 }
 
-/// The system takes what a failed sync leaves in memory for written: it can be read, and no later
-/// sync writes it.
+/// After a failed sync, the operating system treats the cached data as written. The data stays
+/// readable, but no later sync writes it.
 #[test]
-fn what_a_failed_sync_left_in_memory_is_written_again() {
+fn records_of_failed_sync_are_rewritten() {
     let disk = written(5);
     let (mut log, _) = open(&disk).unwrap();
     log.append(&payload(6)).unwrap();
     disk.fail_after(Some(1));
     log.sync().unwrap_err();
-    // The process starts again, the machine does not.
+    // The process restarts, but the machine does not.
     disk.fail_after(None);
     let (mut log, found) = open(&disk).unwrap();
     assert_eq!(found.records, payloads(1..=6));
@@ -130,10 +131,9 @@ fn what_a_failed_sync_left_in_memory_is_written_again() {
     assert_eq!(found.records, payloads(1..=7));
 }
 
-/// Whenever the power is cut while records are written again, all that was durable is there
-/// afterwards.
+/// All durable records survive a power failure at any point of the rewrite.
 #[test]
-fn a_power_cut_while_records_are_written_again_loses_nothing() {
+fn power_failure_during_rewrite_loses_nothing() {
     for operations in 0..20 {
         for keep in [0, 1] {
             let disk = written(8);
@@ -151,9 +151,9 @@ fn a_power_cut_while_records_are_written_again_loses_nothing() {
     }
 }
 
-/// Of a new log nothing may have reached the disk, although its header can be read.
+/// The header of a new log may be readable although it never reached the disk.
 #[test]
-fn a_header_whose_sync_failed_is_written_again() {
+fn header_of_failed_sync_is_rewritten() {
     let disk = Simulated::new();
     disk.fail_after(Some(2));
     assert!(open(&disk).is_err());
