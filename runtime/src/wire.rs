@@ -1,16 +1,18 @@
-//! How everything that leaves a process is written down: messages, log
-//! records, snapshots.
+//! The binary encoding of everything that leaves a process: messages, log records and snapshots.
 //!
-//! A [`Writer`] appends values to a byte vector and a [`Reader`] takes them back
-//! in the same order; there are no tags and no padding, so a type's layout is
-//! what its [`Wire`] implementation says, in the order in which it says it.
-//! Integers are little-endian, lengths and counts are LEB128 varints.
-//! [`frame`] wraps an encoded message for a byte stream, and [`FrameDecoder`]
-//! finds the frames again in whatever pieces the stream delivers.
+//! A [`Writer`] appends values to a byte vector, and a [`Reader`] reads them back in the same
+//! order. There are no field tags and no padding, so the layout of a type is exactly the sequence
+//! of values that its [`Wire`] implementation writes. Integers are little-endian; lengths and
+//! counts are LEB128 varints. [`frame`] wraps an encoded message for a byte stream, and
+//! [`FrameDecoder`] extracts the frames again, however the stream is split into chunks.
 //!
-//! Invariants: reading never panics and never allocates more than a small
-//! multiple of the bytes that are really there, whatever those bytes are; equal values have equal
-//! encodings. This module knows nothing of sockets, files or messages.
+//! Invariants:
+//!
+//! - For any input, reading never panics and never allocates more than a small multiple of the
+//!   input's actual size.
+//! - Equal values have equal encodings.
+//!
+//! This module does not depend on sockets, files or particular messages.
 
 mod error;
 mod frame;
@@ -26,10 +28,10 @@ pub use primitive::Wire;
 pub use reader::Reader;
 pub use writer::Writer;
 
-/// The CRC-32C (Castagnoli) of the parts, taken as one string of bytes.
+/// Returns the CRC-32C (Castagnoli) of the concatenated parts.
 ///
-/// Castagnoli's polynomial rather than the one of IEEE 802.3, because it
-/// detects more errors at our record lengths and processors compute it in hardware.
+/// Castagnoli's polynomial is used rather than that of IEEE 802.3, because it detects more errors
+/// at our record lengths and processors compute it in hardware.
 #[must_use]
 pub fn checksum(parts: &[&[u8]]) -> u32 {
     parts
@@ -37,7 +39,7 @@ pub fn checksum(parts: &[&[u8]]) -> u32 {
         .fold(0, |sum, part| crc32c::crc32c_append(sum, part))
 }
 
-/// The checksum of what has this one so far, with these bytes behind it.
+/// Extends the running checksum `sum` with more bytes.
 #[must_use]
 pub fn checksum_from(sum: u32, bytes: &[u8]) -> u32 {
     crc32c::crc32c_append(sum, bytes)

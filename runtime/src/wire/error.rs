@@ -1,27 +1,30 @@
-//! What can be wrong with bytes that came from outside.
+//! Decoding errors.
+//!
+//! The `Display` texts become part of exceptions that a CMSL method can catch, for example when a
+//! reply cannot be decoded. Replicas may store those exceptions, so keep the texts stable.
 
 use std::fmt;
 
-/// Why bytes could not be read as what they should be.
+/// The reason why bytes could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WireError {
     /// The bytes end in the middle of a value.
     Truncated,
-    /// Bytes are left after the value.
+    /// Bytes remain after the value.
     TrailingBytes,
-    /// A varint is longer than 64 bits, or longer than it need be.
+    /// A varint is wider than 64 bits, or is not in its shortest form.
     Varint,
-    /// A length or count is larger than what is left, or than a limit.
+    /// A length or count exceeds the remaining input or a limit.
     TooLong,
     /// A string is not UTF-8.
     NotUtf8,
-    /// A discriminant or boolean has no meaning; the name says where.
+    /// A discriminant or boolean is invalid. The string names the type being decoded.
     BadTag(&'static str),
-    /// A value is well-formed but not allowed; the name says which.
+    /// A value is well-formed but not allowed. The string names the value.
     BadValue(&'static str),
     /// A frame does not begin with the magic number.
     BadMagic,
-    /// A frame of another version of the format.
+    /// A frame has an unsupported format version.
     BadVersion(u8),
     /// A frame's checksum does not match its content.
     BadChecksum,

@@ -1,49 +1,55 @@
-//! Messages on a byte stream.
+//! Framing of messages on a byte stream.
 //!
-//! A frame is: magic (2 bytes), format version (1), kind (1), payload length
-//! (4), CRC-32C of the four fields before and the payload (4), payload. The kind is the
-//! user's. A stream that does not hold to this is beyond repair: close it.
+//! | field | bytes |
+//! | --- | --- |
+//! | magic | 2 |
+//! | format version | 1 |
+//! | kind, whose meaning is up to the caller | 1 |
+//! | payload length | 4 |
+//! | CRC-32C of the four preceding fields and the payload | 4 |
+//! | payload | variable |
+//!
+//! A stream that violates this format cannot be resynchronised and must be closed.
 
 use super::{WireError, checksum};
 
-/// No payload is longer than this.
+/// Maximum size of a payload, in bytes.
 pub const FRAME_BYTES_MAX: usize = 16 << 20;
-/// The format's version; frames of another are refused.
+/// The format version. Frames with any other version are rejected.
 pub const VERSION: u8 = 1;
-/// What stands before the payload.
+/// Size of the header that precedes the payload.
 pub const HEADER_BYTES: usize = 12;
 
 const MAGIC: [u8; 2] = [0xc3, 0x51];
 const CHECKED_BYTES: usize = 8;
 
-/// An empty decoder keeps no more room.
+/// Maximum buffer capacity that an empty decoder retains.
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
-/// So many bytes that were delivered may stay before those that were not: moving these costs more
-/// than the room.
+/// Maximum number of consumed bytes left at the front of the buffer. Below this, moving the
+/// unconsumed bytes would cost more than the space is worth.
 const CONSUMED_BYTES_MAX: usize = 65_536;
 
 /// One message from a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
-    /// What kind of message; the meaning is the user's.
+    /// The message type, whose meaning is up to the caller.
     pub kind: u8,
-    /// The message.
     pub payload: Vec<u8>,
 }
 
-/// The frame of this payload, header included.
+/// Returns the frame for a payload, including the header.
 ///
 /// # Errors
-/// [`WireError::TooLong`] if the payload is beyond [`FRAME_BYTES_MAX`].
+/// [`WireError::TooLong`] if the payload exceeds [`FRAME_BYTES_MAX`].
 pub fn frame(kind: u8, payload: &[u8]) -> Result<Vec<u8>, WireError> {
     frame_with(kind, |to| to.raw(payload))
 }
 
-/// The frame of the payload that `write` writes, without copying it.
+/// Returns the frame for the payload that `write` produces, without copying the payload.
 ///
 /// # Errors
-/// [`WireError::TooLong`] if the payload is beyond [`FRAME_BYTES_MAX`].
+/// [`WireError::TooLong`] if the payload exceeds [`FRAME_BYTES_MAX`].
 pub fn frame_with(kind: u8, write: impl FnOnce(&mut super::Writer)) -> Result<Vec<u8>, WireError> {
     let mut writer = super::Writer::with_capacity(256);
     writer.raw(&[0; HEADER_BYTES]);
@@ -64,20 +70,20 @@ pub fn frame_with(kind: u8, write: impl FnOnce(&mut super::Writer)) -> Result<Ve
     Ok(bytes)
 }
 
-/// Finds frames in the pieces that a stream delivers.
+/// Extracts frames from a stream that arrives in arbitrary chunks.
 #[derive(Debug)]
 pub struct FrameDecoder {
     buffer: Vec<u8>,
-    /// Where the bytes begin that are not yet handed out.
+    /// Offset in `buffer` of the first byte that has not been returned in a frame.
     start: usize,
     payload_bytes_max: usize,
-    /// How many frames were handed out.
+    /// Number of frames returned so far.
     taken: u64,
 }
 
 impl FrameDecoder {
-    /// A decoder that refuses payloads beyond the limit, which is itself at most
-    /// [`FRAME_BYTES_MAX`].
+    /// Returns a decoder that rejects payloads larger than `payload_bytes_max`. The limit is capped
+    /// at [`FRAME_BYTES_MAX`].
     #[must_use]
     pub fn new(payload_bytes_max: usize) -> Self {
         let mut decoder = Self {
@@ -90,16 +96,16 @@ impl FrameDecoder {
         decoder
     }
 
-    /// Changes the limit for the frames to come.
+    /// Changes the payload limit for subsequent frames.
     pub fn limit(&mut self, payload_bytes_max: usize) {
         self.payload_bytes_max = payload_bytes_max.min(FRAME_BYTES_MAX);
     }
 
-    /// Takes the stream's next bytes.
+    /// Appends the next bytes of the stream.
     pub fn feed(&mut self, bytes: &[u8]) {
         if self.start == self.buffer.len() {
             self.buffer.clear();
-            // A long frame is no reason to keep so much.
+            // Release the memory that a large frame needed.
             self.buffer.shrink_to(KEPT_BYTES_MAX);
             self.start = 0;
         } else if self.start > CONSUMED_BYTES_MAX {
@@ -108,7 +114,7 @@ impl FrameDecoder {
         }
         let needed = self.expected().max(bytes.len());
         if needed > KEPT_BYTES_MAX && needed <= self.payload_bytes_max {
-            // All of a long frame at once, and no more.
+            // Allocate for a large frame in one step, and no more than it needs.
             let there = self.buffer.len() - self.start;
             let missing = (HEADER_BYTES + needed).saturating_sub(there);
             self.buffer.reserve_exact(missing.max(bytes.len()));
@@ -116,18 +122,18 @@ impl FrameDecoder {
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// The next whole frame, or none until more bytes are fed.
+    /// Returns the next complete frame, or `None` if more bytes are needed.
     ///
     /// # Errors
-    /// If the stream does not hold frames; it cannot be read any further.
+    /// Fails if the stream violates the frame format. It cannot be read any further.
     #[expect(
         clippy::should_implement_trait,
-        reason = "an iterator would hide that none is not the end"
+        reason = "with an iterator, `None` would suggest the end of the stream"
     )]
     pub fn next(&mut self) -> Result<Option<Frame>, WireError> {
         let bytes = self.buffer.get(self.start..).unwrap_or_default();
         let Some((header, rest)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
-            // A peer that does not speak this at all should be found out at once.
+            // Detect a peer that uses another protocol without waiting for a whole header.
             let begins = bytes.iter().zip(&MAGIC).all(|(is, should)| is == should);
             return if begins {
                 Ok(None)
@@ -162,13 +168,13 @@ impl FrameDecoder {
         Ok(Some(frame))
     }
 
-    /// How many frames it has given.
+    /// Returns the number of frames decoded so far.
     #[must_use]
     pub fn taken(&self) -> u64 {
         self.taken
     }
 
-    /// How long the payload of the unfinished frame will be; 0 if that is not known yet.
+    /// Returns the payload length of the incomplete frame, or 0 if its header has not arrived yet.
     #[must_use]
     pub fn expected(&self) -> usize {
         let bytes = self.buffer.get(self.start..).unwrap_or_default();
@@ -180,7 +186,7 @@ impl FrameDecoder {
         }
     }
 
-    /// Whether bytes of an unfinished frame are waiting.
+    /// Whether the buffer holds part of an incomplete frame.
     #[must_use]
     pub fn is_mid_frame(&self) -> bool {
         self.start < self.buffer.len()
@@ -192,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frames_are_found_in_any_pieces() {
+    fn frames_are_decoded_for_any_chunk_size() {
         let mut stream = frame(1, b"one").unwrap();
         stream.extend(frame(2, b"").unwrap());
         stream.extend(frame(3, &[7; 1000]).unwrap());
@@ -212,8 +218,7 @@ mod tests {
         }
     }
 
-    /// What was handed out does not stay in memory, whether a piece ends with a frame or within
-    /// one.
+    /// Consumed bytes are released, whether a chunk ends at a frame boundary or inside a frame.
     #[test]
     fn a_long_stream_takes_little_memory() {
         let stream: Vec<u8> = (0..100)
@@ -237,20 +242,21 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_is_noticed() {
+    fn every_flipped_bit_is_detected() {
         let good = frame(9, b"payload").unwrap();
         for bit in 0..good.len() * 8 {
             let mut bad = good.clone();
             bad[bit / 8] ^= 1 << (bit % 8);
             let mut decoder = FrameDecoder::new(1 << 10);
             decoder.feed(&bad);
-            // A longer length makes it wait for more, never deliver.
+            // If the flip increases the length, the decoder waits for more bytes. It never returns
+            // a frame.
             assert!(!matches!(decoder.next(), Ok(Some(_))), "bit {bit}");
         }
     }
 
     #[test]
-    fn a_frame_beyond_the_limit_is_refused_by_its_header() {
+    fn oversized_frame_is_rejected_by_its_header() {
         let long = frame(1, &[0; 5000]).unwrap();
         let mut decoder = FrameDecoder::new(4096);
         decoder.feed(&long[..HEADER_BYTES]);

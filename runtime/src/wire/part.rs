@@ -1,4 +1,5 @@
-//! Bytes that are too many to copy.
+//! Shared byte buffers for data that is too large to copy, and the sizing of the pieces in which
+//! such data is transferred.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -6,7 +7,7 @@ use std::ops::{Deref, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A part of bytes that others share, or all of them.
+/// A range of a reference-counted byte buffer.
 #[derive(Clone, Default)]
 pub struct Part {
     whole: Arc<Vec<u8>>,
@@ -14,7 +15,7 @@ pub struct Part {
 }
 
 impl Part {
-    /// A part of this one; none if it has no such bytes.
+    /// Returns a subrange without copying, or `None` if `range` is out of bounds.
     #[must_use]
     pub fn part(&self, range: Range<usize>) -> Option<Part> {
         if range.start > range.end || range.end > self.len() {
@@ -66,7 +67,7 @@ impl fmt::Debug for Part {
     }
 }
 
-/// These bytes of several parts in a row.
+/// Copies `range` out of the concatenation of `parts`.
 #[must_use]
 pub fn piece_of(parts: &[Part], range: Range<usize>) -> Vec<u8> {
     let mut piece = Vec::with_capacity(range.len());
@@ -82,15 +83,15 @@ pub fn piece_of(parts: &[Part], range: Range<usize>) -> Vec<u8> {
     piece
 }
 
-/// Pieces that are asked for in quick succession have this size: each keeps its sender from other
-/// work for less than a call takes.
+/// Size of the pieces when they are requested in quick succession. Sending one blocks the sender
+/// for less time than a call takes.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// How large the next piece of something is for whoever asked for the one before so long ago. The
-/// longer the way, the larger the piece, up to `max`.
+/// Returns the size of the next piece of a transfer, given the time since the receiver requested
+/// the previous piece. A longer round trip gives a larger piece, up to `max`.
 #[must_use]
 pub fn piece_bytes(pause: Duration, max: usize) -> usize {
-    // A receiver that writes down what it gets takes a few milliseconds too.
+    // Use steps of 4 ms, because even a nearby receiver needs a few milliseconds to store a piece.
     let steps = usize::try_from(pause.as_millis() / 4).unwrap_or(usize::MAX);
     steps.saturating_add(1).saturating_mul(PIECE_BYTES).min(max)
 }
@@ -100,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pieces_grow_with_the_way() {
+    fn piece_size_grows_with_round_trip_time() {
         let max = 1 << 20;
         for (millis, bytes) in [(3, 65_536), (4, 131_072), (60, max), (u64::MAX, max)] {
             assert_eq!(piece_bytes(Duration::from_millis(millis), max), bytes);
@@ -109,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_of_a_part_is_where_it_says() {
+    fn subrange_is_relative_to_its_part() {
         let whole = Part::from((0..10).collect::<Vec<u8>>());
         let part = whole.part(2..8).unwrap();
         assert_eq!(*part.part(1..3).unwrap(), [3, 4]);
@@ -118,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_piece_may_begin_in_one_part_and_end_in_another() {
+    fn piece_may_span_several_parts() {
         let parts = [vec![0, 1], vec![], vec![2, 3, 4]].map(Part::from);
         for begin in 0..=5 {
             for end in begin..=5 {

@@ -1,48 +1,48 @@
-//! Types that know their own layout.
+//! The [`Wire`] trait, and its implementations for standard types.
 
 use super::{Reader, WireError, Writer};
 
-/// A type with a layout of its own.
+/// A type that defines its own binary encoding.
 pub trait Wire: Sized {
-    /// The least number of bytes that a value takes; at least 1, so that counts are bounded.
+    /// Minimum encoded size in bytes. Must be at least 1, so that the input size bounds any count
+    /// of values.
     const BYTES_MIN: usize;
 
     /// Appends the value.
     fn write(&self, to: &mut Writer);
 
-    /// Takes a value.
+    /// Reads a value.
     ///
     /// # Errors
-    /// If the bytes are not one.
+    /// Fails if the bytes are not a valid encoding.
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError>;
 
-    /// Appends the values, without their number.
+    /// Appends the values, without a count.
     fn write_all(items: &[Self], to: &mut Writer) {
         for item in items {
             item.write(to);
         }
     }
 
-    /// Takes so many values; that they can be there has been checked.
+    /// Reads `count` values. The caller has checked `count` against the remaining input.
     ///
     /// # Errors
-    /// If the bytes are not these.
+    /// Fails if the bytes are not valid encodings.
     fn read_all(count: usize, from: &mut Reader<'_>) -> Result<Vec<Self>, WireError> {
         from.items(count, Self::read)
     }
 
-    /// The value's encoding.
     fn to_bytes(&self) -> Vec<u8> {
-        // Most messages are short: one allocation for them.
+        // Most messages are short, and need only this one allocation.
         let mut writer = Writer::with_capacity(128);
         self.write(&mut writer);
         writer.into_bytes()
     }
 
-    /// The value that these bytes, and no fewer of them, encode.
+    /// Decodes a value that occupies all of `bytes`.
     ///
     /// # Errors
-    /// If the bytes are not one.
+    /// Fails if the bytes are not a valid encoding, or if some are left over.
     fn from_bytes(bytes: &[u8]) -> Result<Self, WireError> {
         let mut reader = Reader::new(bytes);
         let value = Self::read(&mut reader)?;
@@ -51,7 +51,7 @@ pub trait Wire: Sized {
     }
 }
 
-/// Implements [`Wire`] by the methods of the same name.
+/// Implements [`Wire`] by calling the `Writer` and `Reader` methods of the given name.
 macro_rules! by_method {
     ($($method:ident: $ty:ty = $bytes:expr),* $(,)?) => {$(
         impl Wire for $ty {
@@ -140,14 +140,14 @@ mod tests {
         assert!(bytes.len() >= T::BYTES_MIN);
         assert_eq!(T::from_bytes(&bytes).unwrap(), value);
         for cut in 0..bytes.len() {
-            assert!(T::from_bytes(&bytes[..cut]).is_err(), "cut at {cut}");
+            assert!(T::from_bytes(&bytes[..cut]).is_err(), "truncated at {cut}");
         }
         let longer = [&bytes[..], &[0]].concat();
         assert!(T::from_bytes(&longer).is_err());
     }
 
     #[test]
-    fn values_come_back_and_cuts_are_errors() {
+    fn values_round_trip_and_truncation_is_an_error() {
         round_trip(0x1234_u16);
         round_trip(-5_i64);
         round_trip(u128::MAX);
@@ -170,14 +170,14 @@ mod tests {
         }
         assert_eq!(Reader::new(&[0x80, 0x00]).varint(), Err(WireError::Varint));
         assert_eq!(Reader::new(&[0xff; 10]).varint(), Err(WireError::Varint));
-        // The 65th bit.
+        // Sets the 65th bit.
         let wider = [&[0xff; 9][..], &[0x02]].concat();
         assert_eq!(Reader::new(&wider).varint(), Err(WireError::Varint));
         assert_eq!(Reader::new(&[0x80; 3]).varint(), Err(WireError::Truncated));
     }
 
     #[test]
-    fn a_count_beyond_the_bytes_left_is_refused_before_allocation() {
+    fn count_exceeding_input_is_rejected_before_allocation() {
         let mut writer = Writer::new();
         writer.varint(u64::MAX);
         writer.raw(&[0; 64]);
@@ -186,9 +186,9 @@ mod tests {
         assert_eq!(String::from_bytes(&bytes), Err(WireError::TooLong));
     }
 
-    /// By the least length of an element a count is refused before anything is allocated.
+    /// The minimum size of an element lets the reader reject a count before it allocates.
     #[test]
-    fn pairs_are_at_least_as_long_as_their_parts() {
+    fn minimum_size_of_pair_is_sum_of_its_parts() {
         assert_eq!(
             <(u16, String)>::BYTES_MIN,
             u16::BYTES_MIN + String::BYTES_MIN
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_writer_knows_its_length_and_a_reader_what_is_left() {
+    fn writer_and_reader_report_their_lengths() {
         let mut writer = Writer::with_capacity(100);
         assert!(writer.is_empty());
         assert_eq!(writer.len(), 0);

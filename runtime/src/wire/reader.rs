@@ -1,17 +1,17 @@
-//! Takes values from bytes that may be anything.
+//! Decodes values from untrusted bytes.
 
 use super::{Wire, WireError};
 
-/// A position in bytes from outside. After an error the position is unspecified.
+/// A cursor over untrusted bytes. After an error, its position is unspecified.
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
     rest: &'a [u8],
 }
 
-/// One method for each fixed-width number.
+/// Defines a read method for each fixed-width integer type.
 macro_rules! fixed_width {
     ($($name:ident: $ty:ty),*) => {$(
-        #[doc = concat!("Takes a little-endian `", stringify!($ty), "`.")]
+        #[doc = concat!("Reads a little-endian `", stringify!($ty), "`.")]
         ///
         /// # Errors
         /// [`WireError::Truncated`].
@@ -23,7 +23,6 @@ macro_rules! fixed_width {
 }
 
 impl<'a> Reader<'a> {
-    /// Reads from the first of these bytes.
     #[must_use]
     pub fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes }
@@ -32,7 +31,7 @@ impl<'a> Reader<'a> {
     fixed_width!(u8: u8, u16: u16, u32: u32, u64: u64, u128: u128);
     fixed_width!(i8: i8, i16: i16, i32: i32, i64: i64, i128: i128);
 
-    /// Takes the bits of a floating-point number.
+    /// Reads a floating-point number from its bit pattern.
     ///
     /// # Errors
     /// [`WireError::Truncated`].
@@ -40,10 +39,10 @@ impl<'a> Reader<'a> {
         self.u64().map(f64::from_bits)
     }
 
-    /// Takes one byte, which must be 0 or 1.
+    /// Reads a boolean from one byte.
     ///
     /// # Errors
-    /// If it is not.
+    /// Fails if the byte is missing or is neither 0 nor 1.
     #[inline]
     pub fn bool(&mut self) -> Result<bool, WireError> {
         match self.u8()? {
@@ -53,10 +52,10 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Takes a LEB128 varint in its shortest form.
+    /// Reads a LEB128 varint, which must be in its shortest form.
     ///
     /// # Errors
-    /// If it is truncated, longer than necessary or wider than 64 bits.
+    /// Fails if the varint is truncated, longer than necessary or wider than 64 bits.
     #[inline]
     pub fn varint(&mut self) -> Result<u64, WireError> {
         let mut value = 0u64;
@@ -79,11 +78,11 @@ impl<'a> Reader<'a> {
         Err(WireError::Varint)
     }
 
-    /// Takes a count of items of which each takes at least `item_bytes_min`
-    /// bytes, so that the count is bounded by what is left.
+    /// Reads a count of items that each occupy at least `item_bytes_min` bytes. The count is
+    /// therefore bounded by the remaining input.
     ///
     /// # Errors
-    /// [`WireError::TooLong`] if so many items cannot follow.
+    /// [`WireError::TooLong`] if the remaining input is too short for that many items.
     #[inline]
     pub fn count(&mut self, item_bytes_min: usize) -> Result<usize, WireError> {
         let count = usize::try_from(self.varint()?).map_err(|_| WireError::TooLong)?;
@@ -93,10 +92,10 @@ impl<'a> Reader<'a> {
         Ok(count)
     }
 
-    /// Takes exactly `length` bytes.
+    /// Reads exactly `length` bytes.
     ///
     /// # Errors
-    /// [`WireError::Truncated`] if there are fewer.
+    /// [`WireError::Truncated`] if fewer bytes remain.
     #[inline]
     pub fn raw(&mut self, length: usize) -> Result<&'a [u8], WireError> {
         let (taken, rest) = self
@@ -107,10 +106,10 @@ impl<'a> Reader<'a> {
         Ok(taken)
     }
 
-    /// Takes exactly `N` bytes.
+    /// Reads exactly `N` bytes.
     ///
     /// # Errors
-    /// [`WireError::Truncated`] if there are fewer.
+    /// [`WireError::Truncated`] if fewer bytes remain.
     #[inline]
     pub fn array<const N: usize>(&mut self) -> Result<[u8; N], WireError> {
         let (taken, rest) = self.rest.split_first_chunk().ok_or(WireError::Truncated)?;
@@ -118,38 +117,39 @@ impl<'a> Reader<'a> {
         Ok(*taken)
     }
 
-    /// Takes a length and that many bytes.
+    /// Reads a length-prefixed byte string.
     ///
     /// # Errors
-    /// If there are fewer.
+    /// Fails if the length is invalid or exceeds the remaining input.
     #[inline]
     pub fn bytes(&mut self) -> Result<&'a [u8], WireError> {
         let length = self.count(1)?;
         self.raw(length)
     }
 
-    /// Takes a length and that many bytes of UTF-8.
+    /// Reads a length-prefixed UTF-8 string.
     ///
     /// # Errors
-    /// If there are fewer, or they are not UTF-8.
+    /// Fails if the length is invalid or exceeds the remaining input, or if the bytes are not
+    /// UTF-8.
     #[inline]
     pub fn str(&mut self) -> Result<&'a str, WireError> {
         std::str::from_utf8(self.bytes()?).map_err(|_| WireError::NotUtf8)
     }
 
-    /// Takes a value of a type that knows its own layout.
+    /// Reads a value of any type that implements [`Wire`].
     ///
     /// # Errors
-    /// If the bytes are not such a value.
+    /// Fails if the bytes are not a valid encoding of `T`.
     #[inline]
     pub fn value<T: Wire>(&mut self) -> Result<T, WireError> {
         T::read(self)
     }
 
-    /// Takes what [`Writer::option`](super::Writer::option) wrote.
+    /// Reads an option written by [`Writer::option`](super::Writer::option).
     ///
     /// # Errors
-    /// If the bytes are not that.
+    /// Fails if the tag is missing or invalid, or if `read` fails.
     pub fn option<T>(
         &mut self,
         read: impl FnOnce(&mut Self) -> Result<T, WireError>,
@@ -161,11 +161,11 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Takes what [`Writer::sequence`](super::Writer::sequence) wrote; each item must take
-    /// at least `item_bytes_min` bytes (a minimum of 0 counts as 1).
+    /// Reads a sequence written by [`Writer::sequence`](super::Writer::sequence). Each item must
+    /// occupy at least `item_bytes_min` bytes (a minimum of 0 counts as 1).
     ///
     /// # Errors
-    /// If the bytes are not that.
+    /// Fails if the count is invalid or if `read` fails.
     pub fn sequence<T>(
         &mut self,
         item_bytes_min: usize,
@@ -175,13 +175,14 @@ impl<'a> Reader<'a> {
         self.items(count, read)
     }
 
-    /// Takes so many items.
+    /// Reads `count` items.
     pub(super) fn items<T>(
         &mut self,
         count: usize,
         mut read: impl FnMut(&mut Self) -> Result<T, WireError>,
     ) -> Result<Vec<T>, WireError> {
-        // An item may be larger in memory than on the wire: take room as items prove real.
+        // An item may be larger in memory than on the wire, so the vector grows only as items are
+        // actually decoded.
         let mut items = Vec::with_capacity(count.min(1024));
         for _ in 0..count {
             items.push(read(self)?);
@@ -189,21 +190,21 @@ impl<'a> Reader<'a> {
         Ok(items)
     }
 
-    /// The number of bytes left.
+    /// Returns the number of unread bytes.
     #[must_use]
     pub fn remaining(&self) -> usize {
         self.rest.len()
     }
 
-    /// All that is left.
+    /// Consumes and returns all unread bytes.
     pub fn rest(&mut self) -> &'a [u8] {
         std::mem::take(&mut self.rest)
     }
 
-    /// Ends the reading.
+    /// Checks that the whole input has been read.
     ///
     /// # Errors
-    /// [`WireError::TrailingBytes`] if bytes are left.
+    /// [`WireError::TrailingBytes`] if bytes remain.
     pub fn finish(self) -> Result<(), WireError> {
         if self.rest.is_empty() {
             Ok(())

@@ -2,13 +2,13 @@
 
 use super::Wire;
 
-/// A growing encoding. Writing cannot fail.
+/// A growable buffer for encoding values. Writing cannot fail.
 #[derive(Clone, Debug, Default)]
 pub struct Writer {
     bytes: Vec<u8>,
 }
 
-/// One method for each fixed-width number.
+/// Defines a write method for each fixed-width integer type.
 macro_rules! fixed_width {
     ($($name:ident: $ty:ty),*) => {$(
         #[doc = concat!("Appends the `", stringify!($ty), "`, little-endian.")]
@@ -20,13 +20,11 @@ macro_rules! fixed_width {
 }
 
 impl Writer {
-    /// An empty encoding.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// An empty encoding with room for `bytes` bytes.
     #[must_use]
     pub fn with_capacity(bytes: usize) -> Self {
         Self {
@@ -34,7 +32,7 @@ impl Writer {
         }
     }
 
-    /// Goes on where `bytes` end.
+    /// Returns a writer that appends to `bytes`.
     #[must_use]
     pub fn append_to(bytes: Vec<u8>) -> Self {
         Self { bytes }
@@ -69,31 +67,31 @@ impl Writer {
         self.varint(value as u64);
     }
 
-    /// Appends bytes whose number the reader knows.
+    /// Appends bytes without a length prefix.
     #[inline]
     pub fn raw(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// Appends a length and that many bytes.
+    /// Appends a length-prefixed byte string.
     #[inline]
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.length(bytes.len());
         self.raw(bytes);
     }
 
-    /// Appends a length and the string's UTF-8.
+    /// Appends a length-prefixed UTF-8 string.
     #[inline]
     pub fn str(&mut self, text: &str) {
         self.bytes(text.as_bytes());
     }
 
-    /// Appends a value of a type that knows its own layout.
+    /// Appends a value of any type that implements [`Wire`].
     pub fn value<T: Wire>(&mut self, value: &T) {
         value.write(self);
     }
 
-    /// Appends 0, or 1 and the value as `write` writes it.
+    /// Appends 0 for `None`, or 1 followed by the value as encoded by `write`.
     pub fn option<T>(&mut self, value: Option<T>, write: impl FnOnce(&mut Self, T)) {
         match value {
             None => self.u8(0),
@@ -104,7 +102,7 @@ impl Writer {
         }
     }
 
-    /// Appends the count and each item as `write` writes it.
+    /// Appends the number of items, followed by each item as encoded by `write`.
     pub fn sequence<I>(&mut self, items: I, mut write: impl FnMut(&mut Self, I::Item))
     where
         I: IntoIterator<IntoIter: ExactSizeIterator>,
@@ -116,25 +114,22 @@ impl Writer {
         }
     }
 
-    /// The number of bytes so far.
+    /// Returns the number of bytes written so far.
     #[must_use]
     pub fn len(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Whether nothing has been written.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.bytes.is_empty()
     }
 
-    /// What has been written so far.
     #[must_use]
     pub fn as_slice(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// The encoding.
     #[must_use]
     pub fn into_bytes(self) -> Vec<u8> {
         self.bytes
