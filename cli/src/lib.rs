@@ -21,5 +21,7 @@ mod say;
 mod schedule;
 mod status;
 
+#[doc(hidden)]
 pub use commands::main;
+#[doc(hidden)]
 pub use front::{misfits, pages, schema};

@@ -1,50 +1,78 @@
-//! What generated programs run on. See `ARCHITECTURE.md`.
+//! The runtime that CMSL programs link against: hosts, replication, storage and remote calls.
 //!
-//! The modules without a condition are all that a tool needs which starts hosts and asks them how
-//! they are, as the command `cmsl` does: with default features off it builds in a second.
+//! Most users reach it through generated code. Use these modules directly:
+//!
+//! - `embed`, to run a host inside a Rust service and call servers from async code.
+//! - `outside` and `value`, to implement a program's `extern` declarations.
+//! - [`contact`] and [`status`], to query the health of a cluster.
+//!
+//! The other modules are public only for generated code, the `cmsl` command and the tests. They are
+//! hidden from this documentation and may change in any release.
+//!
+//! Without the default feature `host`, the crate contains only the code that queries hosts.
 
 #[cfg(feature = "host")]
+#[doc(hidden)]
 pub mod call;
 #[cfg(feature = "host")]
+#[doc(hidden)]
 pub mod client;
+#[doc(hidden)]
 pub mod clock;
 pub mod contact;
 #[cfg(feature = "host")]
 pub mod embed;
+#[doc(hidden)]
 pub mod identity;
 #[cfg(feature = "host")]
+#[doc(hidden)]
 pub mod kernel;
 #[cfg(feature = "host")]
+#[doc(hidden)]
 pub mod limits;
+#[doc(hidden)]
 pub mod message;
 #[cfg(feature = "host")]
+#[doc(hidden)]
 pub mod object;
 #[cfg(feature = "host")]
 mod output;
 #[cfg(feature = "host")]
 pub mod outside;
 #[cfg(feature = "host")]
+#[doc(hidden)]
 pub mod prelude;
 #[cfg(feature = "host")]
+#[doc(hidden)]
 pub mod program;
 #[cfg(feature = "host")]
+#[doc(hidden)]
 pub mod protocol;
+#[doc(hidden)]
 pub mod schema;
+#[doc(hidden)]
 pub mod signals;
 #[cfg(feature = "sim")]
+#[doc(hidden)]
 pub mod sim;
 pub mod status;
 #[cfg(feature = "host")]
+#[doc(hidden)]
 pub mod storage;
 #[cfg(feature = "host")]
+#[doc(hidden)]
 pub mod thread;
+#[doc(hidden)]
 pub mod transport;
 #[cfg(feature = "host")]
 pub mod value;
 #[cfg(feature = "host")]
+#[doc(hidden)]
 pub mod wall;
+#[doc(hidden)]
 pub mod wire;
 #[cfg(feature = "host")]
+#[doc(hidden)]
 pub mod world;
 
 #[cfg(feature = "host")]
