@@ -1,9 +1,10 @@
-//! What generated code calls to reach servers: sessions, calls, futures, accept, retries.
+//! The client through which generated code reaches servers: sessions, calls, futures and retries.
 //!
-//! A [`Client`] belongs to one thread at a time (main, or one replica of a server that calls
-//! others) and does all its waiting on that thread. Requests are written when they are invoked;
-//! replies are read whenever the client waits. A request is sent again, to whichever host leads by
-//! then, until it is answered; its sequence number makes every repetition harmless.
+//! A [`Client`] is used by one thread at a time (`main`, or a replica whose method calls other
+//! servers) and does all its waiting on that thread. It sends a request when the call is invoked,
+//! and reads replies whenever it waits. It resends a request to the current leader until a reply
+//! arrives. Retries are safe because the server deduplicates requests by session and sequence
+//! number.
 
 mod calls;
 mod connector;
@@ -34,66 +35,69 @@ pub use nested::{Gate, Nested};
 pub(crate) use task::Progress;
 pub use unknown::{Settled, UnknownCall};
 
-/// A server counts as unavailable after so long, unless `CMSL_UNAVAILABLE_SECONDS` says otherwise.
+/// Time without a response from a leader after which a server counts as unavailable.
+/// `CMSL_UNAVAILABLE_SECONDS` overrides it.
 pub const UNAVAILABLE_AFTER: Duration = Duration::from_secs(10);
 
-/// One request in flight, or answered and not yet forgotten.
+/// Handle of a request. It is valid until [`Client::forget`] is called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// What a method's execution gave.
+/// The result of executing a method.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
-    /// Whether the method raised; `body` is the encoded exception then.
+    /// Whether the method raised an exception.
     pub raised: bool,
     /// The encoded result or exception.
     pub body: Arc<[u8]>,
 }
 
-/// The issued state of one replica, for `inspect`.
+/// The committed state of one replica, for `inspect`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaState {
-    /// The host of the replica.
     pub host: HostInfo,
-    /// The class of the server.
     pub class: String,
-    /// The number of the last issued command that the state contains.
+    /// Log index of the last committed command that the state includes.
     pub committed: u64,
-    /// The canonical hash of the state.
     pub state_hash: [u8; 32],
-    /// The snapshot, as `Service::snapshot` made it.
+    /// The state, as serialized by `Service::snapshot`.
     pub snapshot: Vec<u8>,
 }
 
-/// Why a request has no reply.
+/// The reason why a request has no reply.
+///
+/// The `Display` output becomes the message of an exception that methods can catch. A journal
+/// stores the strings inside the variants but not the fixed wording, so changing that wording can
+/// make a replayed method diverge.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallError {
     /// The server was deleted, or too few of its replicas were reachable for too long. The call was
-    /// not executed, and never will be: decision 0029 says why, for each place that reports this.
+    /// not executed and never will be. Decision 0029 gives the proof for each place that returns
+    /// this error.
     ServerFailed(String),
-    /// The same, but the call may have been executed, or may still be: [`Client::settle`] finds
-    /// out.
+    /// Like `ServerFailed`, but the call may have been executed, or may be executed later.
+    /// [`Client::settle`] resolves the outcome.
     OutcomeUnknown {
-        /// Which call.
         call: UnknownCall,
-        /// Why nobody says it.
+        /// The reason why no reply arrived.
         why: String,
     },
-    /// The call was not executed, and never will be: somebody settled it before.
+    /// The call was settled before it was executed, so it never will be.
     Never,
-    /// Too few hosts for the replicas asked for.
+    /// There are too few hosts for the requested replicas, or a journal limit was exceeded.
     ResourceExhausted(String),
-    /// The call would re-enter a server that waits in the same chain of calls.
+    /// The call would re-enter a server that is waiting in the same call chain.
     Reentrant(ServerId),
-    /// The constructor raised; the encoded exception.
+    /// The constructor raised this encoded exception.
     Raised(Vec<u8>),
-    /// The request itself is wrong: an unknown class, a name that is taken, too many bytes.
+    /// The request is invalid: for example, the class is unknown, the name is taken or the call is
+    /// too large.
     Invalid(String),
     /// The ticket was forgotten, or belongs to another client.
     UnknownTicket,
-    /// The method that calls is of no use any more: its server was stopped, or another host leads.
+    /// The calling method was cancelled, because its server was stopped or the leader changed.
     Stopped,
-    /// The method that calls is executed again, and does something else than its journal says.
+    /// The calling method is being replayed and has deviated from its journal.
     Diverged,
 }
 
@@ -131,31 +135,32 @@ pub struct Client {
     hosts: Vec<HostInfo>,
     by_host: BTreeMap<HostId, LinkId>,
     by_link: BTreeMap<LinkId, HostId>,
-    /// Where their hosts were then, as far as was known.
+    /// The known address of each link's host at the time the link was dialed.
     known_at: BTreeMap<LinkId, SocketAddr>,
     unavailable_after: Duration,
-    /// Requests sent since the network was last looked at.
+    /// Number of requests sent since incoming events were last processed.
     unheard: u32,
-    /// Servers without a name that end with this session.
+    /// Unnamed servers that are deleted when this session ends.
     owned: Vec<ServerId>,
-    /// The execution that this client works for, if it may be repeated.
+    /// The journaled method execution on whose behalf the client is calling, if any.
     nested: Option<Nested>,
 }
 
 impl Client {
-    /// Opens a session with the cluster that has kernels at `addresses`; the first that answers is
-    /// the host this program runs on. Where connections are encrypted, one of them must be.
+    /// Opens a session with the cluster that has kernels at `addresses`. The first host that
+    /// responds becomes the program's home host. In an encrypted cluster, one of the hosts must run
+    /// on this machine.
     ///
     /// # Errors
-    /// `ServerFailed` when none of them answers within the configured time.
+    /// `ServerFailed` if no host responds within the configured time.
     pub fn connect(addresses: &[SocketAddr]) -> Result<Self, CallError> {
         Self::connect_with(addresses, Arc::default())
     }
 
-    /// The same, with the keys for an encrypted cluster.
+    /// Like [`Client::connect`], with the keys for an encrypted cluster.
     ///
     /// # Errors
-    /// As [`Client::connect`].
+    /// See [`Client::connect`].
     pub fn connect_with(addresses: &[SocketAddr], access: Arc<Access>) -> Result<Self, CallError> {
         let clock = Clock::here();
         let now = clock.now();
@@ -191,7 +196,7 @@ impl Client {
         Ok(client)
     }
 
-    /// Attaches itself to the first address where a kernel answers.
+    /// Connects to the first address at which a kernel responds, and makes that host the home host.
     fn find_home(&mut self, addresses: &[SocketAddr]) -> Result<(), CallError> {
         let deadline = self.clock.now() + self.unavailable_after;
         let mut why = "no address was given".to_owned();
@@ -203,18 +208,20 @@ impl Client {
                 }
             }
         }
-        Err(CallError::ServerFailed(format!("no kernel answers: {why}")))
+        Err(CallError::ServerFailed(format!(
+            "cannot connect to any host: {why}"
+        )))
     }
 
     fn try_home(&mut self, address: SocketAddr) -> Result<(), String> {
         let link = self.links.dial(address);
         let deadline = self.clock.now() + Duration::from_secs(1);
-        let mut why = "no answer".to_owned();
+        let mut why = "no response".to_owned();
         let mut failures = 0;
         while self.clock.now() < deadline && failures < 3 {
             self.links.wait(Some(deadline));
             let mut is_there = false;
-            // A host that has moved is told of right behind the first message, perhaps.
+            // Process all events: an update about a moved host may follow the first message.
             for (_, event) in self.links.take() {
                 match event {
                     LinkEvent::Message(ToClient::Hosts {
@@ -227,7 +234,7 @@ impl Client {
                         self.by_host.insert(me, link);
                         self.by_link.insert(link, me);
                         self.set_hosts(hosts);
-                        // It may have been reached by another one, through a tunnel.
+                        // The dialed address may differ from the advertised one, e.g. in a tunnel.
                         self.known_at
                             .extend(self.address_of(me).map(|at| (link, at)));
                         let mut out = Vec::new();
@@ -257,29 +264,29 @@ impl Client {
         self.hosts = hosts;
     }
 
-    /// The servers that wait in the chain of calls this client works for.
+    /// Sets the servers that are waiting in the current call chain.
     pub fn set_chain(&mut self, chain: &[ServerId]) {
         self.chain.clear();
         self.chain.extend_from_slice(chain);
     }
 
-    /// All hosts of the cluster, in order of their names.
+    /// Returns all hosts of the cluster, ordered by id.
     ///
     /// # Errors
-    /// If a method that is executed again learnt something else here before.
+    /// `Diverged` if a replayed method recorded a different kind of value at this point.
     pub fn hosts(&mut self) -> Result<Vec<HostInfo>, CallError> {
         self.drawn(|client| client.hosts.clone())
     }
 
-    /// The host this program runs on: the one whose kernel it is attached to.
+    /// Returns the home host, whose kernel this client connected to first.
     ///
     /// # Errors
-    /// As [`Client::hosts`].
+    /// See [`Client::hosts`].
     pub fn my_host(&mut self) -> Result<HostId, CallError> {
         self.drawn(|client| client.home.0).map(HostId)
     }
 
-    /// Handles what arrived and does what is due.
+    /// Processes received events and expired timers, without blocking.
     fn drive(&mut self) {
         self.unheard = 0;
         let mut out = Vec::new();
@@ -317,8 +324,8 @@ impl Client {
         self.send(&out);
     }
 
-    /// A host is not reached. If it is said to be elsewhere by now, it is dialed there when it is
-    /// needed.
+    /// Drops the link to an unreachable host if the host's address has changed, so that the next
+    /// request dials the new address.
     fn look_elsewhere(&mut self, host: HostId, link: LinkId) {
         if self.address_of(host) != self.known_at.get(&link).copied() {
             self.by_host.remove(&host);
@@ -353,13 +360,13 @@ impl Client {
         }
     }
 
-    /// Handles what is there, without waiting.
+    /// Reads the sockets and processes their events, without blocking.
     fn poll(&mut self) {
         self.links.wait(Some(self.clock.now()));
         self.drive();
     }
 
-    /// Drives until `done` gives something, at most until `deadline`.
+    /// Processes events until `done` returns a value or `deadline` passes.
     fn drive_until<T>(
         &mut self,
         deadline: Option<Time>,

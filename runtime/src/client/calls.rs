@@ -1,4 +1,4 @@
-//! Calls, creation, the directory: what generated code does with a client.
+//! The operations of a client: calling methods, creating servers and using the directory.
 
 use super::nested::is_nested;
 use super::session::Kind;
@@ -9,21 +9,21 @@ use crate::identity::{HostId, PublicKey, ServerId};
 use crate::wire::{FRAME_BYTES_MAX, Wire};
 use std::time::Duration;
 
-/// What a message holds besides the arguments of a call.
+/// Bytes of a frame that are reserved for everything but the call itself.
 const OVERHEAD_BYTES: usize = 4096;
-/// So many requests are sent before the network is looked at.
+/// Maximum number of requests sent before the client polls for incoming messages.
 const UNHEARD_MAX: u32 = 64;
-/// How long a creation waits for hosts that have not been heard yet, and how often it asks.
+/// Time for which a creation waits for unreachable hosts, and the interval between its attempts.
 const TIMEOUT: Duration = Duration::from_millis(1500);
 const ASK_AGAIN: Duration = Duration::from_millis(20);
-/// How long the end of a session waits for the directory.
+/// Time for which [`Client::end`] waits for the directory.
 const FAREWELL: Duration = Duration::from_secs(2);
 
 impl Client {
-    /// Creates the servers of one `server` expression; returns when all of them accept commands.
+    /// Creates the servers of one `server` expression, and waits until all of them accept commands.
     ///
     /// # Errors
-    /// `ResourceExhausted`, `Raised` by the constructor, `Invalid`, `ServerFailed`.
+    /// `ResourceExhausted`, `Invalid`, `ServerFailed`, or `Raised` if the constructor raises.
     pub fn create(&mut self, spec: &ServerSpec) -> Result<Vec<ServerId>, CallError> {
         let servers = self.place(spec)?;
         match self.construct(&servers, &spec.args) {
@@ -34,8 +34,8 @@ impl Client {
                 Ok(servers)
             }
             Err(error) => {
-                // What cannot be used is not kept. If it is gone, so is whatever its constructor
-                // did.
+                // Delete the unusable servers. That also discards the state that their constructors
+                // built, so the outcome is no longer unknown.
                 let gone = self.delete(&servers).is_ok();
                 Err(match error {
                     CallError::OutcomeUnknown { why, .. } if gone => CallError::ServerFailed(why),
@@ -45,22 +45,23 @@ impl Client {
         }
     }
 
-    /// The same for a server that others may find and use before this returns: it is not deleted
-    /// because it did not answer.
+    /// Like [`Client::create`], for a server that other clients may find and use before this
+    /// returns. The server is deleted only if its constructor raises, not if it fails to respond.
     pub(crate) fn create_shared(&mut self, spec: &ServerSpec) -> Result<Vec<ServerId>, CallError> {
         let servers = self.place(spec)?;
         let constructed = self.construct(&servers, &spec.args);
         if let Err(CallError::Raised(_)) = constructed {
-            // The exception says more than a failure to delete.
+            // The constructor's exception is more useful than an error from the deletion.
             let _ = self.delete(&servers);
         }
         constructed.map(|()| servers)
     }
 
-    /// Has the directory place the servers; hosts that are just starting get some time.
+    /// Asks the directory to place the servers. Waits briefly for hosts that are still starting.
     fn place(&mut self, spec: &ServerSpec) -> Result<Vec<ServerId>, CallError> {
         let mut deadline = self.recorded_now()? + TIMEOUT;
-        // A program may have started before its cluster. A method has not, and must repeat itself.
+        // A program may start before its cluster, so its timeout restarts at the directory's first
+        // reply. A method runs in a live cluster, and must use recorded times to be replayable.
         let mut awaits_directory = self.chain.is_empty();
         let owner = (spec.name.is_none() && self.chain.is_empty()).then(|| self.session.id());
         loop {
@@ -84,7 +85,8 @@ impl Client {
         }
     }
 
-    /// Waits until the constructors ran, sending them where that has not happened yet.
+    /// Sends the constructor call to each server and waits for the replies. A server also sends
+    /// this request to itself, and executes it only once.
     fn construct(&mut self, servers: &[ServerId], args: &[u8]) -> Result<(), CallError> {
         let mut tickets = Vec::with_capacity(servers.len());
         for server in servers {
@@ -104,10 +106,10 @@ impl Client {
         outcome
     }
 
-    /// Sends one call and returns at once; its reply is claimed with the ticket.
+    /// Sends a call without waiting. Pass the returned ticket to [`Client::reply`].
     ///
     /// # Errors
-    /// `Invalid` if `args` exceed what a frame holds, `Reentrant`.
+    /// `Invalid` if `args` do not fit in a frame, or `Reentrant`.
     pub fn invoke(
         &mut self,
         server: ServerId,
@@ -137,7 +139,7 @@ impl Client {
                 "{} bytes of arguments are more than a call may have",
                 call.len()
             );
-            // A method that all replicas execute must see the message of earlier releases.
+            // A method that all replicas execute must get the same message as in earlier releases.
             if !self
                 .nested
                 .as_ref()
@@ -156,15 +158,15 @@ impl Client {
         self.send(&out);
         self.unheard += 1;
         if self.unheard >= UNHEARD_MAX {
-            // A program that only invokes must hear redirections too.
+            // A program that invokes without ever waiting must still process redirects.
             self.poll();
         }
         Ok(ticket)
     }
 
-    /// Waits until one of `tickets` is answered or has failed; `None` when `timeout` ran out first.
-    /// Among several answered ones, the index of the one whose reply arrived first. Takes nothing:
-    /// the reply is still claimed with [`Client::reply`].
+    /// Waits until one of `tickets` is answered or has failed, and returns its index, or `None` on
+    /// timeout. If several are complete, the one that completed first is chosen. The reply remains
+    /// available from [`Client::reply`].
     ///
     /// # Errors
     /// `UnknownTicket`.
@@ -182,7 +184,7 @@ impl Client {
         self.session_wait(tickets, timeout)
     }
 
-    /// The same for requests of the session.
+    /// Like [`Client::wait_any`], for tickets of the session. It bypasses the journal.
     pub(super) fn session_wait(
         &mut self,
         tickets: &[Ticket],
@@ -200,8 +202,8 @@ impl Client {
         })
     }
 
-    /// The reply to a request: waits for it if it is not there yet. The same each time it is asked
-    /// for, until [`Client::forget`].
+    /// Waits for the reply to a request. Returns the same reply each time, until [`Client::forget`]
+    /// is called.
     ///
     /// # Errors
     /// `ServerFailed`, `Reentrant`, `UnknownTicket`, `Stopped`.
@@ -212,7 +214,7 @@ impl Client {
         self.session_reply(ticket)
     }
 
-    /// The same for a request of the session.
+    /// Like [`Client::reply`], for a ticket of the session. It bypasses the journal.
     pub(super) fn session_reply(&mut self, ticket: Ticket) -> Result<Reply, CallError> {
         let outcome = self.drive_until(None, |client| {
             Ok(client
@@ -223,7 +225,7 @@ impl Client {
         outcome.unwrap_or(Err(CallError::UnknownTicket))
     }
 
-    /// Drops what is kept of a request. An unanswered one is still executed.
+    /// Releases a ticket and its reply. An unanswered request is still executed.
     pub fn forget(&mut self, ticket: Ticket) {
         if is_nested(ticket) {
             self.nested_forget(ticket);
@@ -232,11 +234,11 @@ impl Client {
         }
     }
 
-    /// The running server of that name and of the first of these classes of which there is one, and
-    /// which of them that is.
+    /// Looks up a running server by name, trying `classes` in order. Returns the index of the
+    /// matching class and the server.
     ///
     /// # Errors
-    /// `ServerFailed` when the directory is not available.
+    /// `ServerFailed` if the directory is unavailable.
     pub fn find(
         &mut self,
         classes: &[&str],
@@ -247,7 +249,7 @@ impl Client {
             name: name.to_owned(),
         };
         let reply = self.ask_directory(&call).map_err(|error| match error {
-            // Whether somebody looked makes no difference.
+            // A lookup changes nothing, so it does not matter whether it was executed.
             CallError::OutcomeUnknown { why, .. } => CallError::ServerFailed(why),
             error => error,
         });
@@ -259,10 +261,10 @@ impl Client {
         }
     }
 
-    /// Stops servers; calls to them fail from then on. One that is gone already is not an error.
+    /// Deletes servers, so that later calls to them fail. Servers that no longer exist are ignored.
     ///
     /// # Errors
-    /// `ServerFailed` when the directory is not available.
+    /// `ServerFailed` if the directory is unavailable.
     pub fn delete(&mut self, servers: &[ServerId]) -> Result<(), CallError> {
         self.owned.retain(|owned| !servers.contains(owned));
         match self.ask_directory(&DirectoryCall::Delete(servers.to_vec()))? {
@@ -274,11 +276,11 @@ impl Client {
         }
     }
 
-    /// Makes a place for another host, instead of one that is lost if that is named; gives its
-    /// number.
+    /// Registers a new host, optionally as the replacement for a lost one, and returns its id.
     ///
     /// # Errors
-    /// `Invalid` if there can be no such host, `ServerFailed` when the directory is not available.
+    /// `Invalid` if the directory rejects the host, or `ServerFailed` if the directory is
+    /// unavailable.
     pub fn invite(
         &mut self,
         name: &str,
@@ -296,28 +298,28 @@ impl Client {
         }
     }
 
-    /// Lets a program on another machine in, which has this key.
+    /// Authorizes the key of a client program on another machine.
     ///
     /// # Errors
-    /// `Invalid` if the name is taken, `ServerFailed` when the directory is not available.
+    /// `Invalid` if the name is taken, or `ServerFailed` if the directory is unavailable.
     pub fn admit(&mut self, name: &str, key: PublicKey) -> Result<(), CallError> {
         let name = name.to_owned();
         self.tell_directory(&DirectoryCall::Admit { name, key })
     }
 
-    /// Lets nobody in any more who has no key.
+    /// Makes the cluster reject connections without a key.
     ///
     /// # Errors
-    /// `Invalid` if a host has none, `ServerFailed` when the directory is not available.
+    /// `Invalid` if a host has no key, or `ServerFailed` if the directory is unavailable.
     pub fn require_keys(&mut self) -> Result<(), CallError> {
         self.tell_directory(&DirectoryCall::RequireKeys)
     }
 
-    /// Says that a host is there, with which data folder, at which address and with which key.
+    /// Reports a host's data folder id, address and key to the directory.
     ///
     /// # Errors
-    /// `Invalid` if it is no host of this cluster, `ServerFailed` when the directory is not
-    /// available.
+    /// `Invalid` if the host does not belong to this cluster, or `ServerFailed` if the directory is
+    /// unavailable.
     pub fn join(
         &mut self,
         host: HostId,
@@ -334,11 +336,12 @@ impl Client {
         })
     }
 
-    /// Lets a host go, after its replicas have gone to others; or a program, at once.
+    /// Removes a host once its replicas have moved to other hosts. If `name` is a client program,
+    /// revokes its key immediately.
     ///
     /// # Errors
-    /// `ResourceExhausted` if no other host can take them, `Invalid` if there is no such host,
-    /// `ServerFailed` when the directory is not available.
+    /// `ResourceExhausted` if no other host can take the replicas, `Invalid` if there is no such
+    /// host, or `ServerFailed` if the directory is unavailable.
     pub fn remove_host(&mut self, name: &str) -> Result<(), CallError> {
         self.tell_directory(&DirectoryCall::Remove(name.to_owned()))
     }
@@ -350,7 +353,7 @@ impl Client {
         }
     }
 
-    /// Keeps an idle session connected, if it has servers that would end without that.
+    /// Keeps an idle session connected if it owns servers, which would otherwise be deleted.
     pub(super) fn stay_present(&mut self) {
         if !self.owned.is_empty() {
             self.poll();
@@ -359,7 +362,7 @@ impl Client {
         }
     }
 
-    /// Ends the session: the servers without a name that it created stop.
+    /// Ends the session and deletes the unnamed servers that it created.
     pub fn end(&mut self) {
         let owned = std::mem::take(&mut self.owned);
         if owned.is_empty() {
@@ -367,7 +370,7 @@ impl Client {
         }
         let call = Call::encode(&[], &[&DirectoryCall::Delete(owned).to_bytes()]);
         if let Ok(ticket) = self.submit(ServerId::DIRECTORY, Kind::Change, call) {
-            // Without an answer they end when the kernels find that the session is gone.
+            // If this times out, the kernels delete the servers when they detect the disconnection.
             let _ = self.wait_any(&[ticket], Some(FAREWELL));
         }
     }
@@ -378,7 +381,7 @@ impl Client {
         let reply = self.reply(ticket);
         self.forget(ticket);
         DirectoryReply::from_bytes(&reply?.body)
-            // The directory has executed the request, so this is no `ServerFailed`.
+            // Not `ServerFailed`, because the directory has executed the request.
             .map_err(|error| CallError::Invalid(format!("the directory's reply: {error}")))
     }
 }

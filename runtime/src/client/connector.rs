@@ -1,4 +1,4 @@
-//! How a context gets its client.
+//! Gives contexts shared access to a client, which connects on first use.
 
 use super::{CallError, Client, Nested};
 use crate::identity::ServerId;
@@ -12,24 +12,24 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
-/// How to reach a cluster, and the client that does once it is needed: cheap to clone, `Send`.
+/// The addresses of a cluster and a lazily connected client for it. Cheap to clone, and `Send`.
 ///
-/// `Environment` carries one; a context calls [`Connector::with`] at its first remote operation, so
-/// a program that creates no server never opens a connection.
+/// Each `Environment` carries a connector. A context first calls [`Connector::with`] at its first
+/// remote operation, so a program that uses no server never opens a connection.
 #[derive(Clone)]
 pub struct Connector {
     shared: Arc<Mutex<Shared>>,
     chain: Arc<[ServerId]>,
     stopped: Arc<AtomicBool>,
-    /// The execution of a method that may be repeated, which uses this.
+    /// The journaled method execution that uses this connector, if any.
     nested: Option<Arc<Mutex<Option<Nested>>>>,
 }
 
-/// A cluster that was found or started.
+/// A cluster that was discovered or started.
 pub struct Reached {
-    /// Its kernels, the nearest first.
+    /// Addresses of its kernels, nearest first.
     pub addresses: Vec<SocketAddr>,
-    /// What must live as long as the cluster is needed.
+    /// Resources that must stay alive while the cluster is in use.
     pub keep: Box<dyn Any + Send>,
 }
 
@@ -40,19 +40,19 @@ struct Shared {
     addresses: Vec<SocketAddr>,
     access: Arc<Access>,
     client: Option<Client>,
-    /// A thread sends again what methods invoked and did not wait for.
+    /// Whether a background thread is retrying calls that methods invoked without waiting.
     looked_after: bool,
     keep: Option<Box<dyn Any + Send>>,
 }
 
 impl Connector {
-    /// Reaches the cluster through any of `addresses`.
+    /// Creates a connector that reaches the cluster through any of `addresses`.
     #[must_use]
     pub fn new(addresses: Vec<SocketAddr>) -> Self {
         Self::with_access(addresses, Arc::default())
     }
 
-    /// The same, with the keys for an encrypted cluster.
+    /// Like [`Connector::new`], with the keys for an encrypted cluster.
     #[must_use]
     pub fn with_access(addresses: Vec<SocketAddr>, access: Arc<Access>) -> Self {
         Self::of(Shared {
@@ -65,7 +65,7 @@ impl Connector {
         })
     }
 
-    /// Reaches a cluster that is found, or started, when it is first needed.
+    /// Creates a connector that calls `find` on first use to discover or start the cluster.
     #[must_use]
     pub fn found_by(find: impl FnOnce() -> Result<Reached, String> + Send + 'static) -> Self {
         let find: Option<Find> = Some(Box::new(find));
@@ -88,7 +88,8 @@ impl Connector {
         }
     }
 
-    /// The same client, for a method that runs at the end of this chain of calls.
+    /// Returns a connector that shares this client, for a method at the end of the call chain
+    /// `chain`.
     #[must_use]
     pub fn for_chain(&self, chain: &[ServerId]) -> Self {
         Self {
@@ -99,7 +100,7 @@ impl Connector {
         }
     }
 
-    /// The same client, for an execution that may be repeated.
+    /// Attaches the connector to a journaled method execution.
     #[must_use]
     pub fn for_execution(self, nested: Nested) -> Self {
         Self {
@@ -108,10 +109,12 @@ impl Connector {
         }
     }
 
-    /// A value that could be another one when the method is executed again, and must not be.
+    /// Returns a nondeterministic value: the recorded one during replay, and otherwise the result
+    /// of `live`, which is recorded if the method has a journal.
     ///
     /// # Errors
-    /// If it learnt something else here before, or the value is too large.
+    /// `Diverged` if a different kind of value was recorded at this point, or `ResourceExhausted`
+    /// if the value is too large.
     pub fn drawn<T: Wire>(&self, live: impl FnOnce() -> T) -> Result<T, CallError> {
         let Some(nested) = &self.nested else {
             return Ok(live());
@@ -134,42 +137,43 @@ impl Connector {
         drawn
     }
 
-    /// Whether the method was executed again and did something else than its journal says.
+    /// Whether the replayed method has deviated from its journal.
     #[must_use]
     pub fn has_diverged(&self) -> bool {
         let nested = self.nested.as_deref().map(lock);
         nested.is_some_and(|nested| nested.as_ref().is_some_and(Nested::has_diverged))
     }
 
-    /// Whether the method has ended without asking for all that its journal holds.
+    /// Whether the journal holds recorded values that the method has not consumed.
     #[must_use]
     pub fn has_unused_values(&self) -> bool {
         let nested = self.nested.as_deref().map(lock);
         nested.is_some_and(|nested| nested.as_ref().is_some_and(Nested::has_unused_values))
     }
 
-    /// Whether the method may be executed again, and takes its draws from the journal then.
+    /// Whether the method records values in a journal, so that it can be replayed.
     #[must_use]
     pub fn is_journaled(&self) -> bool {
         self.nested.is_some()
     }
 
-    /// What the method invoked leaves, if it has not.
+    /// Sends the calls that the method has invoked and that are still buffered.
     pub fn let_leave(&self) {
         let nested = self.nested.as_deref().map(lock);
         let left = nested.is_some_and(|nested| nested.as_ref().is_some_and(Nested::has_left_calls));
         if left {
-            // If the method is of no use any more, it does not.
+            // This fails if the execution was cancelled, and then the calls must not be sent.
             let _ = self.with(Client::let_leave);
         }
     }
 
-    /// The method ends. What it invoked and did not wait for is sent until it is answered.
+    /// Ends the method's execution. Calls that it invoked without waiting are retried in the
+    /// background until they are answered.
     pub fn finish(&self) {
         if self.lock().client.is_none() {
             return;
         }
-        // If the method is of no use any more, what it invoked is dropped.
+        // If the execution was cancelled, its buffered calls are dropped.
         let _ = self.with(Client::let_go);
         let mut shared = self.lock();
         let waits = shared.client.as_ref().is_some_and(Client::has_unanswered);
@@ -178,7 +182,7 @@ impl Connector {
                 nested: None,
                 ..self.clone()
             };
-            // Without a thread it is looked after when the next method calls.
+            // If no thread can be started, the retries happen when the next method makes a call.
             let started = world::spawn("invocations", move || after.look_after());
             shared.looked_after = started.is_ok();
         }
@@ -194,15 +198,15 @@ impl Connector {
                 return;
             }
             drop(shared);
-            // A method that wants the client gets it.
+            // Give methods a chance to lock the client.
             world::sleep(LOOK_AFTER_PAUSE);
         }
     }
 
-    /// Runs `operation` on the client, which is made and connected at the first use.
+    /// Runs `operation` on the client, connecting first if necessary.
     ///
     /// # Errors
-    /// What connecting, or `operation` itself, gives.
+    /// Any error from connecting or from `operation`.
     pub fn with<T>(
         &self,
         operation: impl FnOnce(&mut Client) -> Result<T, CallError>,
@@ -231,15 +235,16 @@ impl Connector {
         };
         let mut nested = lock(nested);
         let result = client.within(&mut nested, operation);
-        // The requests of an execution that is of no use are not repeated.
+        // Dropping the client of a cancelled execution stops the retries of its requests.
         if !nested.as_ref().is_some_and(Nested::is_closed) {
             shared.client = Some(client);
         }
         result
     }
 
-    /// Connects. A method with a journal keeps trying: an error here would be in no journal, and
-    /// might deny a call that an earlier leader or another replica has sent.
+    /// Connects a new client. For a journaled method it keeps trying: a connection error would not
+    /// be recorded in the journal, and could report as not executed a call that an earlier leader
+    /// or another replica has already sent.
     fn connect(&self, shared: &Shared) -> Result<Client, CallError> {
         let must_go_on = |nested| {
             lock::<Option<Nested>>(nested)
@@ -256,19 +261,19 @@ impl Connector {
         }
     }
 
-    /// Every later operation fails: the server that would perform it is no more.
+    /// Makes all later operations fail with `Stopped`, because the calling server has stopped.
     pub(crate) fn stop(&self) {
         self.stopped.store(true, Ordering::Relaxed);
     }
 
-    /// For who is idle for long: its servers without a name stay when hosts are started again.
+    /// Keeps an idle session connected, so that its unnamed servers survive restarts of hosts.
     pub(crate) fn stay_present(&self) {
         if let Some(client) = &mut self.lock().client {
             client.stay_present();
         }
     }
 
-    /// Ends the session, if there is one: servers without a name stop.
+    /// Ends the session, if one is open, and deletes its unnamed servers.
     pub fn end(&self) {
         let client = self.lock().client.take();
         if let Some(mut client) = client {
@@ -280,7 +285,7 @@ impl Connector {
         loop {
             match self.shared.try_lock() {
                 Ok(shared) => return shared,
-                // In a world of its own a thread that waits must say so.
+                // A simulated thread must yield to the scheduler instead of blocking.
                 Err(TryLockError::WouldBlock) if world::here().is_some() => {
                     world::sleep(LOOK_AFTER_PAUSE);
                 }
@@ -290,9 +295,9 @@ impl Connector {
     }
 }
 
-/// Between two attempts of a method that must not fail for want of a connection.
+/// Interval between the connection attempts of a journaled method.
 const CONNECT_AGAIN: Duration = Duration::from_millis(50);
-/// Between two looks after requests that nobody waits for.
+/// Interval at which the background thread polls the requests that no method waits for.
 const LOOK_AFTER_PAUSE: Duration = Duration::from_millis(2);
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

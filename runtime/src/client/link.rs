@@ -1,8 +1,8 @@
-//! A client's connections, driven on the thread that waits.
+//! A client's connections, driven by the thread that waits for them.
 //!
-//! Sends are one write on the calling thread, and a wait is one `poll` there: no other thread and
-//! no event loop takes part in a call. Only dialing has threads of its own, because it may take
-//! long. A task waits in the event loop of its own runtime instead.
+//! A send is one write on the calling thread, and a wait is one `poll`, so a call involves no other
+//! thread and no event loop. Only dialing, which can be slow, runs on separate threads. An async
+//! task waits in the event loop of its own runtime instead.
 
 mod dial;
 mod line;
@@ -30,63 +30,62 @@ use std::time::{Duration, Instant};
 use tokio::io::Interest;
 use watch::Watch;
 
-/// An idle client is told of no more attempts to connect that failed.
+/// Capacity of the queue of dial results. Failed attempts are dropped while it is full.
 const UNREAD_MAX: usize = 64;
 
-/// Names one dialed address of a client.
+/// Identifies a link: a connection to one address, which is redialed whenever it breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LinkId(pub u32);
 
-/// What happened on a link.
+/// An event on a link.
 pub enum LinkEvent {
-    /// It is connected.
+    /// The connection was established.
     Up,
-    /// The kernel says something.
+    /// A message from the kernel.
     Message(ToClient),
-    /// The connection broke; it is dialed again.
+    /// The connection broke and is being redialed.
     Down,
-    /// An attempt to connect failed, for this reason; the next one follows.
+    /// A connection attempt failed for this reason. Another attempt follows.
     Unreachable(String),
 }
 
 /// The connections of one client.
 pub trait Links: Send {
-    /// These are the hosts: how they are reached may depend on it.
+    /// Updates the host list, which determines the keys that connections accept.
     fn know(&mut self, _hosts: &[HostInfo]) {}
-    /// Keeps a connection to that address from now on.
+    /// Opens a link to `address`, and keeps it connected until it is hung up.
     fn dial(&mut self, address: SocketAddr) -> LinkId;
-    /// Ends a connection.
+    /// Closes a link.
     fn hang_up(&mut self, id: LinkId);
-    /// Sends, if the link is connected; what is lost is sent again by the session.
+    /// Sends a message if the link is connected. The session resends lost messages.
     fn send(&mut self, id: LinkId, message: &ToKernel);
-    /// What happened since the last time.
+    /// Returns the events since the last call.
     fn take(&mut self) -> VecDeque<(LinkId, LinkEvent)>;
-    /// Waits until something happens, at most until `deadline`.
+    /// Blocks until an event occurs or `deadline` passes.
     fn wait(&mut self, deadline: Option<Time>);
-    /// The same for a task: ready when something has happened.
+    /// The async form of `wait`: returns `Ready` when there is an event.
     fn poll_wait(&mut self, task: &mut Context<'_>) -> Poll<()>;
 }
 
-/// A connection that is kept.
 struct Link {
     address: SocketAddr,
-    /// Absent while it is dialed.
+    /// `None` while the link is being dialed.
     line: Option<Line>,
-    /// Tells the dialer that nobody wants the connection any more.
+    /// Set to stop the dialer thread.
     unwanted: Arc<AtomicBool>,
 }
 
-/// Connections through sockets.
+/// The implementation of [`Links`] on real sockets.
 pub(super) struct Sockets {
     links: BTreeMap<LinkId, Link>,
     events: VecDeque<(LinkId, LinkEvent)>,
     dialed: Receiver<(LinkId, Dialed)>,
     dialers: SyncSender<(LinkId, Dialed)>,
-    /// Before the bell, which must outlive it.
+    /// Declared before `bell` so that it is dropped first.
     watch: Watch,
-    /// Rings when something was dialed: the end that waits, and the one that dialers get.
+    /// The socket pair through which dialer threads wake the client: read end, then write end.
     bell: (UnixStream, Arc<UnixStream>),
-    /// How this client introduces itself.
+    /// The name that this client sends in the handshake.
     name: String,
     access: Arc<Access>,
     next: u32,
@@ -168,7 +167,7 @@ impl Links for Sockets {
             if !has_changed {
                 return Poll::Pending;
             }
-            // Tokio tells of changes alone, so nothing may be left.
+            // Tokio's readiness is edge-triggered, so drain the sockets.
             while self.poll(Some(Duration::ZERO)) {}
         }
         Poll::Ready(())
@@ -199,7 +198,7 @@ impl Sockets {
         let identity = Identity::outside(Role::Client, &self.name);
         let (dialers, bell) = (self.dialers.clone(), Arc::clone(&self.bell.1));
         let tell = move |dialed: Dialed| {
-            // A client that is gone needs no news, and a bell that is full rings already.
+            // Ignore errors: the client may be gone, and a full bell already has a wake-up pending.
             match dialed {
                 Ok(_) => drop(dialers.send((id, dialed))),
                 Err(_) => drop(dialers.try_send((id, dialed))),
@@ -212,12 +211,12 @@ impl Sockets {
             dial::run(address, (&identity, &access), &unwanted, tell)
         });
         if let Err(error) = started {
-            let why = format!("no thread for it: {error}");
+            let why = format!("cannot start a thread to connect: {error}");
             self.events.push_back((id, LinkEvent::Unreachable(why)));
         }
     }
 
-    /// The connection is broken: it is dialed again.
+    /// Drops a broken connection and redials it.
     fn lose(&mut self, id: LinkId) {
         let Some(mut link) = self.links.remove(&id) else {
             return;
@@ -229,7 +228,7 @@ impl Sockets {
         self.links.insert(id, link);
     }
 
-    /// Reads what a connection has.
+    /// Reads from a readable connection and queues its messages.
     fn receive(&mut self, id: LinkId) {
         let Some(line) = self.links.get_mut(&id).and_then(|link| link.line.as_mut()) else {
             return;
@@ -241,7 +240,8 @@ impl Sockets {
         }
     }
 
-    /// Waits for any connection, and for what is being dialed; false if nothing was ready.
+    /// Waits for any connection or dialer, and handles those that are ready. Returns false if none
+    /// was.
     fn poll(&mut self, left: Option<Duration>) -> bool {
         let timeout = left
             .filter(|_| self.events.is_empty())
@@ -260,7 +260,7 @@ impl Sockets {
                 waited.push(PollFd::new(line, flags));
             }
         }
-        // An interruption or a failure is a wait without result.
+        // An interrupted or failed poll is treated like a timeout.
         let _ = poll(&mut waited, timeout.as_ref());
         let ready: Vec<PollFlags> = waited.iter().map(PollFd::revents).collect();
         for (id, ready) in ids.into_iter().zip(ready.iter().skip(1)) {
@@ -295,7 +295,7 @@ impl Sockets {
                 Ok(line) => {
                     link.line = Some(line);
                     self.events.push_back((id, LinkEvent::Up));
-                    // The kernel may have spoken right after its introduction.
+                    // Messages may have arrived together with the handshake.
                     self.receive_read(id);
                 }
                 Err(why) => {
@@ -306,7 +306,7 @@ impl Sockets {
         }
     }
 
-    /// Takes the messages that came with the introduction.
+    /// Queues the messages that were read together with the handshake.
     fn receive_read(&mut self, id: LinkId) {
         let Some(line) = self.links.get_mut(&id).and_then(|link| link.line.as_mut()) else {
             return;

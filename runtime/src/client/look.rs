@@ -1,4 +1,4 @@
-//! Looking at a server from outside: the states of its replicas.
+//! Fetches the state of each replica of a server, for `inspect`.
 
 use super::{CallError, Client, LinkEvent, ReplicaState};
 use crate::identity::{HostId, ServerId};
@@ -6,21 +6,21 @@ use crate::message::{StateHere, ToClient, ToKernel};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A host that says nothing for so long is left out: a whole state takes time to write down and to
-/// carry.
+/// Time without progress after which the remaining hosts are skipped. It is long because
+/// serializing and transferring a whole state is slow.
 const STATE_ANSWER: Duration = Duration::from_secs(10);
 
-/// What a message means to a survey.
+/// The effect of one message on a survey of all hosts.
 enum Said<T> {
-    /// The host's answer.
+    /// The host's answer is complete.
     Answer(T),
-    /// Part of it; this is to be asked next.
+    /// The answer is incomplete; send this request next.
     Ask(ToKernel),
-    /// Something else.
+    /// The message is unrelated.
     Nothing,
 }
 
-/// The state with its next piece, if that is what `next` is.
+/// Appends `next` to `state`. Returns `None` if it is not the next piece of the same snapshot.
 fn continued(mut state: StateHere, next: StateHere) -> Option<StateHere> {
     let fits = next.committed == state.committed
         && next.total == state.total
@@ -31,10 +31,10 @@ fn continued(mut state: StateHere, next: StateHere) -> Option<StateHere> {
 }
 
 impl Client {
-    /// The issued state of every reachable replica of a server, in order of hosts.
+    /// Returns the committed state of every reachable replica of a server, ordered by host id.
     ///
     /// # Errors
-    /// `ServerFailed` when no replica shows it.
+    /// `ServerFailed` if no replica returns its state.
     pub fn replica_states(&mut self, server: ServerId) -> Result<Vec<ReplicaState>, CallError> {
         let piece = |committed, offset| ToKernel::ReplicaState {
             server,
@@ -55,7 +55,7 @@ impl Client {
                 Some(before) => continued(before, here),
                 None => None,
             };
-            // A late piece of a state that was begun anew is of no use.
+            // The piece does not continue the current transfer, so start over.
             let Some(state) = state else {
                 return Said::Ask(piece(0, 0));
             };
@@ -83,13 +83,13 @@ impl Client {
             .collect();
         if states.is_empty() {
             return Err(CallError::ServerFailed(format!(
-                "no replica of {server} shows its state: each is busy or cannot be reached"
+                "cannot read the state of {server}: every replica is busy or unreachable"
             )));
         }
         Ok(states)
     }
 
-    /// Asks every host and collects what `pick` takes from the answers.
+    /// Sends `question` to every host, and collects the answers that `pick` extracts.
     fn survey<T>(
         &mut self,
         question: &ToKernel,

@@ -1,9 +1,13 @@
-//! Calls of a method that may be executed again: by another leader, or after a restart.
+//! Nested calls: the calls of a method that may be replayed by a new leader or after a restart.
 //!
-//! Everything that the method learns is a *draw*, kept in order. Before calls leave, a step is
-//! issued with them and with the draws so far; an execution of the same request by another leader
-//! takes its draws from those steps, and so comes to the same calls under the same numbers.
-//! Invocations leave together: when the method waits for something, or ends.
+//! Every nondeterministic input of the method is kept, in order, as a *recorded value*. Before
+//! calls are sent, a *step* that holds their sequence numbers and the values recorded so far is
+//! committed to the journal. A replay takes its values from these steps, so it makes the same calls
+//! under the same numbers. Invoked calls are buffered, and sent together when the method waits or
+//! returns.
+//!
+//! Errors that are created here are not recorded, and a method can catch them. Changing their
+//! messages can therefore make a replay diverge.
 
 mod numbers;
 mod ordered;
@@ -24,50 +28,50 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The tickets of nested calls; those of the session are below.
+/// Tickets of nested calls start here. Lower tickets belong to the session.
 const FIRST_TICKET: u64 = 1 << 63;
-/// So many calls are held back at most, and so many bytes of them.
+/// Maximum number of buffered calls, and their maximum total size.
 const UNSENT_MAX: usize = 256;
 const UNSENT_BYTES_MAX: usize = 256 << 10;
-/// The draws of one method may have so many bytes: they are part of the replicated state until it
-/// ends.
+/// Maximum total size of one method's recorded values, which are part of the replicated state until
+/// the method returns.
 const RECORDED_BYTES_MAX: usize = 32 << 20;
-/// One draw is no larger, so that a step fits a message.
+/// Maximum size of one recorded value, so that a step fits in a message.
 const VALUE_BYTES_MAX: usize = 8 << 20;
-/// Draws of this size do not wait for the next call.
+/// Size of uncommitted values at which a step is committed without waiting for the next call.
 const STEP_BYTES: usize = 1 << 20;
-/// How long a look after requests that nobody waits for takes.
+/// Duration of one background poll for the requests that no method waits for.
 const LOOK_AFTER: Duration = Duration::from_millis(3);
 
-/// Lets the steps of one execution be issued.
+/// The interface through which a method execution commits its steps.
 pub trait Gate: Send + Sync {
-    /// Returns when the step is issued, with true; false if the execution is of no use any more.
+    /// Blocks until the step is committed. Returns false if the execution was cancelled.
     fn commit(&self, step: Step) -> bool;
 
-    /// Whether the execution is of no use any more.
+    /// Whether the execution was cancelled.
     fn is_closed(&self) -> bool;
 
-    /// Where all replicas execute: the draw that counts after so many, if it is known.
+    /// Under `protocol logical`, returns the agreed value at `index`, if it has been ordered.
     fn drawn(&self, _index: usize) -> Option<Step> {
         None
     }
 
-    /// Hands in the own draw for that place; returns when one counts, or the gate is closed.
+    /// Proposes this replica's value for `index`. Blocks until one is agreed or the gate closes.
     fn order(&self, _step: Step, _index: usize) {}
 }
 
 impl Nested {
-    /// Whether the execution is of no use any more.
+    /// Whether the execution was cancelled or has diverged.
     pub(super) fn is_closed(&self) -> bool {
         self.has_diverged || self.gate.is_closed()
     }
 
-    /// Notes the result of an operation: after a divergence, the method must call nothing more.
+    /// Remembers whether an operation diverged. After that the method must make no more calls.
     pub(super) fn note<T>(&mut self, result: &Result<T, CallError>) {
         self.has_diverged |= matches!(result, Err(CallError::Diverged));
     }
 
-    /// Whether the journal has draws that the method has not asked for.
+    /// Whether the journal holds recorded values that the method has not consumed.
     pub(super) fn has_unused_values(&self) -> bool {
         !self.replay.is_empty() || self.has_ordered_value()
     }
@@ -77,51 +81,51 @@ impl Nested {
     }
 }
 
-/// What one execution has called and learnt.
+/// The calls and recorded values of one method execution.
 pub struct Nested {
     numbers: Numbers,
     replay: VecDeque<RecordedValue>,
-    /// What was drawn since the last step.
+    /// Values recorded since the last step.
     fresh: Vec<RecordedValue>,
     fresh_bytes: usize,
     recorded_bytes: usize,
     calls: Vec<Call>,
-    /// The first of them that has not left.
+    /// Index in `calls` of the first call that has not been sent.
     unsent: usize,
     unsent_bytes: usize,
     gate: Arc<dyn Gate>,
-    /// The first release began it: what it sent looks otherwise now.
+    /// Whether the first release began this method. That release encoded calls differently, so
+    /// their digests are not compared.
     is_of_first_release: bool,
-    /// None unless all replicas execute it.
+    /// Present only if all replicas execute the method.
     ordered: Option<Ordered>,
-    /// It has done something else than its journal says.
     has_diverged: bool,
 }
 
 struct Call {
     server: u64,
-    /// Its number; none for the one request that a new server also sends to itself.
+    /// `None` for a constructor call, which has a fixed id because the server also sends it.
     number: Option<Number>,
     bytes: Vec<u8>,
     sent: Option<Ticket>,
     outcome: Option<Result<Reply, CallError>>,
 }
 
-/// A call on its way.
+/// A call that is ready to be sent.
 struct Leaving {
     index: usize,
     server: ServerId,
-    /// None for a construction.
+    /// `None` for a constructor call.
     number: Option<Numbered>,
     bytes: Vec<u8>,
 }
 
 impl Nested {
-    /// The beginning of an execution that was told this. `fresh` is the session if this server has
-    /// none yet, or needs a new one.
+    /// Begins an execution that first replays the values in `journaled`. `fresh` is the session id
+    /// to use if the server has no session yet or needs a new one.
     ///
     /// # Errors
-    /// If the journal's bytes are not draws.
+    /// If the recorded values cannot be decoded.
     pub fn begin(
         journaled: Option<Journaled>,
         fresh: u128,
@@ -157,7 +161,7 @@ impl Nested {
         })
     }
 
-    /// The same, for a method that the first release left open.
+    /// Sets whether the method was begun by the first release.
     #[must_use]
     pub fn of_first_release(self, is_of_first_release: bool) -> Nested {
         Nested {
@@ -166,10 +170,10 @@ impl Nested {
         }
     }
 
-    /// The value that an earlier execution drew here; none if none did.
+    /// Returns the value that was recorded at this point, or `None` if there is none yet.
     ///
     /// # Errors
-    /// If the execution before drew something else here.
+    /// `Diverged` if a different kind of value was recorded.
     pub fn repeated<T: Wire>(&mut self) -> Result<Option<T>, CallError> {
         match self.known()? {
             Some(RecordedValue::Value(bytes)) => {
@@ -180,10 +184,11 @@ impl Nested {
         }
     }
 
-    /// Keeps a value that could be another one in another execution; gives the one that counts.
+    /// Records a nondeterministic value and returns the value to use, which under `protocol
+    /// logical` may be another replica's.
     ///
     /// # Errors
-    /// If it is too large.
+    /// `ResourceExhausted` if the value is too large.
     pub fn keep<T: Wire>(&mut self, value: T) -> Result<T, CallError> {
         let bytes = value.to_bytes();
         if bytes.len() > VALUE_BYTES_MAX {
@@ -207,7 +212,7 @@ impl Nested {
         self.fresh.push(recorded_value);
     }
 
-    /// Takes a call; it leaves later.
+    /// Numbers a call and buffers it.
     fn call(
         &mut self,
         server: u64,
@@ -215,7 +220,7 @@ impl Nested {
         bytes: Vec<u8>,
     ) -> Result<Ticket, CallError> {
         if self.ordered.is_some() {
-            // No step stands between this call and its leaving.
+            // No step is committed before this call is sent, so check the limit here.
             self.check_size()?;
         }
         let number = if construction {
@@ -269,8 +274,8 @@ impl Nested {
         Ok(number)
     }
 
-    /// Takes note of the servers that have refused the session. Where all replicas execute, that
-    /// counts once a draw has carried it to them.
+    /// Renews the session for the servers that have rejected it. If all replicas execute the
+    /// method, a renewal takes effect only once it has been ordered along with a recorded value.
     fn renew_expired(&mut self, session: &mut Session) {
         self.numbers.propose_renewals(&mut session.expired);
         if self.ordered.is_none() {
@@ -289,8 +294,8 @@ impl Nested {
         Ok(())
     }
 
-    /// The error for a journal limit. Where all replicas execute, the message must stay as it is in
-    /// the logs of earlier releases, without the size.
+    /// Returns the error for a journal limit. If all replicas execute the method, the message must
+    /// match the logs of earlier releases, so it omits the size.
     fn exhausted(&self, limit: String, bytes: usize) -> CallError {
         CallError::ResourceExhausted(match self.ordered {
             Some(_) => limit,
@@ -311,8 +316,8 @@ impl Nested {
         called.collect()
     }
 
-    /// The calls that no step holds yet, and everything drawn since the last one; none if there is
-    /// no such call, and not much was drawn.
+    /// Builds a step from the calls and values recorded since the last step. Returns `None` if
+    /// there are no new calls and the values are smaller than `STEP_BYTES`.
     fn step(&mut self) -> Result<Option<Step>, CallError> {
         if self.ordered.is_some() {
             return Ok(None);
@@ -335,7 +340,7 @@ impl Nested {
         }))
     }
 
-    /// Whether there are calls that have not left.
+    /// Whether buffered calls are ready to be sent. Always false during replay.
     pub(super) fn has_left_calls(&self) -> bool {
         let repeats = !self.replay.is_empty();
         !repeats
@@ -347,7 +352,7 @@ impl Nested {
                 .any(|call| call.outcome.is_none())
     }
 
-    /// A call has its reply.
+    /// Stores the outcome of a call.
     fn replied(&mut self, ticket: Ticket, outcome: &Result<Reply, CallError>) {
         let Some((_, call)) = self.call_of(ticket) else {
             return;
@@ -359,7 +364,7 @@ impl Nested {
         }
     }
 
-    /// A call whose outcome was unknown has this reply.
+    /// Replaces the unknown outcome of a call with its reply.
     pub(super) fn is_settled(&mut self, request: ServerRequest, reply: &Reply) {
         for call in &mut self.calls {
             if matches!(&call.outcome, Some(Err(CallError::OutcomeUnknown { call, .. })) if call.request == request)
@@ -369,7 +374,7 @@ impl Nested {
         }
     }
 
-    /// The calls that are to leave now.
+    /// Takes the buffered calls that have no outcome yet, for sending.
     fn leaving(&mut self) -> Vec<Leaving> {
         let first = std::mem::replace(&mut self.unsent, self.calls.len());
         self.unsent_bytes = 0;
@@ -401,12 +406,11 @@ impl Nested {
     }
 }
 
-/// Whether a ticket is one of a nested call.
 pub(super) fn is_nested(ticket: Ticket) -> bool {
     ticket.0 >= FIRST_TICKET
 }
 
-/// The error of a method that takes another way than the execution before it did.
+/// Returns the error for a replay that deviates from its journal.
 fn diverged() -> CallError {
     CallError::Diverged
 }
@@ -416,7 +420,7 @@ fn unknown<T>(found: Option<T>) -> Result<T, CallError> {
 }
 
 impl Client {
-    /// Takes a nested call.
+    /// Buffers a nested call, and flushes the buffer if it is full.
     pub(super) fn nested_call(
         &mut self,
         server: u64,
@@ -435,10 +439,10 @@ impl Client {
         Ok(ticket)
     }
 
-    /// Lets the nested calls leave that have not: first a step with them is issued.
+    /// Commits a step for the buffered calls, and then sends them.
     ///
     /// # Errors
-    /// `Stopped` if the execution is of no use any more.
+    /// `Stopped` if the execution was cancelled.
     pub(super) fn let_leave(&mut self) -> Result<(), CallError> {
         let Some(nested) = self.nested.as_mut() else {
             return Ok(());
@@ -474,7 +478,7 @@ impl Client {
         Ok(())
     }
 
-    /// Drops what a nested call's reply is kept in.
+    /// Frees the body of a nested call's reply.
     pub(super) fn nested_forget(&mut self, ticket: Ticket) {
         let nested = self.nested.as_mut();
         if let Some(Ok(reply)) = nested
@@ -485,7 +489,7 @@ impl Client {
         }
     }
 
-    /// A value that could be another one in another execution.
+    /// Returns the recorded value during replay. Otherwise calls `live` and records its result.
     pub(super) fn drawn<T: Wire>(&mut self, live: impl FnOnce(&Self) -> T) -> Result<T, CallError> {
         let Some(mut nested) = self.nested.take() else {
             return Ok(live(self));
@@ -502,7 +506,7 @@ impl Client {
         value
     }
 
-    /// The execution ends: what it invoked and did not wait for is nobody's business any more.
+    /// Ends the execution: sends the buffered calls and releases the tickets of unanswered ones.
     pub(super) fn let_go(&mut self) -> Result<(), CallError> {
         let left = self.let_leave();
         let left = left.and_then(|()| self.nested.as_mut().map_or(Ok(()), Nested::end));
@@ -514,12 +518,11 @@ impl Client {
         left
     }
 
-    /// Whether there are requests without an answer.
     pub(super) fn has_unanswered(&self) -> bool {
         self.session.due().is_some()
     }
 
-    /// Sends requests again that nobody waits for, for a moment; false if there are none.
+    /// Briefly drives the retries of unanswered requests. Returns whether any remain.
     pub(super) fn look_after(&mut self) -> bool {
         if !self.has_unanswered() {
             return false;
@@ -530,7 +533,7 @@ impl Client {
         self.has_unanswered()
     }
 
-    /// Works for an execution that may be repeated.
+    /// Runs `operation` on behalf of a journaled execution.
     pub(super) fn within<T>(
         &mut self,
         nested: &mut Option<Nested>,
@@ -543,15 +546,15 @@ impl Client {
         result
     }
 
-    /// Whether the execution that this client works for is of no use any more, or waits for what
-    /// another replica has learnt.
+    /// Whether to stop waiting, because the execution was cancelled or because another replica's
+    /// value for this wait has already been ordered.
     pub(super) fn is_stopped(&self) -> bool {
         self.nested
             .as_ref()
             .is_some_and(|nested| nested.is_closed() || nested.is_overtaken())
     }
 
-    /// The time of now, as the method sees it.
+    /// Returns the current time as a recorded value.
     pub(super) fn recorded_now(&mut self) -> Result<Time, CallError> {
         let nanos = self.drawn(|client| client.clock.now().nanos())?;
         Ok(Time::from_nanos(nanos))

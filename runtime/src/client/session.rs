@@ -1,12 +1,15 @@
-//! A client's session: which requests are in flight, where they go, when they go again.
+//! A client's session: tracks the requests in flight, routes them and retries them.
 //!
-//! A machine without sockets or clock: messages and times in, messages out. The requests of one
-//! stream (one server) are numbered from 1 without gaps and always sent in order; whatever makes
-//! the session look elsewhere sends all of them again, which their numbers make harmless. Reads are
-//! not in that sequence: one goes outside of it only while nothing in it is unanswered, and nothing
-//! in it goes while reads are, so that the order of the program holds. A server counts as
-//! unavailable only after no leader with a quorum has spoken of it for a configured time, and
-//! every host has been tried.
+//! This is a state machine without sockets or a clock. The requests to one server form a *stream*.
+//! They are numbered from 1 without gaps and always sent in order. Whenever a stream switches hosts
+//! it resends all of them, and the server deduplicates them by number.
+//!
+//! Reads are numbered outside that sequence. To preserve program order, a read bypasses the
+//! sequence only while no sequenced request is unanswered, and sequenced requests are held back
+//! while reads are unanswered.
+//!
+//! A server counts as unavailable only when no leader with a quorum has responded for the
+//! configured time and every host has been tried.
 
 mod failure;
 mod patience;
@@ -24,42 +27,41 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use stream::{Numbers, Origin, Stream, StreamKey};
 
-/// Silence after which a leader is asked whether it still works on a request.
+/// Time without a response after which the client probes the leader.
 const PROBE: Duration = Duration::from_millis(200);
-/// Silence after a probe after which another host is tried.
+/// Time without a response to a probe after which the client tries another host.
 const TIMEOUT: Duration = Duration::from_millis(400);
-/// A pause in driving that was the program's own doing, not the cluster's.
+/// A longer gap between ticks is attributed to the program, and does not count toward timeouts.
 const OWN_PAUSE: Duration = Duration::from_millis(500);
 
-/// What a call is to its server.
+/// The kind of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// The one that a new server also sends to itself.
+    /// The constructor call, which a new server also sends to itself.
     Construction,
-    /// It may change something.
+    /// A call that may modify the state.
     Change,
-    /// It changes nothing.
+    /// A read-only call.
     Read,
 }
 
-/// The identity that a journal gives to a nested call.
+/// The identity that a journal assigns to a nested call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Numbered {
     pub session: u128,
     pub sequence: u64,
-    /// Replies up to this number may be forgotten.
+    /// The server may discard the replies up to this sequence number.
     pub acknowledged: u64,
     /// Whether an earlier leader or another replica may have sent the call.
     pub is_shared: bool,
 }
 
-/// A message to send.
+/// A message and its destination.
 pub(super) type Outgoing = (HostId, ToKernel);
 
-/// When among all replies it came, and what it is.
+/// A request's position in the order of completion, and its result.
 type Outcome<'a> = (u64, &'a Result<Reply, CallError>);
 
-/// The machine.
 pub(super) struct Session {
     id: u128,
     unavailable_after: Duration,
@@ -68,22 +70,23 @@ pub(super) struct Session {
     next_ticket: u64,
     arrivals: u64,
     hosts: Vec<HostId>,
-    /// What the nearest host last said of all.
+    /// The latest information about all hosts, for error messages.
     known: Vec<HostInfo>,
     home: HostId,
     connected: BTreeSet<HostId>,
-    /// Deleted by this session: calls fail here, whether or not their hosts know it already.
+    /// Servers that this session deleted. Calls to them fail locally, because their hosts may not
+    /// have applied the deletion yet.
     deleted: BTreeSet<ServerId>,
     driven: Time,
-    /// The highest generation that a host has told it; 0 before that.
+    /// The highest generation that any host has reported, initially 0.
     generation: u64,
-    /// The servers that have refused a journal's session: that session, and the generation they
-    /// admit.
+    /// For each server that has rejected a journal's session: that session, and the generation that
+    /// the server accepts.
     pub(super) expired: BTreeMap<ServerId, (u128, u64)>,
 }
 
 struct TicketState {
-    /// When among all replies it came, and what it is.
+    /// The position in the order of completion, and the result.
     outcome: Option<(u64, Result<Reply, CallError>)>,
     forgotten: bool,
 }
@@ -108,23 +111,22 @@ impl Session {
         }
     }
 
-    /// Its identity.
     pub(super) fn id(&self) -> u128 {
         self.id
     }
 
-    /// The hosts there are, and the one that is nearest.
+    /// Sets the ids of all hosts, and the home host, which new streams try first.
     pub(super) fn set_hosts(&mut self, home: HostId, hosts: Vec<HostId>) {
         self.home = home;
         self.hosts = hosts;
     }
 
-    /// What is known of the hosts, to say why a server does not answer.
+    /// Updates the host information that error messages use.
     pub(super) fn know(&mut self, hosts: &[HostInfo]) {
         self.known = hosts.to_vec();
     }
 
-    /// New streams have at least this generation.
+    /// Raises the minimum generation for new streams.
     pub(super) fn advance_to(&mut self, generation: u64) {
         self.generation = self.generation.max(generation);
     }
@@ -163,7 +165,7 @@ impl Session {
         let numbers = Numbers::Journal(numbered.session);
         let key = StreamKey { server, numbers };
         if !self.streams.contains_key(&key) {
-            // What was invoked under an earlier session goes on until it is answered.
+            // Keep the streams of earlier sessions until their requests are answered.
             let is_replaced = |old: &StreamKey| {
                 matches!(old.numbers, Numbers::Journal(session)
                 if old.server == server || random_bits_of(session) != random_bits_of(numbered.session))
@@ -180,8 +182,7 @@ impl Session {
         self.queue((key, Kind::Change, origin), number, call, now, out)
     }
 
-    /// Queues a call that does nothing, under the number of one of that session whose outcome is
-    /// unknown.
+    /// Queues a no-op under the session and sequence number of a call with an unknown outcome.
     pub(super) fn settle(
         &mut self,
         (server, session): (ServerId, u128),
@@ -201,7 +202,7 @@ impl Session {
         )
     }
 
-    /// Drops the streams of other sessions, unless requests of theirs are still in flight.
+    /// Drops the idle streams that were opened for settling.
     pub(super) fn end_settling(&mut self) {
         let is_needed = |key: &StreamKey, stream: &Stream| {
             !matches!(key.numbers, Numbers::Of(_)) || !stream.is_idle()
@@ -209,7 +210,7 @@ impl Session {
         self.streams.retain(|key, stream| is_needed(key, stream));
     }
 
-    /// A request turned out to be executed: whoever still has its ticket gets the reply.
+    /// Replaces the unknown outcome of a request with its reply, if its ticket is still held.
     pub(super) fn is_settled(&mut self, request: ServerRequest, reply: &Reply) {
         for state in self.tickets.values_mut() {
             if let Some((_, outcome)) = &mut state.outcome
@@ -256,7 +257,7 @@ impl Session {
         ticket
     }
 
-    /// These servers are no more.
+    /// Marks servers as deleted, and fails their pending requests.
     pub(super) fn deleted(&mut self, servers: &[ServerId]) {
         for server in servers {
             self.deleted.insert(*server);
@@ -271,7 +272,7 @@ impl Session {
                 for given_up in given_up.unwrap_or_default() {
                     let why = format!("{server} was deleted");
                     let error = match key.numbers {
-                        // Whoever settles a call learns that nobody knows it any more.
+                        // An attempt to settle a call reports this as `Settled::Forgotten`.
                         Numbers::Of(_) => CallError::ServerFailed(why),
                         Numbers::Own | Numbers::Construction | Numbers::Journal(_) => {
                             failed(*server, given_up, why)
@@ -283,7 +284,7 @@ impl Session {
         }
     }
 
-    /// The hosts that streams with waiting requests want to talk to and that are not connected.
+    /// Returns the disconnected hosts for which requests are waiting.
     pub(super) fn wanted(&self) -> BTreeSet<HostId> {
         let busy = self.streams.values().filter(|stream| !stream.is_idle());
         busy.map(|stream| stream.target)
@@ -291,7 +292,7 @@ impl Session {
             .collect()
     }
 
-    /// A connection is there: send what waits for it.
+    /// Handles a new connection by sending the requests that wait for it.
     pub(super) fn connected(&mut self, host: HostId, now: Time, out: &mut Vec<Outgoing>) {
         self.connected.insert(host);
         for (key, stream) in &mut self.streams {
@@ -301,7 +302,7 @@ impl Session {
         }
     }
 
-    /// A connection is gone, or could not be made: look elsewhere.
+    /// Handles a lost or failed connection by moving its streams to other hosts.
     pub(super) fn disconnected(&mut self, host: HostId, now: Time) {
         self.connected.remove(&host);
         for stream in self.streams.values_mut() {
@@ -311,7 +312,7 @@ impl Session {
         }
     }
 
-    /// A kernel says something.
+    /// Handles a message from a kernel.
     pub(super) fn handle(
         &mut self,
         from: HostId,
@@ -376,8 +377,8 @@ impl Session {
         }
     }
 
-    /// Another host leads. One redirection moves the whole stream; what the old target says later
-    /// is stale.
+    /// Follows a redirect. The first redirect moves the whole stream, so later ones from the old
+    /// target are stale.
     fn redirect(
         &mut self,
         from: HostId,
@@ -429,7 +430,7 @@ impl Session {
         self.send_held(key, now, out);
     }
 
-    /// Sends what was held back until now.
+    /// Sends the requests that were held back by reads or by the window.
     fn send_held(&mut self, key: StreamKey, now: Time, out: &mut Vec<Outgoing>) {
         let Some(stream) = self.streams.get_mut(&key) else {
             return;
@@ -456,7 +457,7 @@ impl Session {
         }
     }
 
-    /// Sends again, asks, looks elsewhere or gives up, whatever is due.
+    /// Handles expired timers: retries, probes, switches hosts or fails requests.
     pub(super) fn tick(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         let pause = now.since(self.driven);
         self.driven = now;
@@ -497,7 +498,7 @@ impl Session {
         }
     }
 
-    /// The program was away until now: the cluster is not to blame for that time.
+    /// Extends the timeouts by the time during which the program did not drive the session.
     pub(super) fn resume(&mut self, now: Time) {
         let pause = now.since(self.driven);
         self.driven = now;
@@ -508,7 +509,7 @@ impl Session {
         }
     }
 
-    /// When [`Session::tick`] is due; none while nothing is in flight.
+    /// Returns the time of the next [`Session::tick`], or `None` if no request is in flight.
     pub(super) fn due(&self) -> Option<Time> {
         self.streams
             .values()
@@ -517,7 +518,7 @@ impl Session {
             .min()
     }
 
-    /// The outcome of a request, if it is there.
+    /// Returns the outcome of a request, or `None` if it is still pending.
     pub(super) fn outcome(&self, ticket: Ticket) -> Result<Option<Outcome<'_>>, CallError> {
         let state = self.tickets.get(&ticket).ok_or(CallError::UnknownTicket)?;
         Ok(state
@@ -526,7 +527,7 @@ impl Session {
             .map(|(arrival, outcome)| (*arrival, outcome)))
     }
 
-    /// Drops what is kept of a request.
+    /// Releases a ticket. A pending request is still sent, and its reply is discarded.
     pub(super) fn forget(&mut self, ticket: Ticket) {
         if let Some(state) = self.tickets.get_mut(&ticket) {
             if state.outcome.is_some() {
@@ -538,7 +539,7 @@ impl Session {
     }
 }
 
-/// The stream of a request, if it is one of this session, or of one that it settles.
+/// Returns the stream in which a request is pending.
 fn find(
     streams: &mut BTreeMap<StreamKey, Stream>,
     request: ServerRequest,

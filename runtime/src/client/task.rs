@@ -1,4 +1,4 @@
-//! A call in steps that never block, for a task that does the waiting itself.
+//! Non-blocking steps of a call, for async tasks that wait in their own event loop.
 
 use super::session::Kind;
 use super::{CallError, Client, Reply, Ticket};
@@ -7,15 +7,15 @@ use crate::identity::ServerId;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-/// How far a call has come.
+/// The state of a call in progress.
 pub(crate) enum Progress {
     Done(Result<Reply, CallError>),
-    /// Ask again when something has happened, and after this time at the latest.
+    /// No reply yet. Poll again after the next event, or after this time at the latest.
     Waits(Duration),
 }
 
 impl Client {
-    /// Sends a call. With a `timeout` it goes on until it is given up.
+    /// Sends a call. If `timeout` is set, the client retries until the caller calls `give_up`.
     pub(crate) fn begin(
         &mut self,
         (server, method, args): (ServerId, u64, &[u8]),
@@ -37,7 +37,7 @@ impl Client {
         self.submit(server, Kind::Change, Call::encode(&[], &parts))
     }
 
-    /// Does what is due.
+    /// Processes events and timers, and returns the state of the call.
     pub(crate) fn progress(&mut self, ticket: Ticket) -> Progress {
         self.drive();
         let outcome = match self.session.outcome(ticket) {
@@ -52,19 +52,19 @@ impl Client {
         Progress::Done(outcome)
     }
 
-    /// Ready when something has happened.
+    /// Returns `Ready` when a link has an event.
     pub(crate) fn poll_wait(&mut self, task: &mut Context<'_>) -> Poll<()> {
         self.links.poll_wait(task)
     }
 
-    /// Reads what has arrived, whether a task was told of it or not.
+    /// Reads the sockets without blocking, even if the task has not been woken for them.
     pub(crate) fn look(&mut self) {
         if let crate::world::Clock::Wall(clock) = &self.clock {
             self.links.wait(Some(clock.now()));
         }
     }
 
-    /// The calls to a server, which have waited for so long, are done.
+    /// Fails all pending calls to a server. `waited` is the timeout to report in the error.
     pub(crate) fn give_up(&mut self, server: ServerId, waited: Duration) {
         self.session.give_up(server, waited, self.clock.now());
     }

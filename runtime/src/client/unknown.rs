@@ -1,10 +1,10 @@
-//! Calls of which nobody has said whether they were executed, and how to find out.
+//! Calls with an unknown outcome, and how the client settles (resolves) them.
 //!
-//! Such a call has a number in its session, and whatever is sent under that number is executed once
-//! at most. So to settle it, a request that does nothing is sent under the same number: the answer
-//! is that of the call if it was executed, and otherwise the call can never be executed any more.
-//! The requests of a session are executed in order, so those before it that have no answer are
-//! settled with it.
+//! A server executes at most one request for each sequence number of a session. To settle a call,
+//! the client sends a no-op under the call's sequence number. If the call was executed, the server
+//! returns its stored reply. Otherwise the no-op uses up the number, and the call can never be
+//! executed. A session's requests are executed in order, so earlier unanswered requests are settled
+//! along with the call.
 
 use super::nested::Nested;
 use super::session::Outgoing;
@@ -15,28 +15,31 @@ use crate::message::ServerRequest;
 use crate::wire::{Reader, Wire, WireError, Writer};
 use std::fmt;
 
-/// A call whose outcome is unknown. Its text names it everywhere: in messages of exceptions, too.
+/// A call with an unknown outcome.
+///
+/// Its `Display` output appears in exception messages, and [`UnknownCall::named_in`] parses it
+/// back, so the format must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnknownCall {
-    /// The request.
     pub request: ServerRequest,
-    /// The first request of the session to this server that had no answer by then.
+    /// Sequence number of the session's oldest unanswered request to this server when the call
+    /// failed.
     pub since: u64,
 }
 
-/// So many requests before a call are settled with it.
+/// Maximum number of earlier requests that are settled along with a call.
 const SETTLED_MAX: u64 = 1 << 16;
 
-/// What became of a call.
+/// The result of settling a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Settled {
-    /// It was executed, with this reply.
+    /// The call was executed and produced this reply.
     Executed(Reply),
-    /// It was not executed, and never will be.
+    /// The call was not executed and never will be.
     Never,
-    /// Nobody can say it yet.
+    /// The outcome cannot be determined yet.
     UnderWay,
-    /// The server has forgotten the session, or is gone.
+    /// The server has forgotten the session, or no longer exists.
     Forgotten,
 }
 
@@ -52,7 +55,7 @@ impl fmt::Display for UnknownCall {
 }
 
 impl UnknownCall {
-    /// The last call that a text names, as this is shown.
+    /// Parses the last call that is mentioned in `text`, in the format of `Display`.
     #[must_use]
     pub fn named_in(text: &str) -> Option<Self> {
         let (_, call) = text.rsplit_once("call ")?;
@@ -69,13 +72,13 @@ impl UnknownCall {
                 sequence,
             },
         };
-        // Reads have other numbers, and are never unknown.
+        // Reads use a separate range of numbers, and never have an unknown outcome.
         let is_call = (1..RequestId::READS).contains(&sequence);
         let since = sequence.checked_sub(before.parse().ok()?)?;
         (is_call && since > 0).then_some(Self { request, since })
     }
 
-    /// The text without the name of its call.
+    /// Returns `text` with the call's identifier replaced by "a call".
     #[must_use]
     pub fn left_out_of(text: &str) -> String {
         match Self::named_in(text) {
@@ -86,10 +89,11 @@ impl UnknownCall {
 }
 
 impl Client {
-    /// Finds out what became of a call whose outcome is unknown; waits as a call does.
+    /// Resolves the outcome of a call. Blocks like an ordinary call.
     ///
     /// # Errors
-    /// `Stopped`, or if a method that is executed again learnt something else here before.
+    /// `Stopped`, or `Diverged` if a replayed method recorded a different kind of value at this
+    /// point.
     pub fn settle(&mut self, call: UnknownCall) -> Result<Settled, CallError> {
         let repeated = self.nested.as_mut().map_or(Ok(None), Nested::repeated)?;
         let settled = match repeated {
@@ -176,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_names_its_call() {
+    fn call_is_parsed_from_message() {
         for since in [17, 12] {
             let call = UnknownCall {
                 request: ServerRequest {

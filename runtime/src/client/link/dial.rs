@@ -1,4 +1,4 @@
-//! Makes one connection, however long it takes, on a thread of its own.
+//! Establishes one connection on a dedicated thread, retrying with exponential backoff.
 
 use super::line::Line;
 use crate::transport::{self, Access, Closed, Identity, Stream};
@@ -9,15 +9,15 @@ use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const PAUSE_MIN: Duration = Duration::from_millis(5);
-/// Short, because a host that comes back should take part at once.
+/// Kept short so that a restarted host is reconnected promptly.
 const PAUSE_MAX: Duration = Duration::from_millis(200);
-/// A peer that acknowledges nothing for so long is gone, whatever TCP hopes.
+/// `TCP_USER_TIMEOUT`: the connection is closed if sent data stays unacknowledged for this long.
 const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What came of an attempt.
+/// The result of one connection attempt.
 pub(super) type Dialed = Result<Line, Closed>;
 
-/// Tries until there is a connection or nobody wants it; tells of each attempt.
+/// Dials until it succeeds or `unwanted` is set. Reports each attempt to `tell`.
 pub(super) fn run(
     address: SocketAddr,
     (identity, access): (&Identity, &Access),

@@ -1,4 +1,4 @@
-//! One connection of a client.
+//! Non-blocking I/O on one connection from a client to a kernel.
 
 use super::watch::Watch;
 use crate::message::{TO_CLIENT, ToClient};
@@ -14,17 +14,17 @@ use tokio::io::Interest;
 
 const READ_BYTES: usize = 64 << 10;
 
-/// An introduced connection.
+/// A connection that has completed its handshake.
 pub(super) struct Line {
-    /// Before the stream, which must outlive it.
+    /// Declared before `stream` so that it is dropped first.
     watch: Watch,
     stream: Stream,
     tls: Option<Arc<Tls>>,
     decoder: FrameDecoder,
     buffer: Vec<u8>,
-    /// Empty between two uses.
+    /// Scratch buffer for decrypted bytes. Empty between uses.
     plain: Vec<u8>,
-    /// What the socket would not take yet.
+    /// Bytes that the socket has not accepted yet.
     unsent: Vec<u8>,
 }
 
@@ -35,7 +35,6 @@ impl AsFd for Line {
 }
 
 impl Line {
-    /// Of a stream whose ends know each other.
     pub(super) fn new(stream: Stream, met: Met) -> Self {
         Self {
             watch: Watch::default(),
@@ -48,12 +47,12 @@ impl Line {
         }
     }
 
-    /// Whether something waits to be sent.
+    /// Whether output is buffered.
     pub(super) fn is_sending(&self) -> bool {
         !self.unsent.is_empty()
     }
 
-    /// Ready if there may be something to read, or room for what waits to be sent.
+    /// Returns `Ready` if the socket may be readable, or writable while output is buffered.
     pub(super) fn poll_changed(&mut self, task: &mut Context<'_>) -> Poll<()> {
         let interest = if self.is_sending() {
             Interest::READABLE | Interest::WRITABLE
@@ -63,8 +62,9 @@ impl Line {
         self.watch.poll(&self.stream, interest, task)
     }
 
-    /// Sends what waits and these frames, as far as the socket takes them at once. Beyond
-    /// [`QUEUE_BYTES_MAX`] frames are dropped like messages that the network lost.
+    /// Writes the buffered output and then `frames` without blocking, and buffers the remainder.
+    /// Frames that would grow the buffer beyond [`QUEUE_BYTES_MAX`] are dropped, as if the network
+    /// had lost them.
     pub(super) fn send(&mut self, frames: &[u8]) -> Result<(), Closed> {
         if self.is_sending() {
             let sent = self.send_some(&self.unsent)?;
@@ -85,7 +85,7 @@ impl Line {
         Ok(())
     }
 
-    /// How much of it the socket took.
+    /// Writes without blocking, and returns the number of bytes written.
     fn send_some(&self, bytes: &[u8]) -> Result<usize, Closed> {
         let mut sent = 0;
         while let Some(rest @ [_, ..]) = bytes.get(sent..) {
@@ -99,8 +99,8 @@ impl Line {
         Ok(sent)
     }
 
-    /// Reads once, which is to be possible without waiting, and hands over the messages that are
-    /// whole then.
+    /// Reads once and passes each complete message to `take`. The socket must be readable, or the
+    /// read may block.
     pub(super) fn receive(&mut self, take: impl FnMut(ToClient)) -> Result<(), Closed> {
         let count = match self.stream.read(&mut self.buffer) {
             Ok(0) => return Err(Closed::Peer),
@@ -121,9 +121,9 @@ impl Line {
         self.messages(take)
     }
 
-    /// Hands over the messages that were read whole.
+    /// Passes each complete message that is already buffered to `take`.
     pub(super) fn messages(&mut self, mut take: impl FnMut(ToClient)) -> Result<(), Closed> {
-        let garbage = || Closed::Garbage("it is no kernel of ours".to_owned());
+        let garbage = || Closed::Garbage("the peer is not a CMSL kernel".to_owned());
         while let Some(frame) = self.decoder.next().map_err(|_| garbage())? {
             if frame.kind != TO_CLIENT {
                 return Err(garbage());

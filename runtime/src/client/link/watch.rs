@@ -1,4 +1,4 @@
-//! A socket in the event loop of the task that waits for it.
+//! Registers a socket with the tokio runtime of the task that waits for it.
 
 use std::os::fd::{AsFd, AsRawFd as _, RawFd};
 use std::task::{Context, Poll};
@@ -11,25 +11,26 @@ use tokio::runtime::{Handle, Id};
 pub(super) struct Watch(Option<((Id, Interest), AsyncFd<RawFd>)>);
 
 impl Watch {
-    /// Ready if the socket has become ready since the last time; else the task is woken then.
+    /// Returns `Ready` if the socket has become ready since the last poll. Otherwise arranges for
+    /// the task to be woken when it does.
     pub(super) fn poll(
         &mut self,
         socket: &impl AsFd,
         interest: Interest,
         task: &mut Context<'_>,
     ) -> Poll<()> {
-        // The task before may have been one of another runtime.
+        // The previous task may have run on a different runtime.
         let wanted = (Handle::current().id(), interest);
         self.0.take_if(|(known, _)| *known != wanted);
         if self.0.is_none() {
             #[expect(
                 deprecated,
-                reason = "what replaces it is unsafe; the socket outlives this"
+                reason = "the replacement is unsafe; the socket outlives this registration"
             )]
             let registered = AsyncFd::with_interest(socket.as_fd().as_raw_fd(), interest);
             self.0 = registered.ok().map(|socket| (wanted, socket));
         }
-        // Without a registration the socket is read when the session's next timer is due.
+        // If registration failed, the socket is read when the session's next timer expires.
         let Some((_, socket)) = &self.0 else {
             return Poll::Pending;
         };

@@ -1,8 +1,9 @@
-//! The session and the numbers under which a method calls other servers.
+//! The session and the sequence numbers under which a method calls other servers.
 //!
-//! A server keeps one session for all its callees, so that they rarely have a reason to forget it.
-//! A callee that has forgotten it all the same names a generation, and gets its later calls under
-//! the same random bits with that generation. The journal keeps this as a [`Step::RENEWAL`].
+//! A server uses one long-lived session for all its callees, so that they rarely need to evict it.
+//! A callee that has evicted the session anyway rejects it and names a generation. Later calls to
+//! that callee use a session id with the same random bits and the new generation. The journal
+//! records this as a [`Step::RENEWAL`].
 
 use crate::client::session::Numbered;
 use crate::identity::{Caller, ServerId, random_bits_of};
@@ -12,34 +13,35 @@ use std::sync::Arc;
 
 /// A server that has called this many others begins a new session, to keep its journal small.
 pub(super) const SERVERS_MAX: usize = 4096;
-/// Release 0.2.0 began a new session after this many nanoseconds, so the replay of its calls must.
+/// Session lifetime in release 0.2.0, in nanoseconds. A replay of its calls must use the same rule.
 pub(super) const LEGACY_LIFETIME: u128 = 600_000_000_000;
 
 /// The identity of one nested call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Number {
     pub sequence: u64,
-    /// The generation of the renewed session; 0 for the journal's own.
+    /// Generation of the renewed session, or 0 for the journal's original session.
     pub generation: u64,
     /// Whether an earlier leader or another replica may have sent the call.
     pub is_shared: bool,
 }
 
-/// The numbering of one execution.
+/// The sequence numbers of one method execution.
 pub(super) struct Numbers {
     pub session: u128,
-    /// The journal's last numbers and renewals, including those of the steps that are repeated.
+    /// The last sequence number and renewal for each callee in the journal, including the steps
+    /// that are being replayed.
     last: Arc<BTreeMap<u64, u64>>,
-    /// The same for this execution.
+    /// Like `last`, for this execution.
     used: BTreeMap<u64, u64>,
-    /// The numbers of the calls that have no reply, by server and generation.
+    /// Sequence numbers of the unanswered calls, by server and generation.
     open: BTreeMap<(u64, u64), BTreeSet<u64>>,
-    /// Renewals that belong into the next step.
+    /// Renewals to include in the next step.
     pub renewals: Vec<(u64, u64)>,
 }
 
 impl Numbers {
-    /// Continues the journal's numbering, or begins the session `fresh` if that is due.
+    /// Continues the journal's numbering, or starts the session `fresh` if a new session is needed.
     pub(super) fn begin(told: &Journaled, fresh: u128) -> Self {
         let has_ended = match Caller::of(fresh) {
             Caller::Legacy => fresh >> 64 > (told.session >> 64) + LEGACY_LIFETIME,
@@ -65,12 +67,12 @@ impl Numbers {
         latest.copied().unwrap_or(0)
     }
 
-    /// The sequence number and the generation of the next call to a server.
+    /// Returns the sequence number and the generation of the next call to a server.
     pub(super) fn next(&self, server: u64) -> (u64, u64) {
         (self.latest(server) + 1, self.latest(server | Step::RENEWAL))
     }
 
-    /// Notes a call, which has no reply yet.
+    /// Marks a number as used by an unanswered call.
     pub(super) fn take(&mut self, server: u64, number: Number) {
         self.used.insert(server, number.sequence);
         let open = self.open.entry((server, number.generation)).or_default();
@@ -90,8 +92,8 @@ impl Numbers {
         }
     }
 
-    /// The identity with which a call leaves. The callee may forget the replies that are in the
-    /// journal, and those of earlier methods.
+    /// Returns the identity under which a call is sent. It acknowledges the replies that are in the
+    /// journal and those of earlier methods, so that the callee can discard them.
     pub(super) fn numbered(&self, server: u64, number: Number) -> Numbered {
         let open = self.open.get(&(server, number.generation));
         let first = open.and_then(BTreeSet::first).unwrap_or(&number.sequence);
@@ -103,8 +105,8 @@ impl Numbers {
         }
     }
 
-    /// Proposes a renewal for each server that has refused the current session. The refusals of
-    /// earlier sessions are removed.
+    /// Proposes a renewal for each server that has rejected the current session. Removes rejections
+    /// of earlier sessions from `expired`.
     pub(super) fn propose_renewals(&mut self, expired: &mut BTreeMap<ServerId, (u128, u64)>) {
         expired.retain(|server, (session, _)| *session == self.session_of(self.next(server.0).1));
         for (server, (_, generation)) in expired {

@@ -1,37 +1,39 @@
-//! Draws of a method that all replicas execute.
+//! Recorded values of a method that all replicas execute (`protocol logical`).
 //!
-//! Each replica hands in what it has learnt, and goes on with the draw that comes first in the
-//! total order. So all make the same calls under the same numbers, and these need no step before
-//! they leave. A replica that finds the draw ordered already does not wait for its own.
+//! Each replica proposes the value that it observed, and continues with the value that comes first
+//! in the total order. All replicas therefore make the same calls under the same numbers, and no
+//! step has to be committed before a call is sent. A replica that finds a value already ordered
+//! does not wait for its own.
 
 use super::{Nested, RecordedValue, diverged};
 use crate::client::CallError;
 use crate::protocol::Step;
 use crate::wire::{Reader, Wire, Writer};
 
-/// How far such an execution has come.
+/// Progress of an execution that runs on all replicas.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Ordered {
-    /// How many draws it has taken.
+    /// Number of recorded values consumed.
     taken: usize,
-    /// It waits for other servers, to learn the next one.
+    /// Whether the method is waiting for other servers to produce the next value.
     waits: bool,
 }
 
 impl Nested {
-    /// The same, for a method that all replicas execute.
+    /// Marks the method as one that all replicas execute.
     #[must_use]
     pub fn at_all_replicas(self) -> Nested {
         let ordered = Some(Ordered::default());
         Nested { ordered, ..self }
     }
 
-    /// Whether a failure at this replica alone would part it from the others.
+    /// Whether a local failure would make this replica diverge from the others.
     pub(in crate::client) fn must_go_on(&self) -> bool {
         self.ordered.is_some() && !self.is_closed()
     }
 
-    /// The next draw, if an earlier execution or another replica has fixed it.
+    /// Consumes the next recorded value, if an earlier execution or another replica has determined
+    /// it.
     pub(super) fn known(&mut self) -> Result<Option<RecordedValue>, CallError> {
         let Some(ordered) = &mut self.ordered else {
             return Ok(self.replay.pop_front());
@@ -65,7 +67,8 @@ impl Nested {
             .map_err(|_| diverged())
     }
 
-    /// Takes what was learnt here. Gives the draw that counts instead, where that may be another.
+    /// Records the locally observed value. If all replicas execute the method, proposes it instead
+    /// and returns the agreed value, which may differ.
     pub(super) fn agree(&mut self, own: RecordedValue) -> Result<Option<RecordedValue>, CallError> {
         let Some(Ordered { taken, .. }) = self.ordered else {
             self.drew(own);
@@ -91,18 +94,19 @@ impl Nested {
         }
     }
 
-    /// Whether the next draw is ordered.
+    /// Whether the next recorded value has been ordered.
     pub(super) fn has_ordered_value(&self) -> bool {
         self.ordered
             .is_some_and(|ordered| self.gate.drawn(ordered.taken).is_some())
     }
 
-    /// Whether the draw for which it waits is ordered.
+    /// Whether the value that the method is waiting for has already been ordered.
     pub(super) fn is_overtaken(&self) -> bool {
         self.ordered.is_some_and(|ordered| ordered.waits) && self.has_ordered_value()
     }
 
-    /// The method ends. The numbers of its last calls are kept with a draw that says nothing.
+    /// Ends the method. Proposes an empty value to get the numbers of its last calls into the
+    /// journal.
     pub(super) fn end(&mut self) -> Result<(), CallError> {
         if self.ordered.is_some() && !self.fresh.is_empty() {
             self.agree(RecordedValue::Value(Vec::new()))?;

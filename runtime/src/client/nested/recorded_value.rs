@@ -1,33 +1,34 @@
-//! What a method learns while it runs, as the journal keeps it.
+//! The nondeterministic inputs of a method, and their encoding in the journal.
 
 use crate::client::{CallError, Reply, UnknownCall};
 use crate::identity::ServerId;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// One thing that was learnt.
+/// One entry in the journal of a method execution.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum RecordedValue {
-    /// A value: a time, the hosts, what Rust code gave.
+    /// An encoded value, such as a time, the host list or the result of `extern` code.
     Value(Vec<u8>),
-    /// That a call was made, under this number.
+    /// A call was made under this sequence number.
     Called {
         server: u64,
         number: u64,
         digest: u32,
-        /// The generation of its session, if the server had refused the first one; otherwise 0.
+        /// Generation of the renewed session, or 0 if the callee never rejected the original
+        /// session.
         generation: u64,
     },
-    /// The reply to a call of this execution, counted from 0.
+    /// The outcome of a call. `call` is its index within this execution.
     Replied {
         call: u32,
         outcome: Result<Reply, CallError>,
     },
-    /// Which of several replies came first; none in time.
+    /// The index of the awaited call that completed first, or `None` on timeout.
     Ready(Option<u32>),
 }
 
 impl RecordedValue {
-    /// Bytes that it takes, about.
+    /// Returns the approximate encoded size, in bytes.
     pub(super) fn size(&self) -> usize {
         match self {
             RecordedValue::Value(bytes) => bytes.len() + 4,
@@ -121,7 +122,7 @@ fn write_outcome(outcome: &Result<Reply, CallError>, to: &mut Writer) {
             to.varint(call.since);
         }
         Err(CallError::Never) => to.u8(9),
-        // A stopped execution draws nothing more.
+        // A cancelled execution records nothing more, so these can share a tag.
         Err(CallError::UnknownTicket | CallError::Stopped | CallError::Diverged) => to.u8(7),
     }
 }

@@ -1,11 +1,12 @@
-//! Waiting for nested calls: which reply comes first and what it says are draws.
+//! Waiting for nested calls. Both the replies and their order of arrival are recorded values.
 
 use super::{RecordedValue, STEP_BYTES, diverged, unknown};
 use crate::client::{CallError, Client, Reply, Ticket};
 use std::time::Duration;
 
 impl Client {
-    /// The next draw: the one that is known, or else what `live` finds out, once that counts.
+    /// Returns the next recorded value. If none exists yet, obtains one from `live` and records it.
+    /// Under `protocol logical` the result may be another replica's value.
     fn recorded_value(
         &mut self,
         live: impl FnOnce(&mut Self) -> Result<RecordedValue, CallError>,
@@ -25,7 +26,7 @@ impl Client {
         Ok(nested.agree(own.clone())?.unwrap_or(own))
     }
 
-    /// The reply to a nested call.
+    /// Waits for the reply to a nested call.
     pub(in crate::client) fn nested_reply(&mut self, ticket: Ticket) -> Result<Reply, CallError> {
         let (index, call) = unknown(unknown(self.nested.as_mut())?.call_of(ticket))?;
         if let Some(outcome) = &call.outcome {
@@ -57,7 +58,8 @@ impl Client {
         outcome
     }
 
-    /// The first of these nested calls that has its reply.
+    /// Waits until one of these nested calls completes, and returns its index, or `None` on
+    /// timeout.
     pub(in crate::client) fn nested_wait(
         &mut self,
         tickets: &[Ticket],

@@ -1,4 +1,4 @@
-//! What an execution that is repeated learns and calls.
+//! Tests of recording and replaying method executions.
 
 use super::numbers::{LEGACY_LIFETIME, SERVERS_MAX};
 use super::*;
@@ -6,7 +6,7 @@ use crate::identity::Caller;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-/// Lets every step through and keeps it.
+/// A gate that accepts and stores every step.
 #[derive(Default)]
 struct Open(Mutex<Vec<Step>>);
 
@@ -25,7 +25,7 @@ fn begin(journaled: Option<Journaled>) -> Nested {
     Nested::begin(journaled, 7, Arc::<Open>::default()).unwrap()
 }
 
-/// What the journal says after these steps.
+/// Returns the journal that results from these steps.
 fn told(steps: &[&Step]) -> Journaled {
     let calls = steps.iter().flat_map(|step| step.calls.iter().copied());
     Journaled {
@@ -46,7 +46,7 @@ fn reply(text: &str) -> Result<Reply, CallError> {
 }
 
 #[test]
-fn an_execution_that_is_repeated_draws_the_same_and_makes_the_same_calls() {
+fn replay_gets_same_values_and_makes_same_calls() {
     let mut first = begin(None);
     assert_eq!(first.repeated::<u64>(), Ok(None));
     first.keep(41_u64).unwrap();
@@ -59,9 +59,9 @@ fn an_execution_that_is_repeated_draws_the_same_and_makes_the_same_calls() {
     let mut again = begin(Some(told(&[&step])));
     assert_eq!(again.repeated(), Ok(Some(41_u64)));
     again.call(3, false, b"one".to_vec()).unwrap();
-    assert!(!again.has_left_calls(), "it still repeats");
+    assert!(!again.has_left_calls(), "still replaying");
     again.call(4, false, b"two".to_vec()).unwrap();
-    assert_eq!(again.step(), Ok(None), "the step is in the journal already");
+    assert_eq!(again.step(), Ok(None), "the step is already in the journal");
     let numbers = again.leaving().into_iter().map(|call| call.number);
     // The earlier leader may have sent them.
     let first = Some(Numbered {
@@ -76,7 +76,7 @@ fn an_execution_that_is_repeated_draws_the_same_and_makes_the_same_calls() {
 }
 
 #[test]
-fn another_way_than_before_is_an_error() {
+fn deviation_from_journal_is_an_error() {
     let mut first = begin(None);
     first.call(3, false, b"one".to_vec()).unwrap();
     let step = first.step().unwrap().unwrap();
@@ -88,7 +88,7 @@ fn another_way_than_before_is_an_error() {
 }
 
 #[test]
-fn answers_are_kept_by_others_until_they_are_in_the_journal() {
+fn replies_are_acknowledged_only_once_recorded() {
     let mut nested = begin(None);
     for number in 0..3 {
         nested.call(3, false, vec![number]).unwrap();
@@ -100,13 +100,13 @@ fn answers_are_kept_by_others_until_they_are_in_the_journal() {
         nested.call(3, false, Vec::new()).unwrap();
         nested.leaving()[0].number.unwrap().acknowledged
     };
-    assert_eq!(acknowledged_after(1), 0, "the first is open");
+    assert_eq!(acknowledged_after(1), 0, "the first call is unanswered");
     assert_eq!(acknowledged_after(0), 2);
     assert_eq!(acknowledged_after(2), 3);
 }
 
 #[test]
-fn a_callee_that_has_forgotten_the_session_gets_a_new_one_in_this_method_and_the_next() {
+fn expired_session_is_renewed_for_this_method_and_later_ones() {
     let own = Caller::Server.session(2, 99);
     let begin = |journaled| Nested::begin(journaled, own, Arc::<Open>::default()).unwrap();
     let leaving = |nested: &mut Nested| -> Vec<(u128, u64)> {
@@ -145,7 +145,7 @@ fn a_callee_that_has_forgotten_the_session_gets_a_new_one_in_this_method_and_the
 }
 
 #[test]
-fn a_journal_that_is_none_is_refused() {
+fn damaged_journal_is_rejected() {
     let damaged = Journaled {
         session: 7,
         last: Arc::default(),
@@ -156,7 +156,7 @@ fn a_journal_that_is_none_is_refused() {
 }
 
 #[test]
-fn a_method_that_learns_too_much_is_stopped() {
+fn journal_size_limits_are_enforced() {
     let mut nested = begin(None);
     let too_large = vec![0_u8; VALUE_BYTES_MAX];
     assert!(nested.keep(too_large).is_err());
@@ -172,7 +172,7 @@ fn a_method_that_learns_too_much_is_stopped() {
 }
 
 #[test]
-fn what_is_drawn_does_not_grow_beyond_a_message_before_it_is_in_the_journal() {
+fn large_values_are_committed_without_a_call() {
     let mut nested = begin(None);
     nested.keep(vec![0_u8; 100]).unwrap();
     assert_eq!(nested.step(), Ok(None));
@@ -183,7 +183,7 @@ fn what_is_drawn_does_not_grow_beyond_a_message_before_it_is_in_the_journal() {
 }
 
 #[test]
-fn a_server_that_called_very_many_begins_a_new_session() {
+fn new_session_begins_after_too_many_callees() {
     let journaled = Journaled {
         session: 5,
         last: Arc::new((0..=SERVERS_MAX as u64).map(|server| (server, 9)).collect()),
@@ -198,15 +198,12 @@ fn a_server_that_called_very_many_begins_a_new_session() {
         recorded_values,
         ..journaled
     }));
-    assert_eq!(
-        again.numbers.session, 5,
-        "what is repeated keeps its session"
-    );
+    assert_eq!(again.numbers.session, 5, "a replay keeps its session");
 }
 
-/// The rule of release 0.2.0, for the replay of its calls.
+/// Release 0.2.0 used this rule, so a replay of its calls must use it too.
 #[test]
-fn a_legacy_session_is_renewed_between_methods_after_a_while() {
+fn legacy_session_is_renewed_between_methods_after_its_lifetime() {
     let step = {
         let mut first = begin(None);
         first.keep(41_u64).unwrap();
@@ -233,7 +230,7 @@ fn a_legacy_session_is_renewed_between_methods_after_a_while() {
 }
 
 #[test]
-fn at_all_replicas_a_call_that_is_refused_for_too_many_draws_never_leaves() {
+fn logical_call_over_journal_limit_is_never_sent() {
     let mut nested = begin(None).at_all_replicas();
     nested.recorded_bytes = RECORDED_BYTES_MAX + 1;
     assert!(matches!(

@@ -1,7 +1,7 @@
-//! The errors of requests that get no reply.
+//! Errors for requests that get no reply.
 //!
-//! A request that may have been executed fails with `OutcomeUnknown`, any other with
-//! `ServerFailed`. Its [stream](super::stream) knows which of the two it is.
+//! A request that may have been executed fails with `OutcomeUnknown`, and any other with
+//! `ServerFailed`. Its [stream](super::stream) tracks which case applies.
 
 use super::silence::UNREADABLE;
 use super::stream::{GivenUp, Numbers};
@@ -12,7 +12,7 @@ use crate::identity::ServerId;
 use crate::message::{Refusal, ServerRequest};
 
 impl Session {
-    /// A server refuses a request.
+    /// Handles a server's rejection of a request.
     pub(super) fn refuse(
         &mut self,
         request: ServerRequest,
@@ -26,14 +26,14 @@ impl Session {
                 return;
             }
             let unknown = stream.is_unknown(request.id.sequence, why);
-            // Whoever settles a call learns that nobody knows it any more.
+            // An attempt to settle a call reports this as `Settled::Forgotten`.
             let unknown = unknown.filter(|_| !matches!(key.numbers, Numbers::Of(_)));
             self.take_answer(request, Err(refused(request, why, unknown)), now, out);
         }
     }
 
-    /// The server does not admit a request's session. Later requests have a new one, and so do the
-    /// waiting ones if none of them can have been executed.
+    /// Handles a server's rejection of a request's session. Later requests use a new session.
+    /// Pending requests move to it too, if none of them can have been executed.
     pub(super) fn expire(
         &mut self,
         request: ServerRequest,
@@ -45,7 +45,7 @@ impl Session {
             return;
         };
         match key.numbers {
-            // An earlier request may be about to commit. Its own answer decides.
+            // An earlier request may be about to commit, so wait for the response to that one.
             Numbers::Own if !stream.is_first(request.id.sequence) => {
                 return stream.was_not_taken(request.id.sequence);
             }
@@ -69,7 +69,7 @@ impl Session {
     }
 }
 
-/// The error for a request that was given up.
+/// Returns the error for a request that the client has given up on.
 pub(super) fn failed(server: ServerId, given_up: GivenUp, why: String) -> CallError {
     match given_up.unknown {
         None => CallError::ServerFailed(why),
@@ -81,7 +81,8 @@ pub(super) fn failed(server: ServerId, given_up: GivenUp, why: String) -> CallEr
     }
 }
 
-/// Decodes a reply, whose first byte says how the call ended.
+/// Decodes a reply. Its first byte is 0 for a result, 1 for an exception, and any other value for a
+/// call that was settled without being executed.
 pub(super) fn outcome_of(mut reply: Vec<u8>) -> Option<Result<Reply, CallError>> {
     let how = *reply.first()?;
     reply.drain(..1);
@@ -105,13 +106,13 @@ fn refused(request: ServerRequest, why: Refusal, unknown: Option<u64>) -> CallEr
         Refusal::Unreadable => UNREADABLE.to_owned(),
         Refusal::Forgotten => format!("{server} has forgotten this call"),
         Refusal::NotAllowed => {
-            let why = "a program's key is not enough for this: do it on a host";
+            let why = "a program's key is not enough for this operation; run it on a host";
             return CallError::Invalid(why.to_owned());
         }
         Refusal::TooLarge | Refusal::NeedsCommand => {
             return CallError::Invalid(format!(
-                "a call to {server} has larger arguments, a larger reply or larger effects than a \
-                 message holds"
+                "the arguments, reply or state changes of a call to {server} exceed the maximum \
+                 message size"
             ));
         }
     };

@@ -1,4 +1,4 @@
-//! Callers that say themselves how long they wait.
+//! Support for callers that set their own timeout.
 
 use super::stream::{Numbers, StreamKey};
 use super::{Session, failed, silence};
@@ -7,19 +7,19 @@ use crate::identity::ServerId;
 use std::time::Duration;
 
 impl Session {
-    /// From now on a server counts as unavailable after so long.
+    /// Sets the time after which a server counts as unavailable.
     pub(in crate::client) fn set_patience(&mut self, patience: Duration) {
         self.unavailable_after = patience;
     }
 
-    /// Gives up the requests to a server, which have waited for so long.
+    /// Fails all pending requests to a server. `waited` is the timeout to report in the error.
     pub(in crate::client) fn give_up(&mut self, server: ServerId, waited: Duration, now: Time) {
         let numbers = Numbers::Own;
         let Some(stream) = self.streams.get_mut(&StreamKey { server, numbers }) else {
             return;
         };
-        let mut why = format!("{server} did not answer within {} s", waited.as_secs_f64());
-        // Otherwise its leader works on it, or there was no time to find out.
+        let mut why = format!("{server} did not respond within {} s", waited.as_secs_f64());
+        // Otherwise the leader is working on the call, or the timeout was too short to tell.
         if now.since(stream.alive) > super::PROBE + super::TIMEOUT {
             why = format!("{why}: {}", silence::reason(stream, &self.known));
         }

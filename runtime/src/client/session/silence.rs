@@ -1,25 +1,26 @@
-//! Why a server does not answer, as far as its clients can tell.
+//! Explains in error messages why a server is not responding.
 
 use super::stream::Stream;
 use crate::identity::{HostId, HostInfo};
 
-/// The reason for a server whose hosts run a previous version of the program.
-pub(super) const UNREADABLE: &str = "hosts run a program that cannot read its state. Start the program that \
-     wrote it, or go back with `kernel rollback` (on one machine, `cmsl run --rollback`)";
+/// The explanation for a server whose hosts run an older version of the program.
+pub(super) const UNREADABLE: &str = "hosts run a program that cannot read the server's state; \
+                                     start the program that wrote it, or roll back with `kernel \
+                                     rollback` (on one machine, `cmsl run --rollback`)";
 
-/// What a call waited for in vain: the leader that was last named, and the hosts of replicas that
-/// are not heard.
+/// Describes why a call timed out: names the last known leader, and the unreachable hosts that hold
+/// replicas.
 pub(super) fn reason(stream: &Stream, known: &[HostInfo]) -> String {
     let has_replica = |host: &&HostInfo| stream.hosts.is_empty() || stream.hosts.contains(&host.id);
     let lost = known.iter().filter(|host| !host.alive && has_replica(host));
     let lost: Vec<&str> = lost.map(|host| host.name.as_str()).collect();
     let lost = match lost.as_slice() {
         [] => String::new(),
-        lost => format!("; not heard: {}", lost.join(", ")),
+        lost => format!("; unreachable hosts: {}", lost.join(", ")),
     };
     match stream.leader.map(|leader| name(leader, known)) {
         None if stream.is_unreadable => format!("{UNREADABLE}{lost}"),
-        Some(leader) => format!("{leader} was to lead it, and did not answer{lost}"),
+        Some(leader) => format!("its last known leader {leader} did not respond{lost}"),
         None => format!("it has no leader{lost}"),
     }
 }
@@ -35,7 +36,7 @@ mod tests {
     use crate::clock::Time;
 
     #[test]
-    fn the_missing_hosts_and_the_leader_are_named() {
+    fn reason_names_leader_and_unreachable_hosts() {
         let known = [true, false, false]
             .into_iter()
             .zip(0..)
@@ -49,13 +50,16 @@ mod tests {
         let known: Vec<HostInfo> = known.collect();
         let mut stream = Stream::new(HostId(0), 1, Time::ZERO);
         stream.hosts = vec![HostId(0), HostId(1)];
-        assert_eq!(reason(&stream, &known), "it has no leader; not heard: h2");
+        assert_eq!(
+            reason(&stream, &known),
+            "it has no leader; unreachable hosts: h2"
+        );
         stream.leader = Some(HostId(0));
-        let expected = "h1 was to lead it, and did not answer; not heard: h2";
+        let expected = "its last known leader h1 did not respond; unreachable hosts: h2";
         assert_eq!(reason(&stream, &known), expected);
         assert_eq!(
             reason(&stream, &known[..1]),
-            "h1 was to lead it, and did not answer"
+            "its last known leader h1 did not respond"
         );
     }
 }

@@ -1,12 +1,12 @@
-//! The requests of one session to one server: those in sequence, and reads.
+//! A stream: the sequenced requests and the reads of one session to one server.
 //!
-//! Invariant: while reads are unanswered, nothing in sequence has been sent. Reads are answered in
-//! the order in which they were made: they are sent in order, and the leader answers in order. When
-//! they are sent again they get new numbers, so that a late answer to what was sent before is no
-//! answer any more.
+//! Invariant: while reads are unanswered, no pending sequenced request has been sent. Reads
+//! complete in program order, because they are sent in order and the leader answers in order.
+//! Resent reads get new numbers, so that late replies to earlier copies are ignored.
 //!
-//! A server that has too much to do refuses requests. Then fewer are sent at a time, and one more
-//! for each round that is answered: to send all again would give it more to do than to answer them.
+//! An overloaded server rejects requests. The stream then halves its send window, and grows it by
+//! one for each full window of replies. Resending everything would cost the server more than
+//! answering the requests.
 
 use super::{Kind, Outgoing};
 use crate::client::Ticket;
@@ -17,43 +17,43 @@ use crate::protocol::RequestId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The pause before a request is sent again that nobody took, doubled each time up to the maximum.
+/// Initial and maximum delay before a request that no host accepted is resent. The delay doubles
+/// with each attempt.
 const RETRY_MIN: Duration = Duration::from_millis(2);
 const RETRY_MAX: Duration = Duration::from_millis(50);
-/// Redirections that are followed at once before a pause is made.
+/// Number of consecutive redirects that are followed without a delay.
 const FOLLOWED_AT_ONCE: u32 = 3;
 
-/// Which stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct StreamKey {
     pub server: ServerId,
     pub numbers: Numbers,
 }
 
-/// Whose numbers the requests of a stream have.
+/// The source of a stream's session id and sequence numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Numbers {
-    /// The session's own.
+    /// The client's own session.
     Own,
-    /// That of the one request that the server also sends to itself.
+    /// The fixed id of the constructor call, which the server also sends to itself.
     Construction,
-    /// Those of a session whose calls are settled.
+    /// The session whose calls are being settled.
     Of(u128),
-    /// Those that the journal of a server gives to its nested calls in this session.
+    /// The session in which a server's journal numbers its nested calls.
     Journal(u128),
 }
 
-/// The senders of a request.
+/// The possible senders of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// This client alone.
+    /// Only this client.
     Own,
-    /// Others too, so it may be executed although it never left here.
+    /// Other senders too, so the request may be executed even if this client never sent it.
     Shared,
 }
 
 impl StreamKey {
-    /// The session that the first requests of this stream are of.
+    /// Returns the session id with which the stream starts.
     pub(super) fn session(self, own: u128) -> u128 {
         match self.numbers {
             Numbers::Own => own,
@@ -66,74 +66,76 @@ impl StreamKey {
 struct Pending {
     ticket: Ticket,
     call: Vec<u8>,
-    /// How often it was sent.
+    /// Number of copies sent.
     sent: u32,
-    /// Number of those copies that a host has returned without taking them.
+    /// Number of those copies that a host returned without accepting them.
     returned: u32,
     origin: Origin,
 }
 
 impl Pending {
-    /// Whether a replica may have taken a copy other than the one that it has just refused.
+    /// Whether a replica may have accepted a copy other than the one that was just rejected.
     fn is_in_doubt(&self) -> bool {
         self.origin == Origin::Shared || self.sent > self.returned.saturating_add(1)
     }
 }
 
-/// A request that is given up.
+/// A request that the client has given up on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct GivenUp {
     pub ticket: Ticket,
-    /// Its identity, and the first number that had no answer, if it may have been executed.
+    /// If the request may have been executed: its id, and the oldest unanswered sequence number.
     pub unknown: Option<(RequestId, u64)>,
 }
 
-/// Requests in flight to one server, and where they go.
+/// The requests in flight to one server, and their routing state.
 pub(super) struct Stream {
-    /// The session that its requests are of. After some whose outcome is unknown it is another one,
-    /// so that the server keeps the answers to them.
+    /// The session id of the requests. It changes after requests fail with an unknown outcome, so
+    /// that the server keeps their replies for settling.
     pub session: u128,
     next: u64,
-    /// Replies up to this number are not needed any more, if somebody else says so.
+    /// The highest sequence number to acknowledge, if the caller numbers the requests.
     settled: Option<u64>,
     pending: BTreeMap<u64, Pending>,
     next_read: u64,
     reads: BTreeMap<u64, Pending>,
-    /// What is pending was held back for the sake of reads, and has not been sent.
+    /// Whether the sequenced requests are held back until the reads are answered.
     holds: bool,
-    /// The last that was sent in sequence, and the last read.
+    /// The numbers of the last sequenced request and the last read that were sent.
     sent: u64,
     sent_read: u64,
-    /// How many were sent and are not done with.
+    /// Number of requests that were sent and are not complete.
     flying: usize,
-    /// No more than that.
+    /// Upper limit for `flying`.
     window: usize,
-    /// How many were answered since the window last changed.
+    /// Number of replies since the window last changed.
     answered: usize,
     /// The host that requests are sent to.
     pub target: HostId,
     /// The hosts of the server's replicas, once known.
     pub hosts: Vec<HostId>,
-    /// None of these led, or all are gone: they may have changed, and any host knows it.
+    /// Whether to try all hosts instead of `hosts`. It is set after a round that found no leader,
+    /// because the replicas may have moved, and any host knows where.
     asks_all: bool,
-    /// The hosts that have had their chance since a leader last spoke.
+    /// The hosts tried since a leader last responded.
     tried: BTreeSet<HostId>,
-    /// Who leads it, as the host that was asked last knew.
+    /// The leader according to the last redirect.
     pub leader: Option<HostId>,
     /// Nothing is sent before this time.
     pub retry_at: Option<Time>,
     pause: Duration,
     redirected: u32,
-    /// When a leader with a quorum last spoke of this server, or the stream last was idle.
+    /// The time of the last response from a leader with a quorum, or when the stream was last idle.
     pub alive: Time,
-    /// When the target last was sent something anew or said something.
+    /// The start of the current wait for the target: the last resend or response.
     pub spoken: Time,
-    /// Since a leader last spoke, a host has said that its program cannot read the state.
+    /// Whether a host has reported, since a leader last responded, that its program cannot read the
+    /// state.
     pub is_unreadable: bool,
-    /// Whether the target was asked since.
+    /// Whether the target has been probed since `spoken`.
     pub probed: bool,
-    /// For how long it had been silent when the last request was given up: that counts on, or
-    /// requests with short timeouts would never leave it.
+    /// The time for which the target had been silent when the last request was given up. The next
+    /// request continues from it, or requests with short timeouts would never switch hosts.
     pub silent: Duration,
 }
 
@@ -176,13 +178,13 @@ impl Stream {
         self.pending.contains_key(&seq) || self.reads.contains_key(&seq)
     }
 
-    /// The next request has this number, and replies up to the other one are not needed any more.
+    /// Sets the sequence number of the next request, and the highest number to acknowledge.
     pub(super) fn number_from(&mut self, next: u64, settled: u64) {
         self.next = next;
         self.settled = Some(settled);
     }
 
-    /// Adds a request and gives its number.
+    /// Adds a request and returns its number.
     pub(super) fn push(
         &mut self,
         ticket: Ticket,
@@ -214,7 +216,7 @@ impl Stream {
     fn push_in_sequence(&mut self, request: Pending) -> u64 {
         let seq = self.next;
         self.next += 1;
-        // Who numbers its requests itself may begin anew.
+        // A caller that numbers its own requests may restart at a lower number.
         self.sent = self.sent.min(seq.saturating_sub(1));
         self.pending.insert(seq, request);
         seq
@@ -227,14 +229,14 @@ impl Stream {
         seq
     }
 
-    /// Whether an answer to this request is in order; otherwise an earlier read will be sent again,
-    /// and it with it.
+    /// Whether a reply to this request arrives in order. If not, an earlier read will be resent,
+    /// and this one with it.
     pub(super) fn may_be_answered(&self, seq: u64) -> bool {
         let first = self.reads.keys().next();
         !self.reads.contains_key(&seq) || first == Some(&seq)
     }
 
-    /// Takes a request out that is done with.
+    /// Removes a completed request and returns its ticket.
     pub(super) fn take(&mut self, seq: u64) -> Option<Ticket> {
         let request = self.pending.remove(&seq);
         let sent = if request.is_some() {
@@ -252,7 +254,8 @@ impl Stream {
         Some(request.ticket)
     }
 
-    /// This read, and those after it, go in sequence: before what is held back for them.
+    /// Turns this read and all later reads into sequenced requests, ahead of those that are held
+    /// back.
     pub(super) fn needs_command(&mut self, seq: u64) {
         if !self.reads.contains_key(&seq) {
             return;
@@ -266,7 +269,7 @@ impl Stream {
         self.holds = true;
     }
 
-    /// Whether what was held back may go now; says so once.
+    /// Ends the hold once all reads are answered. Returns true only for the call that ends it.
     pub(super) fn release(&mut self) -> bool {
         let release = self.holds && self.reads.is_empty();
         if release {
@@ -275,30 +278,30 @@ impl Stream {
         release
     }
 
-    /// Whether this is the oldest request in sequence.
+    /// Whether this is the oldest pending sequenced request.
     pub(super) fn is_first(&self, sequence: u64) -> bool {
         self.pending.keys().next() == Some(&sequence)
     }
 
-    /// A host has returned one copy of this request without taking it.
+    /// Records that a host returned one copy of this request without accepting it.
     pub(super) fn was_not_taken(&mut self, sequence: u64) {
         if let Some(request) = self.pending.get_mut(&sequence) {
             request.returned = request.returned.saturating_add(1);
         }
     }
 
-    /// Later requests belong to a new session, of at least this generation.
+    /// Starts a new session, of at least this generation, for later requests.
     fn renew(&mut self, generation: u64) {
         let generation = generation.max(generation_of(self.session));
-        // A step of a full-period congruential generator, so no id comes back.
+        // One step of a full-period linear congruential generator, so ids never repeat.
         let random = random_bits_of(self.session)
             .wrapping_mul(0x5851_f42d_4c95_7f2d)
             .wrapping_add(1);
         (self.session, self.next, self.sent) = (Caller::Program.session(generation, random), 1, 0);
     }
 
-    /// The server has refused this session. If none of its requests can have been executed, they
-    /// move to a new session of this generation; returns whether they did.
+    /// Moves the pending requests to a new session of this generation, unless any of them may have
+    /// been executed. Returns whether they were moved.
     pub(super) fn begin_anew(&mut self, generation: u64) -> bool {
         if self.pending.values().any(Pending::is_in_doubt) {
             return false;
@@ -314,14 +317,14 @@ impl Stream {
         true
     }
 
-    /// Gives all requests up. Later ones belong to a new session of this generation, if any of
-    /// these may have been executed and nobody else numbers them.
+    /// Fails all requests. Later requests use a new session of this generation if any of these may
+    /// have been executed and the stream numbers its own requests.
     pub(super) fn fail_all(&mut self, generation: u64) -> Vec<GivenUp> {
-        // A later leader may send a nested call that this one has only numbered.
+        // A later leader may send a nested call that this leader has numbered but not sent.
         self.give_up(generation, self.settled.is_some())
     }
 
-    /// Gives up all requests for a server that has been deleted.
+    /// Fails all requests because the server has been deleted.
     pub(super) fn fail_deleted(mut self) -> Vec<GivenUp> {
         self.give_up(0, false)
     }
@@ -336,7 +339,7 @@ impl Stream {
         let since = first.map_or(0, |(first, _)| *first);
         let unsent = pending.iter().find(|(_, request)| request.sent == 0);
         let unsent = unsent.map(|(first, _)| *first);
-        // The construction has a fixed identity, too.
+        // The constructor call also has a fixed id, so its session must not change either.
         let is_own = pending
             .values()
             .all(|request| request.origin == Origin::Own);
@@ -359,13 +362,13 @@ impl Stream {
         reads.chain(changes).collect()
     }
 
-    /// Whether a request that is refused may have been executed all the same; then since which
-    /// number there was no answer.
+    /// Returns the oldest unanswered sequence number if a rejected request may nevertheless have
+    /// been executed.
     pub(super) fn is_unknown(&self, sequence: u64, why: Refusal) -> Option<u64> {
         let request = self.pending.get(&sequence)?;
         let first = *self.pending.first_key_value()?.0;
         let unknown = match why {
-            // What was sent before may have come to a replica that was still there.
+            // An earlier copy may have reached a replica before the server disappeared.
             Refusal::Deleted | Refusal::StateLost => request.is_in_doubt(),
             Refusal::Interrupted | Refusal::Forgotten => true,
             Refusal::Reentrant
@@ -377,7 +380,7 @@ impl Stream {
         unknown.then_some(first)
     }
 
-    /// A leader spoke.
+    /// Resets the timeouts and the backoff after a response from a leader.
     pub(super) fn heard(&mut self, now: Time) {
         self.is_unreadable = false;
         self.alive = now;
@@ -388,8 +391,8 @@ impl Stream {
         self.tried.clear();
     }
 
-    /// The server has been silent for too long. Makes sure that the target is a host which has not
-    /// been tried; returns false if there is none.
+    /// Makes sure that the target is a host that has not been tried, after the server has timed
+    /// out. Returns false if every host has been tried.
     pub(super) fn try_another(&mut self, all: &[HostId], now: Time) -> bool {
         if all.contains(&self.target) && !self.tried.contains(&self.target) {
             return true;
@@ -401,14 +404,14 @@ impl Stream {
         true
     }
 
-    /// Time that is not counted as silence.
+    /// Excludes `pause` from the time that counts toward timeouts.
     pub(super) fn grant(&mut self, pause: Duration, now: Time) {
         self.alive = (self.alive + pause).min(now);
         self.spoken = now;
         self.probed = false;
     }
 
-    /// The target is not the right one: take `leader`, else the next of the hosts that may be.
+    /// Switches the target to `leader` if it is known, and otherwise to the next candidate host.
     pub(super) fn look_elsewhere(&mut self, all: &[HostId], leader: Option<HostId>, now: Time) {
         self.tried.insert(self.target);
         self.spoken = now;
@@ -443,7 +446,7 @@ impl Stream {
         self.retry_soon(now);
     }
 
-    /// The target has no room for a request: it gets half of them after a pause.
+    /// Handles an overloaded target: halves the window and retries after a delay.
     pub(super) fn refused(&mut self, now: Time) {
         self.tried.insert(self.target);
         self.window = (self.flying / 2).max(1);
@@ -451,14 +454,14 @@ impl Stream {
         self.retry_soon(now);
     }
 
-    /// Sends again after a pause.
+    /// Schedules a retry, with exponential backoff.
     pub(super) fn retry_soon(&mut self, now: Time) {
         self.redirected = 0;
         self.retry_at = Some(now + self.pause);
         self.pause = (self.pause * 2).min(RETRY_MAX);
     }
 
-    /// The first request that was not sent, unless it is held back.
+    /// Returns the first unsent request, unless reads or the window hold it back.
     fn next_unsent(&mut self) -> Option<(u64, &mut Pending)> {
         if self.flying >= self.window {
             return None;
@@ -478,7 +481,7 @@ impl Stream {
         ServerRequest { server, id }
     }
 
-    /// Sends, oldest first, what was not sent, as far as the window lets it through.
+    /// Sends unsent requests, oldest first, until the window is full.
     pub(super) fn send_more(&mut self, server: ServerId, out: &mut Vec<Outgoing>) {
         let oldest = self.pending.keys().next().copied().unwrap_or(self.next);
         while let Some((seq, request)) = self.next_unsent() {
@@ -499,7 +502,7 @@ impl Stream {
         }
     }
 
-    /// The message that asks after the oldest request.
+    /// Returns a probe for the oldest request.
     pub(super) fn probe(&self, server: ServerId) -> Option<ToKernel> {
         let seq = *self.reads.keys().chain(self.pending.keys()).next()?;
         Some(ToKernel::Probe {
@@ -507,8 +510,8 @@ impl Stream {
         })
     }
 
-    /// Sends all requests to the target, oldest first, except those that are held back or beyond
-    /// the window.
+    /// Resends all requests to the target, oldest first, except those that reads or the window hold
+    /// back.
     pub(super) fn send_all(&mut self, server: ServerId, now: Time, out: &mut Vec<Outgoing>) {
         self.retry_at = None;
         self.spoken = now;
@@ -520,7 +523,7 @@ impl Stream {
         self.send_more(server, out);
     }
 
-    /// When something must be done if nothing happens.
+    /// Returns the time at which the stream's next timer expires.
     pub(super) fn due(&self) -> Time {
         let next = if self.probed {
             super::PROBE + super::TIMEOUT

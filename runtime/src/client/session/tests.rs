@@ -1,4 +1,4 @@
-//! Sessions against kernels that the test plays.
+//! Tests of the session state machine, with scripted kernel responses.
 
 mod doubt;
 
@@ -13,7 +13,7 @@ fn at(ms: u64) -> Time {
     Time::ZERO + Duration::from_millis(ms)
 }
 
-/// A session that is connected to three hosts.
+/// Returns a session that is connected to three hosts.
 fn session() -> Session {
     let mut session = Session::new(1 << 64, Duration::from_secs(10), at(0));
     session.set_hosts(HERE, vec![HERE, HostId(1), HostId(2)]);
@@ -39,7 +39,7 @@ fn request(sequence: u64) -> ServerRequest {
     }
 }
 
-/// Where requests went, with their numbers and what they acknowledge.
+/// Drains the sent requests as (host, sequence number, acknowledged number).
 fn sent(out: &mut Vec<Outgoing>) -> Vec<(u16, u64, u64)> {
     out.drain(..)
         .filter_map(|(to, message)| match message {
@@ -67,7 +67,7 @@ fn expired(sequence: u64) -> ToClient {
     }
 }
 
-/// The first nested call of a session.
+/// Returns the identity of the first nested call of a session.
 fn numbered(session: u128, is_shared: bool) -> Numbered {
     Numbered {
         session: session << 64,
@@ -87,7 +87,7 @@ fn redirect(seq: u64, leader: Option<u16>) -> ToClient {
 }
 
 #[test]
-fn a_redirection_moves_all_requests_in_order() {
+fn redirect_moves_all_requests_in_order() {
     let (mut session, mut out) = (session(), Vec::new());
     let tickets: Vec<Ticket> = (0..3).map(|_| invoke(&mut session, &mut out)).collect();
     assert_eq!(sent(&mut out), [(0, 1, 0), (0, 2, 0), (0, 3, 0)]);
@@ -105,7 +105,7 @@ fn a_redirection_moves_all_requests_in_order() {
 }
 
 #[test]
-fn a_server_with_too_much_to_do_is_sent_less() {
+fn window_shrinks_when_server_is_overloaded() {
     let (mut session, mut out) = (session(), Vec::new());
     for _ in 0..17 {
         invoke(&mut session, &mut out);
@@ -126,13 +126,13 @@ fn a_server_with_too_much_to_do_is_sent_less() {
         session.handle(HERE, reply(seq), at(11), &mut out);
         assert_eq!(numbers(&mut out), [seq + 8]);
     }
-    // A round was answered: there is room for one more.
+    // A full window was answered, so the window grows by one.
     session.handle(HERE, reply(8), at(12), &mut out);
     assert_eq!(numbers(&mut out), [16, 17]);
 }
 
 #[test]
-fn a_lost_connection_sends_everything_elsewhere() {
+fn lost_connection_resends_requests_to_another_host() {
     let (mut session, mut out) = (session(), Vec::new());
     invoke(&mut session, &mut out);
     invoke(&mut session, &mut out);
@@ -143,7 +143,7 @@ fn a_lost_connection_sends_everything_elsewhere() {
 }
 
 #[test]
-fn a_server_whose_hosts_have_all_changed_is_found_at_another() {
+fn server_is_found_after_all_replicas_moved() {
     let (mut session, mut out) = (session(), Vec::new());
     let before = ToClient::Redirect {
         request: request(1),
@@ -164,7 +164,7 @@ fn a_server_whose_hosts_have_all_changed_is_found_at_another() {
 }
 
 #[test]
-fn a_slow_server_is_asked_and_never_given_up() {
+fn slow_server_is_probed_and_does_not_time_out() {
     let (mut session, mut out) = (session(), Vec::new());
     let ticket = invoke(&mut session, &mut out);
     out.clear();
@@ -206,9 +206,9 @@ fn a_server_without_a_leader_fails_after_the_configured_time() {
         }
     }
     assert_eq!(failed_at, Some(10_100));
-    // It was sent, so it may be executed.
+    // The request was sent, so it may be executed.
     assert_eq!(unknown(&session, ticket), Some((request(1), 1)));
-    // Later requests are of another session: the server must keep what it knows of this one.
+    // Later requests use a new session, so that the server keeps the replies of this one.
     invoke(&mut session, &mut out);
     session.tick(at(20_000), &mut out);
     let sessions: Vec<RequestId> = out.drain(..).filter_map(request_of).collect();
@@ -218,7 +218,7 @@ fn a_server_without_a_leader_fails_after_the_configured_time() {
     }
 }
 
-/// The call whose outcome is unknown, and since when there was no answer.
+/// If the outcome is unknown, returns the request and the oldest unanswered sequence number.
 fn unknown(session: &Session, ticket: Ticket) -> Option<(ServerRequest, u64)> {
     match session.outcome(ticket).unwrap().unwrap().1 {
         Err(CallError::OutcomeUnknown { call, .. }) => Some((call.request, call.since)),
@@ -233,14 +233,14 @@ fn request_of((_, message): Outgoing) -> Option<RequestId> {
     }
 }
 
-/// Lets the session wait in vain, while nobody can be reached.
+/// Disconnects all hosts and advances the time beyond the timeout.
 fn wait_in_vain(session: &mut Session) {
     (0..3).for_each(|host| session.disconnected(HostId(host), at(1)));
     (1..200).for_each(|step| session.tick(at(step * 100), &mut Vec::new()));
 }
 
 #[test]
-fn what_was_never_sent_is_never_executed() {
+fn unsent_request_fails_with_known_outcome() {
     let (mut session, mut out) = (session(), Vec::new());
     (0..3).for_each(|host| session.disconnected(HostId(host), at(0)));
     let ticket = invoke(&mut session, &mut out);
@@ -248,7 +248,7 @@ fn what_was_never_sent_is_never_executed() {
     assert!(out.is_empty());
     let outcome = session.outcome(ticket).unwrap().unwrap().1;
     assert!(matches!(outcome, Err(CallError::ServerFailed(_))));
-    // Its number is free.
+    // Its sequence number is reused.
     session.connected(HERE, at(20_000), &mut out);
     invoke(&mut session, &mut out);
     session.tick(at(20_100), &mut out);
@@ -284,7 +284,7 @@ fn a_call_is_settled_under_its_own_number() {
             continue;
         };
         assert!(settled);
-        // Whoever waits for the call itself gets its reply.
+        // The ticket of the original call gets the reply too.
         session.is_settled(call, &reply);
         assert_eq!(session.outcome(ticket).unwrap().unwrap().1, &Ok(reply));
     }
@@ -305,7 +305,7 @@ fn settling_a_call_leaves_others_of_its_session_in_flight() {
 }
 
 #[test]
-fn a_request_that_a_deletion_met_may_have_been_executed() {
+fn request_interrupted_by_deletion_has_unknown_outcome() {
     for (why, is_unknown) in [(Refusal::Deleted, false), (Refusal::Interrupted, true)] {
         let (mut session, mut out) = (session(), Vec::new());
         let ticket = invoke(&mut session, &mut out);
@@ -319,7 +319,7 @@ fn a_request_that_a_deletion_met_may_have_been_executed() {
 }
 
 #[test]
-fn time_in_which_the_program_did_not_wait_is_not_the_servers_fault() {
+fn idle_time_does_not_count_toward_timeout() {
     let (mut session, mut out) = (session(), Vec::new());
     let ticket = invoke(&mut session, &mut out);
     session.tick(at(60_000), &mut out);
@@ -340,7 +340,7 @@ fn a_forgotten_request_is_still_sent_and_its_reply_dropped() {
 }
 
 #[test]
-fn calls_to_what_this_session_deleted_fail_at_once() {
+fn calls_to_server_deleted_by_this_session_fail_immediately() {
     let (mut session, mut out) = (session(), Vec::new());
     let before = invoke(&mut session, &mut out);
     session.deleted(&[SERVER]);
@@ -350,7 +350,7 @@ fn calls_to_what_this_session_deleted_fail_at_once() {
     }
 }
 
-/// The number of a read.
+/// Returns the sequence number of the n-th read.
 fn read(number: u64) -> u64 {
     RequestId::READS + number
 }
@@ -371,7 +371,7 @@ fn changes_wait_until_the_reads_before_them_are_answered() {
     session.handle(HERE, reply(read(1)), at(1), &mut out);
     assert_eq!(sent(&mut out), []);
     session.handle(HERE, reply(read(2)), at(1), &mut out);
-    // The read behind the change goes in sequence.
+    // The read that follows the change is sequenced.
     assert_eq!(sent(&mut out), [(0, 1, 0), (0, 2, 0)]);
     session.handle(HERE, reply(1), at(1), &mut out);
     session.handle(HERE, reply(2), at(1), &mut out);
@@ -381,7 +381,7 @@ fn changes_wait_until_the_reads_before_them_are_answered() {
 }
 
 #[test]
-fn a_read_behind_an_unanswered_change_goes_in_sequence() {
+fn read_after_unanswered_change_is_sequenced() {
     let (mut session, mut out) = (session(), Vec::new());
     invoke(&mut session, &mut out);
     invoke_as(&mut session, Kind::Read, &mut out);
@@ -401,7 +401,7 @@ fn late_answers_to_reads_that_were_sent_again_are_ignored() {
     ];
     assert_eq!(sent(&mut out), again);
     session.handle(HERE, reply(read(2)), at(2), &mut out);
-    // An answer that overtakes that to the first is no better.
+    // A reply that overtakes the reply to the first read is ignored too.
     session.handle(HostId(2), reply(read(4)), at(2), &mut out);
     assert_eq!(answered(&session, &tickets), [false, false]);
     session.handle(HostId(2), reply(read(3)), at(3), &mut out);
@@ -410,7 +410,7 @@ fn late_answers_to_reads_that_were_sent_again_are_ignored() {
 }
 
 #[test]
-fn what_cannot_be_answered_as_a_read_goes_in_sequence_where_it_was_made() {
+fn read_that_needs_command_is_sequenced_in_program_order() {
     let (mut session, mut out) = (session(), Vec::new());
     let kinds = [Kind::Read, Kind::Read, Kind::Read, Kind::Change];
     let tickets = kinds.map(|kind| invoke_as(&mut session, kind, &mut out));
@@ -432,7 +432,7 @@ fn what_cannot_be_answered_as_a_read_goes_in_sequence_where_it_was_made() {
 }
 
 #[test]
-fn reads_of_a_server_without_a_leader_fail_with_what_waits_for_them() {
+fn reads_and_held_requests_fail_without_leader() {
     let (mut session, mut out) = (session(), Vec::new());
     let kinds = [Kind::Read, Kind::Change];
     let tickets = kinds.map(|kind| invoke_as(&mut session, kind, &mut out));
@@ -440,9 +440,9 @@ fn reads_of_a_server_without_a_leader_fail_with_what_waits_for_them() {
     assert_eq!(answered(&session, &tickets), [true, true]);
 }
 
-/// Whoever cannot be asked may still say it later.
+/// An unreachable server may still report the outcome later.
 #[test]
-fn what_cannot_be_settled_now_is_under_way() {
+fn outcome_stays_unknown_if_server_is_unreachable() {
     let (mut session, mut out) = (session(), Vec::new());
     (0..3).for_each(|host| session.disconnected(HostId(host), at(0)));
     let ticket = session.settle((SERVER, 5), (3, 2), b"nothing".to_vec(), at(0), &mut out);
@@ -451,7 +451,7 @@ fn what_cannot_be_settled_now_is_under_way() {
     assert!(unknown(&session, ticket).is_some());
 }
 
-/// A method keeps its session after a call whose outcome was unknown.
+/// A method keeps its session after a call with an unknown outcome.
 #[test]
 fn replies_after_a_settled_call_go_to_their_own_requests() {
     let (mut session, mut out) = (session(), Vec::new());
@@ -470,13 +470,13 @@ fn replies_after_a_settled_call_go_to_their_own_requests() {
 }
 
 #[test]
-fn a_session_that_was_forgotten_begins_anew() {
+fn expired_session_is_renewed() {
     let (mut session, mut out) = (session(), Vec::new());
     let tickets = [(); 2].map(|()| invoke(&mut session, &mut out));
     out.clear();
 
     session.handle(HERE, expired(1), at(1), &mut out);
-    // What is said of the former session concerns nobody any more.
+    // Responses for the previous session are ignored.
     session.handle(HERE, expired(2), at(1), &mut out);
     let sent: Vec<RequestId> = out.drain(..).filter_map(request_of).collect();
     assert_eq!(sent.len(), 2);
@@ -489,9 +489,9 @@ fn a_session_that_was_forgotten_begins_anew() {
     assert_eq!(answered(&session, &tickets), [true, true]);
 }
 
-/// What a server's earlier method invoked and did not wait for is not lost with its session.
+/// Calls that an earlier method invoked without waiting survive a change of session.
 #[test]
-fn calls_of_a_former_session_are_answered_beside_those_of_the_next() {
+fn calls_of_old_and_new_session_are_both_answered() {
     let (mut session, mut out) = (session(), Vec::new());
     let call = b"call".to_vec();
     let before = session.invoke_as(SERVER, numbered(1, false), call.clone(), at(0), &mut out);

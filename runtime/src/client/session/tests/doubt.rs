@@ -1,4 +1,5 @@
-//! `ServerFailed` only for what cannot have been executed, and new sessions after a refusal.
+//! Tests that `ServerFailed` is returned only for calls that cannot have been executed, and that
+//! rejected sessions are renewed.
 
 use super::*;
 use crate::identity::generation_of;
@@ -10,7 +11,7 @@ fn fails_plainly(session: &Session, ticket: Ticket) -> bool {
     )
 }
 
-/// A session with one nested call, and without a connection for it.
+/// Returns a disconnected session with one nested call.
 fn nested_call(is_shared: bool) -> (Session, Ticket) {
     let (mut session, mut out) = (session(), Vec::new());
     (0..3).for_each(|host| session.disconnected(HostId(host), at(0)));
@@ -20,7 +21,7 @@ fn nested_call(is_shared: bool) -> (Session, Ticket) {
 }
 
 #[test]
-fn a_call_that_another_leader_may_have_sent_is_unknown_however_it_fails() {
+fn shared_call_always_fails_with_unknown_outcome() {
     let refused = |session: &mut Session, why| {
         let (request, mut out) = (request(1), Vec::new());
         session.connected(HERE, at(1), &mut out);
@@ -44,7 +45,7 @@ fn a_call_that_another_leader_may_have_sent_is_unknown_however_it_fails() {
 }
 
 #[test]
-fn a_construction_that_never_left_is_unknown_because_the_server_sends_it_too() {
+fn unsent_constructor_call_has_unknown_outcome() {
     let (mut session, mut out) = (session(), Vec::new());
     (0..3).for_each(|host| session.disconnected(HostId(host), at(0)));
     let ticket = invoke_as(&mut session, Kind::Construction, &mut out);
@@ -63,7 +64,7 @@ fn every_host_is_tried_before_a_call_is_given_up() {
     assert!(unknown(&session, ticket).is_some());
 }
 
-/// Redirects the first call, and has the leader refuse its session.
+/// Redirects the first call, and then lets the leader reject its session.
 fn redirected_and_expired(is_untaken: bool) -> (Session, Ticket, Vec<RequestId>) {
     let (mut session, mut out) = (session(), Vec::new());
     let ticket = invoke(&mut session, &mut out);
@@ -85,12 +86,12 @@ fn redirected_and_expired(is_untaken: bool) -> (Session, Ticket, Vec<RequestId>)
 }
 
 #[test]
-fn a_forgotten_call_is_repeated_only_if_no_replica_has_taken_it() {
+fn expired_call_is_retried_only_if_no_replica_accepted_it() {
     let (session, ticket, sent) = redirected_and_expired(true);
     assert_eq!((session.outcome(ticket), sent.len()), (Ok(None), 2));
     let (session, ticket, sent) = redirected_and_expired(false);
     assert_eq!(unknown(&session, ticket), Some((request(1), 1)));
-    // The next call has a new session at once.
+    // The next call uses a new session immediately.
     let [RequestId { session, sequence }] = sent[..] else {
         panic!("{sent:?}");
     };
@@ -98,7 +99,7 @@ fn a_forgotten_call_is_repeated_only_if_no_replica_has_taken_it() {
 }
 
 #[test]
-fn the_refusal_of_a_later_call_does_not_repeat_an_earlier_one() {
+fn rejection_of_later_call_does_not_retry_earlier_one() {
     let (mut session, mut out) = (session(), Vec::new());
     invoke(&mut session, &mut out);
     invoke(&mut session, &mut out);
