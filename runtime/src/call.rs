@@ -1,7 +1,8 @@
-//! A call as it travels: who waits for it, then what the service understands.
+//! The wire format of a call: the chain of waiting callers, followed by the body that the service
+//! executes.
 //!
-//! The protocol carries the whole as opaque bytes, so that the leader which executes the call knows
-//! the chain of callers, whichever host first took the request.
+//! The replication protocol carries the whole call as opaque bytes. The leader that executes the
+//! call therefore has the chain, no matter which host first accepted the request.
 
 pub mod directory;
 mod first;
@@ -11,37 +12,38 @@ pub(crate) use first::FirstCalls;
 use crate::identity::ServerId;
 use crate::wire::{Reader, WireError, Writer};
 
-/// No chain of calls is longer than this.
+/// Maximum length of a call chain.
 pub const CHAIN_MAX: usize = 64;
 
-/// Methods that only read have numbers with this bit.
+/// The bit that is set in the numbers of read-only methods.
 const READ_ONLY: u64 = 1 << 63;
 
-/// The number of no method: a request that does nothing, under the number of a call whose outcome
-/// is unknown. After it that call cannot be executed.
+/// Reserved method number: a no-op, sent under the sequence number of a call with an unknown
+/// outcome. Once it is committed, that call can no longer be executed.
 pub const SETTLE: u64 = READ_ONLY - 1;
 
-/// The number of no method: a request id of 16 bytes follows, and then the call itself.
+/// Reserved method number: a 16-byte request id follows, and then the actual call.
 pub const WITH_REQUEST_ID: u64 = READ_ONLY - 2;
 
-/// The number of no method: lets the server's `now ()` follow the clock again, even backwards.
+/// Reserved method number: resets the server's `now ()` to the clock, even if that moves it
+/// backwards.
 pub const RESET_CLOCK: u64 = READ_ONLY - 3;
 
-/// The number of no method: drops the stored attributes that the executing program lacks. Its
-/// argument lists those that it may drop.
+/// Reserved method number: drops the stored attributes that the running program does not declare.
+/// The argument lists the attributes that may be dropped.
 pub const ROLL_BACK: u64 = READ_ONLY - 4;
 
-/// The number of no method: raises `resource_exhausted` in place of a call that a host has refused.
-/// The refusal is committed like any reply, so no other copy of that call can be executed later.
+/// Reserved method number: raises `resource_exhausted` in place of a call that a host has rejected.
+/// The rejection is committed like any reply, so no other copy of the call can be executed later.
 pub(crate) const REFUSE: u64 = READ_ONLY - 5;
 
-/// Whether this is one of the numbers above, which stand for no method of the program.
+/// Whether `number` is one of the reserved method numbers above.
 pub(crate) fn is_of_runtime(number: u64) -> bool {
     (REFUSE..=SETTLE).contains(&number)
 }
 
-/// The number under which a method or constructor is called: it follows from the name and the types
-/// alone, so that programs of other texts mean the same by it.
+/// Returns the number that identifies a method or constructor in calls. It depends only on the name
+/// and the types, so different versions of a program agree on it.
 #[must_use]
 pub const fn method(signature: &str) -> u64 {
     // FNV-1a.
@@ -54,42 +56,42 @@ pub const fn method(signature: &str) -> u64 {
     hash & !READ_ONLY | BY_NAME
 }
 
-/// Numbers that follow from names have this bit. Without it, the arguments are as the first release
-/// wrote them: without names.
+/// The bit that is set in numbers derived from signatures. If it is clear, the arguments are in the
+/// format of the first release, which has no names.
 const BY_NAME: u64 = 1 << 16;
 
-/// The same number, and whether the arguments have names.
+/// Returns `number` with `BY_NAME` set, and whether the arguments have names.
 #[must_use]
 pub(crate) const fn with_names(number: u64) -> (u64, bool) {
     (number | BY_NAME, number & BY_NAME != 0)
 }
 
-/// The number of a method that changes nothing, calls no server and leaves no trace elsewhere: its
-/// calls may be answered without a command.
+/// Marks a method number as read-only. Such a method changes nothing, calls no server and has no
+/// other side effect, so its calls can be answered without a command.
 #[must_use]
 pub const fn read_only(number: u64) -> u64 {
     number | READ_ONLY
 }
 
-/// Whether that is the number of such a method.
 #[must_use]
 pub const fn is_read_only(number: u64) -> bool {
     number & READ_ONLY != 0
 }
 
-/// A call, taken apart.
+/// A decoded call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call<'a> {
-    /// The servers that wait for the reply, outermost first.
+    /// The servers that are waiting for the reply, outermost first.
     pub chain: Vec<ServerId>,
-    /// The hash of the id under which the call is executed once, whoever sends it.
+    /// Hash of the caller's idempotency key. Of all calls with this key, from any client, only one
+    /// is executed.
     pub request_id: Option<u128>,
-    /// What the service executes.
+    /// The method number and the arguments.
     pub body: &'a [u8],
 }
 
 impl<'a> Call<'a> {
-    /// Puts a chain before a body of several parts.
+    /// Encodes `chain`, followed by the concatenated parts of `body`.
     #[must_use]
     pub fn encode(chain: &[ServerId], body: &[&[u8]]) -> Vec<u8> {
         let length: usize = body.iter().map(|part| part.len()).sum();
@@ -101,10 +103,10 @@ impl<'a> Call<'a> {
         writer.into_bytes()
     }
 
-    /// Takes a call apart.
+    /// Decodes a call.
     ///
     /// # Errors
-    /// If the bytes are not one.
+    /// If the bytes are malformed or the chain is too long.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, WireError> {
         let mut reader = Reader::new(bytes);
         let chain = reader.sequence(8, |from| from.u64().map(ServerId))?;
@@ -125,7 +127,7 @@ impl<'a> Call<'a> {
         })
     }
 
-    /// The method's number, if the body has one.
+    /// Returns the method number, or 0 if the body is too short to hold one.
     #[must_use]
     pub fn method(&self) -> u64 {
         self.body

@@ -1,7 +1,7 @@
-//! What travels between kernels, and between a client and a kernel.
+//! Messages between kernels, and between a client and a kernel.
 //!
-//! Every message is one frame's payload; it opens with a tag. Bytes from a peer can be anything:
-//! reading gives an error value, and the connection they came on is closed.
+//! Each message is the payload of one frame and starts with a tag. Bytes from a peer are untrusted:
+//! decoding malformed input returns an error, and the receiver closes the connection.
 
 mod client;
 mod digest;
@@ -17,176 +17,159 @@ use crate::transport::KIND_MIN;
 use crate::wire::{Reader, Wire, WireError, Writer};
 use std::net::SocketAddr;
 
-/// The kind of frames from a client.
+/// Frame kind of messages from a client.
 pub const FROM_CLIENT: u8 = KIND_MIN;
-/// The kind of frames to a client.
+/// Frame kind of messages to a client.
 pub const TO_CLIENT: u8 = KIND_MIN + 1;
-/// The kind of frames between kernels.
+/// Frame kind of messages between kernels.
 pub const BETWEEN_KERNELS: u8 = KIND_MIN + 2;
-/// The kind of frames between kernels about their datagrams: a [`Sender`] and its notice.
+/// Frame kind of the notices that kernels exchange about their datagram carriers. The payload is a
+/// [`Sender`] followed by the notice.
 pub const ABOUT_CARRIERS: u8 = KIND_MIN + 3;
 
 const SESSION_NAME: &str = "session-";
 
-/// How the client of a session introduces itself to kernels.
+/// Returns the name that the client of a session sends in the handshake.
 #[must_use]
 pub fn session_name(session: u128) -> String {
     format!("{SESSION_NAME}{session:032x}")
 }
 
-/// The session of the client that introduced itself so, if it is one.
+/// Parses a name that [`session_name`] produced.
 #[must_use]
 pub fn session_of(name: &str) -> Option<u128> {
     u128::from_str_radix(name.strip_prefix(SESSION_NAME)?, 16).ok()
 }
 
-/// A request, and the server that it is for.
+/// Identifies a request to a particular server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ServerRequest {
-    /// The server.
     pub server: ServerId,
-    /// The request of a client's session to that server.
     pub id: RequestId,
 }
 
-/// From a client to a kernel.
+/// A message from a client to a kernel.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ToKernel {
     /// A call to execute exactly once.
     Request {
-        /// Which request.
         request: ServerRequest,
-        /// All requests of the session up to this one are answered.
+        /// The client needs no more replies up to this sequence number, so the server may discard
+        /// them.
         acknowledged: u64,
-        /// The servers that wait in the chain of calls, method and arguments: a `call::Call`.
+        /// An encoded `call::Call`: the call chain, the method number and the arguments.
         call: Vec<u8>,
     },
-    /// Asks whether a request is still being worked on.
+    /// Asks whether a request is still in progress.
     Probe {
-        /// Which request.
         request: ServerRequest,
     },
-    /// Asks for the status of the host.
     Status,
-    /// Asks for a piece of the issued state of this host's replica.
+    /// Requests a piece of the committed state of this host's replica.
     ReplicaState {
-        /// Of which server.
         server: ServerId,
-        /// The state after that command; of no matter for the first piece.
+        /// Log index of the state that is being transferred. Ignored for the first piece.
         committed: u64,
-        /// Where the piece begins.
+        /// Byte offset of the piece.
         offset: u64,
     },
-    /// Asks for a piece of what a backup keeps of a server.
+    /// Requests a piece of a server's backup data.
     Backup {
-        /// Which server.
         server: ServerId,
-        /// The number that the last answer named; 0 at first.
+        /// The log index from the previous response, or 0 in the first request.
         number: u64,
-        /// Where the piece begins.
+        /// Byte offset of the piece.
         offset: u64,
     },
-    /// Asks the host to replace the log of each of its replicas by a snapshot.
+    /// Asks the host to replace the log of each of its replicas with a snapshot.
     Compact,
-    /// Abandons the method of a request, if it runs or waits at this host. The answer is
+    /// Abandons the method of a request, if it is running or queued on this host. The response is
     /// [`ToClient::Working`].
     Abandon {
-        /// The request to abandon.
         request: ServerRequest,
     },
 }
 
 impl ToKernel {
-    /// Whether an encoded message asks for what may be large.
+    /// Whether an encoded message may cause a large response.
     #[must_use]
     pub fn asks_for_much(message: &[u8]) -> bool {
         message.first().is_some_and(|tag| *tag >= LOOKS)
     }
 }
 
-/// The tags of messages that look at a host begin here.
+/// The lowest tag of the inspection and administration messages.
 const LOOKS: u8 = 2;
 
-/// From a kernel to a client.
+/// A message from a kernel to a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ToClient {
-    /// Who the kernel is and what it knows of the others; again whenever that changes.
+    /// The kernel's identity and its view of all hosts. Sent on connection and after every change.
     Hosts {
-        /// The host of this kernel.
         me: HostId,
-        /// All hosts, in order.
+        /// All hosts, ordered by id.
         hosts: Vec<HostInfo>,
-        /// The generation for new sessions of programs, as the directory here has it.
+        /// The generation for new sessions of programs, according to this host's directory.
         generation: u64,
     },
-    /// The reply to a request: the command is issued.
+    /// The reply to a request, sent once its command is committed.
     Reply {
-        /// Which request.
         request: ServerRequest,
-        /// One byte that says whether the method raised, then what the service answered.
+        /// A status byte (0 for a result, 1 for an exception, otherwise not executed), followed by
+        /// the service's reply.
         reply: Vec<u8>,
     },
-    /// The request was not taken; ask there.
+    /// This host cannot serve the request. The client should try the leader.
     Redirect {
-        /// Which request.
         request: ServerRequest,
-        /// Who leads, as far as is known.
+        /// The leader, if known.
         leader: Option<HostId>,
-        /// The hosts of the server's replicas; empty when they are unknown here.
+        /// The hosts of the server's replicas. Empty if this host does not know them.
         hosts: Vec<HostId>,
-        /// Whether this answers one copy of the request that no replica has taken. Otherwise the
-        /// request may still be executed.
+        /// Whether this responds to one copy of the request that no replica has accepted. If false,
+        /// the request may still be executed.
         is_untaken: bool,
     },
-    /// The server does not admit the request's session. An earlier copy may have been executed.
+    /// The server rejects the request's session. An earlier copy may have been executed.
     Expired {
-        /// The refused request.
         request: ServerRequest,
-        /// The generation that it admits.
+        /// The generation that the server accepts.
         generation: u64,
     },
-    /// The request will never be executed by this server.
+    /// The server rejects the request. `why` determines whether it may already have been executed.
     Refused {
-        /// Which request.
         request: ServerRequest,
-        /// Why.
         why: Refusal,
     },
-    /// The request waits at, or is executed by, a leader that hears a quorum.
+    /// The request is queued or running on a leader that can reach a quorum.
     Working {
-        /// Which request.
         request: ServerRequest,
     },
-    /// The kernel does not know the request (any more): send it again.
+    /// The kernel has no record of the request. The client should resend it.
     Unknown {
-        /// Which request.
         request: ServerRequest,
     },
-    /// The status of the host.
     Status(Box<HostStatus>),
-    /// A piece of the issued state of this host's replica, the first one if the state that was
-    /// asked for is not kept any more; none if there is no replica here.
+    /// A piece of the committed state of this host's replica. If the requested state is no longer
+    /// kept, this is the first piece of a newer one.
     ReplicaState {
-        /// Of which server.
         server: ServerId,
-        /// Class, issued number, hash and a piece of the snapshot.
+        /// `None` if this host has no replica.
         state: Option<StateHere>,
     },
-    /// A piece of what a backup keeps of a server; none if it is not led here.
+    /// A piece of a server's backup data.
     Backup {
-        /// Which server.
         server: ServerId,
-        /// The piece.
+        /// `None` if this host is not the server's leader.
         piece: Option<BackupPiece>,
     },
     /// [`Refusal::TooLarge`] with an explanation.
     TooLarge {
-        /// The refused request.
         request: ServerRequest,
         /// A message that names the method, the size and the limit.
         why: String,
     },
-    /// The answer to [`ToKernel::Compact`], sent when the old files are gone.
+    /// The response to [`ToKernel::Compact`], sent once the old files are deleted.
     Compacted {
         /// Size of the data folder after the compaction.
         data_bytes: u64,
@@ -197,94 +180,92 @@ pub enum ToClient {
     },
 }
 
-/// Why a request is not executed any more.
+/// The reason why a server rejects a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// The server was deleted.
     Deleted,
-    /// The server was deleted while it had the request: it may have been executed.
+    /// The server was deleted while it held the request, which may have been executed.
     Interrupted,
     /// The server was not durable and its host restarted.
     StateLost,
-    /// The call would re-enter a server that waits for it.
+    /// The call would re-enter a server that is waiting for it.
     Reentrant,
-    /// The reply to the request was dropped: it may have been executed.
+    /// The server no longer has the reply. The request may have been executed.
     Forgotten,
-    /// The call is larger than a command may be.
+    /// The call exceeds the maximum size of a command.
     TooLarge,
-    /// A read that cannot be answered as one; as a request in the session's sequence it can be.
+    /// The read cannot be answered without a command. The client must resend it as a sequenced
+    /// request.
     NeedsCommand,
-    /// The program may not ask for this.
+    /// The client is not authorized to make this request.
     NotAllowed,
-    /// The program of this host cannot read the server's state. This is no final answer: a
-    /// redirection follows, because another host may be able to.
+    /// The program on this host cannot read the server's state. This is not final: a redirect
+    /// follows, because another host may be able to read it.
     Unreadable,
 }
 
-/// Who sends a message to another kernel; it stands before each.
+/// The header that precedes each message between kernels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sender {
-    /// The cluster that the host belongs to; 0 if it belongs to none yet.
+    /// Id of the sender's cluster, or 0 if it has not joined one yet.
     pub cluster: u128,
-    /// The host.
     pub host: HostId,
 }
 
-/// The progress of a host towards an orderly stop.
+/// A host's progress through a graceful shutdown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Stop {
-    /// It was not told to stop.
+    /// No shutdown was requested.
     #[default]
     Running,
-    /// Methods there still call other servers, so stopping hosts stay up for them.
+    /// Methods on this host are still calling other servers, so other stopping hosts stay up for
+    /// them.
     Draining,
-    /// It waits only for the methods of other hosts.
+    /// The host is waiting only for methods on other hosts.
     Drained,
 }
 
-/// Between kernels; a group's message is borrowed from the bytes that came.
+/// A message between kernels. A replication group's message borrows from the received bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ToPeer<'a> {
-    /// I am alive.
     Heartbeat {
-        /// Drawn anew at each start of the kernel.
+        /// A random number, chosen at each start of the kernel.
         incarnation: u64,
-        /// The sessions connected to it that own servers.
+        /// The sessions that are connected to the sender and own servers.
         owners: Vec<u128>,
-        /// What the host has stored of the cluster that it belongs to.
+        /// The sender's stored cluster membership.
         join_state: JoinState,
-        /// The fingerprint of the program that it runs.
+        /// Fingerprint of the sender's program.
         program: String,
-        /// A hash of that fingerprint and of the code of its server classes.
+        /// Hash of that fingerprint and of the code of the program's server classes.
         code: u64,
-        /// Its system clock.
+        /// The sender's system time.
         clock: Time,
-        /// Its progress towards an orderly stop.
         stop: Stop,
-        /// Its disk, if that is short of space.
+        /// The sender's disk space, if it is low.
         short_disk: Option<DiskSpace>,
-        /// Where it is reached, if it is for the host itself to say that.
+        /// The sender's address, if the host announces its own address.
         at: Option<String>,
     },
-    /// Another process with your name is connected: the connection is closed.
+    /// Another process with the receiver's host name is already connected. The connection is
+    /// closed.
     NameTaken,
-    /// You are not one of the hosts any more: the connection is closed.
+    /// The receiver has been removed from the cluster. The connection is closed.
     Removed,
-    /// A call of the directory, for its leader to have it executed.
+    /// A directory call, forwarded to the directory's leader for execution.
     Directory(Vec<u8>),
-    /// Which state a replica has after a command.
+    /// The digest of a replica's state at a log index.
     State(Box<StateMark>),
     /// A message of a replication group.
     Group {
-        /// Whose.
         server: ServerId,
-        /// As the protocol encodes it.
+        /// Encoded by the server's replication protocol.
         message: &'a [u8],
     },
 }
 
 impl<'a> ToPeer<'a> {
-    /// Appends the message.
     pub fn write(self, to: &mut Writer) {
         match self {
             Self::Heartbeat {
@@ -327,18 +308,18 @@ impl<'a> ToPeer<'a> {
         }
     }
 
-    /// The message that these bytes, and no fewer of them, encode.
+    /// Decodes a message.
     ///
     /// # Errors
-    /// If the bytes are not one.
+    /// If the bytes are malformed, or any are left over.
     pub fn from_bytes(bytes: &'a [u8]) -> Result<Self, WireError> {
         Self::read(Reader::new(bytes))
     }
 
-    /// The message that these bytes encode, and the sender that stands before it.
+    /// Decodes a [`Sender`] and the message that follows it.
     ///
     /// # Errors
-    /// If the bytes are not one.
+    /// If the bytes are malformed, or any are left over.
     pub fn with_sender(bytes: &'a [u8]) -> Result<(Sender, Self), WireError> {
         let mut from = Reader::new(bytes);
         let sender = from.value()?;
@@ -432,7 +413,7 @@ impl Wire for JoinState {
             0 => Ok(Self::New),
             1 => from.u128().map(Self::Bootstrap),
             2 => from.u128().map(Self::Member),
-            _ => Err(WireError::BadTag("standing")),
+            _ => Err(WireError::BadTag("join state")),
         }
     }
 }

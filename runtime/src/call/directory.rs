@@ -1,138 +1,120 @@
-//! What is asked of the directory, and what it answers.
+//! Requests to the directory, which is the replicated list of servers and hosts, and its replies.
 
 use crate::identity::{HostId, PublicKey, ServerId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 pub use crate::identity::Replication;
 
-/// How failed replicas behave, as the `model` property says it.
+/// The failure model of a server's replicas: the `model` property of a `server` expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Model {
-    /// Replicas do not fail.
+    /// Replicas are assumed not to fail.
     #[default]
     Correct,
-    /// Replicas stop.
+    /// Replicas fail by stopping.
     Crash,
-    /// Replicas do anything. Not available yet: creation raises `resource_exhausted`.
+    /// Replicas may behave arbitrarily. Not implemented: creation raises `resource_exhausted`.
     Byzantine,
 }
 
 /// A `server` expression with its properties evaluated.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ServerSpec {
-    /// The name of the server class.
     pub class: String,
-    /// The encoded constructor call; executed as the first command of every server made.
+    /// The encoded constructor call, which each new server executes as its first command.
     pub args: Vec<u8>,
-    /// How many servers (`server C[n]`); 0 counts as 1.
+    /// Number of servers (`server C[n]`). 0 is treated as 1.
     pub count: u32,
-    /// The declared number of replicas; raised to what `tolerance` needs.
+    /// The declared number of replicas. It is raised to the minimum that `tolerance` requires.
     pub replicas: u32,
-    /// Replica failures to survive.
+    /// Number of replica failures to survive.
     pub tolerance: u32,
-    /// How failed replicas behave.
     pub model: Model,
-    /// How they are kept in step.
     pub protocol: Replication,
-    /// Preferred hosts, earlier first.
+    /// Preferred hosts, in order of preference.
     pub hosts: Vec<HostId>,
-    /// Servers of the array on different hosts where possible.
+    /// Whether to place the servers of an array on different hosts where possible.
     pub disjoint: bool,
-    /// Higher runs first on a host.
+    /// Scheduling priority on a host. Higher priorities run first.
     pub priority: i32,
-    /// The name in the directory.
+    /// The name under which the directory lists the server.
     pub name: Option<String>,
-    /// Whether the state survives the restart of every host.
+    /// Whether the state survives a restart of all hosts.
     pub durable: bool,
 }
 
-/// What admits a new host.
+/// The credential with which an invited host joins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Admission {
-    /// The digest of the secret that it shows.
+    /// Digest of the secret that the host presents.
     pub digest: [u8; 32],
-    /// When that ends, in seconds since 1970.
+    /// Expiry time, in seconds since the Unix epoch.
     pub until: u64,
 }
 
 /// A command to the directory.
 #[derive(Clone, Debug, PartialEq)]
 pub enum DirectoryCall {
-    /// Start servers.
+    /// Creates servers.
     Create {
-        /// Which.
         spec: ServerSpec,
-        /// Answer [`DirectoryReply::Wait`] rather than do without a host that was not heard yet.
+        /// Whether to reply [`DirectoryReply::Wait`] instead of skipping a host that is not
+        /// reachable yet.
         patient: bool,
-        /// The session with which they end, if they do.
+        /// The session whose end deletes the servers, if any.
         owner: Option<u128>,
     },
-    /// Which server has that name, and the first possible of these classes?
-    Find {
-        /// The classes.
-        classes: Vec<String>,
-        /// The name.
-        name: String,
-    },
-    /// Stop servers.
+    /// Looks up a server by name, trying the classes in order.
+    Find { classes: Vec<String>, name: String },
+    /// Deletes servers.
     Delete(Vec<ServerId>),
-    /// Make a place for another host.
+    /// Registers a new host.
     Invite {
-        /// Its name.
         name: String,
-        /// The host that is lost, and whose place it takes.
+        /// The lost host that the new one replaces.
         replaces: Option<String>,
-        /// What admits it; nothing need where connections are not encrypted.
+        /// Not needed in an unencrypted cluster.
         admission: Option<Admission>,
     },
-    /// A program on another machine has this key.
-    Admit {
-        /// What the program is called.
-        name: String,
-        /// The key.
-        key: PublicKey,
-    },
-    /// Let nobody in any more who has no key.
+    /// Authorizes the key of a client program on another machine.
+    Admit { name: String, key: PublicKey },
+    /// Makes the cluster reject connections without a key.
     RequireKeys,
-    /// A host that was invited is there, or has another address.
+    /// Reports that an invited host has started, or that a host has a new address.
     Join {
-        /// Which.
         host: HostId,
-        /// Tells its data folder from others.
+        /// Unique id of the host's data folder.
         folder: u64,
-        /// Where it listens, HOST:PORT.
+        /// The host's address, as `HOST:PORT`.
         address: String,
-        /// Its key, if it has one.
         key: Option<PublicKey>,
     },
-    /// Let a host go, whose replicas go to others first; or a program's key.
+    /// Removes a host after moving its replicas to other hosts, or revokes a client program's key.
     Remove(String),
-    /// A host that was let go has no replicas any more.
+    /// Reports that a host which is being removed has no replicas left.
     Left(HostId),
-    /// Let replicas come to other hosts.
+    /// Starts moving or adding replicas of a server to other hosts.
     Move {
-        /// Whose.
         server: ServerId,
-        /// Those hosts.
+        /// The hosts that receive replicas.
         hosts: Vec<HostId>,
-        /// Where one is that goes; none if there are to be more.
+        /// The host whose replica is replaced, or `None` if replicas are only added.
         instead_of: Option<HostId>,
     },
-    /// The replicas of a server have decided to be on these hosts.
+    /// Reports that a server's replicas have committed a membership change.
     Moved {
-        /// Which server.
         server: ServerId,
-        /// The hosts.
+        /// The hosts of the new membership.
         hosts: Vec<HostId>,
     },
-    /// What a replica of this server proposes about its members, as its protocol encodes it.
+    /// A replica's proposal for the membership of its server, encoded by its protocol.
     Regroup(ServerId, Vec<u8>),
-    /// The members of this server are to be on these hosts.
+    /// Sets the hosts on which the members of a server should run.
     Place(ServerId, Vec<HostId>),
 }
 
 impl DirectoryCall {
-    /// Writes a call that changes who the hosts are, or who may connect.
+    /// Encodes a call that changes the set of hosts or the authorized keys.
     fn write_members(&self, to: &mut Writer) {
         match self {
             Self::Invite {
@@ -171,7 +153,7 @@ impl DirectoryCall {
                 to.u8(6);
                 host.write(to);
             }
-            // They are written where this is called.
+            // The caller encodes these variants.
             Self::Create { .. }
             | Self::Find { .. }
             | Self::Delete(_)
@@ -182,7 +164,7 @@ impl DirectoryCall {
         }
     }
 
-    /// Whether programs ask for such things, and not only hosts and operators.
+    /// Whether ordinary programs may make this call. The others are for hosts and operators.
     #[must_use]
     pub const fn is_usual(&self) -> bool {
         matches!(
@@ -192,28 +174,27 @@ impl DirectoryCall {
     }
 }
 
-/// The directory's reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DirectoryReply {
-    /// The servers have been given hosts, which start their replicas.
+    /// The servers have been assigned to hosts, which now start their replicas.
     Created(Vec<ServerId>),
-    /// The server of that name, if there is one, and the place of its class among those asked for.
+    /// If a server was found: the index of its class in the request, and its id.
     Found(Option<(u32, ServerId)>),
-    /// They are gone.
     Deleted,
-    /// Too few hosts; the text says how many are needed and how many there are.
+    /// There are too few hosts. The message gives the required and the available number.
     Exhausted(String),
-    /// The command makes no sense; the text says why.
+    /// The command is invalid, for the given reason.
     Invalid(String),
-    /// A host that would be taken has not been heard yet: ask again.
+    /// A host that would be chosen is not reachable yet. The client should retry.
     Wait,
-    /// There is a place for the host with this number.
+    /// The id of the newly registered host.
     Invited(HostId),
-    /// It is so.
+    /// The command succeeded.
     Done,
 }
 
-/// The protocol shares a byte with the model: journals keep checksums of these bytes.
+/// The protocol is encoded in the model's byte, because journals store checksums of encoded calls
+/// and an extra byte would change them.
 const LOGICAL: u8 = 0x10;
 
 impl Wire for ServerSpec {

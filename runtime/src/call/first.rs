@@ -1,21 +1,22 @@
-//! Calls as the first release wrote them: with other numbers, and arguments without names.
+//! Translates calls of the first release, which had different method numbers and unnamed arguments.
 //!
-//! Its data can hold one, of a method that was interrupted after it had called other servers.
+//! A data folder of that release can hold such a call, for a method that was interrupted after it
+//! had called other servers.
 
 use super::{BY_NAME, Call};
 
-/// What calls of the first release have become.
+/// Maps the method numbers of the first release to the current ones.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FirstCalls {
-    /// The constructors come first, and had their places as numbers.
+    /// The current numbers, constructors first. A constructor's old number is its index here.
     pub calls: &'static [(&'static str, u64)],
-    /// The methods, by the numbers that they had.
+    /// The old and the current number of each method.
     pub methods: &'static [(u32, u64)],
 }
 
 impl FirstCalls {
-    /// That of a method which the first release left open; none if this is one of a later release,
-    /// or the program is another one.
+    /// Translates a call of the first release. Returns `None` if the call is not from that release,
+    /// and `Some(None)` if this program has no such method.
     pub fn translated(&self, call: &[u8]) -> Option<Option<Vec<u8>>> {
         let parts = Call::decode(call).ok()?;
         let (number, arguments) = parts.body.split_first_chunk()?;

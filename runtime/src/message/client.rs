@@ -111,7 +111,7 @@ impl Wire for ToKernel {
     }
 }
 
-/// Appends the tag of a message and its first field.
+/// Writes the tag of a message and its first field.
 fn tagged(to: &mut Writer, tag: u8, first: &impl Wire) {
     to.u8(tag);
     first.write(to);

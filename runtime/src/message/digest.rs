@@ -1,22 +1,23 @@
-//! What replicas tell each other of their states, so that one which differs is noticed.
+//! State digests, which replicas exchange to detect divergence.
 
 use crate::identity::ServerId;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// What identifies a state: equal for replicas that issued the same commands with the same program.
+/// The digest of a state. It is equal on replicas that have committed the same commands with the
+/// same program.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Digest {
-    /// The canonical hash.
+    /// The canonical hash of the whole state.
     pub hash: [u8; 32],
-    /// How many bytes the state has.
+    /// Size of the encoded state, in bytes.
     pub bytes: u64,
-    /// Hashes of its parts, to find the one that differs: each attribute over all objects of its
-    /// class. It may have none.
+    /// One hash for each attribute, over all objects of its class, to locate a difference. May be
+    /// empty.
     pub parts: Vec<(String, u64)>,
 }
 
 impl Digest {
-    /// The parts that are others in the other state.
+    /// Returns the names of the parts that differ between the two digests, or exist in only one.
     pub fn differing<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a str> {
         let others = &other.parts;
         let own = &self.parts;
@@ -27,16 +28,14 @@ impl Digest {
     }
 }
 
-/// The state of one replica after a command.
+/// The digest of one replica's state at a log index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateMark {
-    /// The server.
     pub server: ServerId,
-    /// The number of the command.
+    /// Log index of the last command that the state includes.
     pub committed: u64,
-    /// The fingerprint of the program that has the state.
+    /// Fingerprint of the replica's program.
     pub program: String,
-    /// The state.
     pub digest: Digest,
 }
 
@@ -79,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_parts_that_differ_are_named() {
+    fn differing_parts_are_listed() {
         let digest = |parts: &[(&str, u64)]| Digest {
             parts: parts
                 .iter()

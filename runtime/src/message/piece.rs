@@ -1,34 +1,33 @@
-//! Pieces of states, for those who copy them: a backup, or a person who compares replicas.
+//! Pieces in which a state is transferred to a client, for a backup or for `inspect`.
 
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// A piece of the issued state of one replica.
+/// A piece of the committed state of one replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateHere {
-    /// The server's class.
     pub class: String,
-    /// The number of the last issued command that it contains.
+    /// Log index of the last committed command that the state includes.
     pub committed: u64,
-    /// The canonical hash.
+    /// The canonical hash of the whole state.
     pub hash: [u8; 32],
-    /// How long the snapshot is.
+    /// Size of the whole snapshot, in bytes.
     pub total: u64,
-    /// Where the piece begins in it.
+    /// Byte offset of the piece in the snapshot.
     pub offset: u64,
-    /// The piece; that at the end of the snapshot is the last.
+    /// The transfer is complete when a piece ends at `total`.
     pub piece: Vec<u8>,
 }
 
-/// A piece of what a backup keeps of a server.
+/// A piece of a server's backup data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BackupPiece {
-    /// The number of the last command in it.
+    /// Log index of the last command that the backup includes.
     pub number: u64,
-    /// How long the whole is; 0 while it is being written down: ask again.
+    /// Size of the whole data, in bytes. It is 0 while the data is being serialized, and the client
+    /// should then retry.
     pub total: u64,
-    /// Where the piece begins in it.
+    /// Byte offset of the piece in the data.
     pub offset: u64,
-    /// The piece.
     pub piece: Vec<u8>,
 }
 
