@@ -1,5 +1,17 @@
-//! A cluster as people name it: by the addresses of its hosts, or by a file that has them and a
-//! key.
+//! The addresses and keys with which a client connects to a cluster.
+//!
+//! Users specify a cluster, for example in `CMSL_CLUSTER`, either as a list of host addresses or as
+//! the path of a key file. `BIN kernel invite --client NAME` writes such a file for an encrypted
+//! cluster.
+//!
+//! ```
+//! use cmsl_runtime::contact::Contact;
+//!
+//! let contact = Contact::named("127.0.0.1:4001,127.0.0.1:4002")?;
+//! assert_eq!(contact.addresses.len(), 2);
+//! assert!(contact.key.is_none());
+//! # Ok::<(), String>(())
+//! ```
 
 #[cfg(feature = "host")]
 use crate::client::Connector;
@@ -10,23 +22,24 @@ use std::path::Path;
 #[cfg(feature = "host")]
 use std::sync::Arc;
 
-/// Where hosts listen, the nearest first, and what is needed where connections are encrypted.
+/// The addresses of a cluster's hosts, and the keys for encrypted connections to them.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Contact {
-    /// The addresses.
+    /// The addresses of the hosts, nearest first.
     pub addresses: Vec<SocketAddr>,
-    /// The key of this process.
+    /// The secret key with which this process authenticates itself, if it has one.
     pub key: Option<Secret>,
-    /// The keys of the hosts.
+    /// The public keys of the hosts, and the addresses of hosts that have no key.
     pub listed: Listed,
 }
 
 impl Contact {
-    /// The cluster that a text names: addresses separated by commas, or the file that `kernel
-    /// invite --client` wrote. Names that stand for nothing now are left out, if others do.
+    /// Parses a comma-separated list of `HOST:PORT` addresses, or reads the key file at that path.
+    /// Host names that do not resolve are skipped, as long as one address remains.
     ///
     /// # Errors
-    /// One line that says what is wrong.
+    /// Returns a one-line message if `text` is neither a list of addresses nor a valid key file, or
+    /// if no address resolves.
     pub fn named(text: &str) -> Result<Self, String> {
         let path = Path::new(text);
         let items = text.split(',').map(str::trim);
@@ -35,15 +48,15 @@ impl Contact {
                 return Self::of_file(path);
             }
             return Err(format!(
-                "`{item}` is no address such as 127.0.0.1:4000, and there is no file {text}"
+                "`{item}` is not an address such as 127.0.0.1:4000, and there is no file {text}"
             ));
         }
         let (mut addresses, mut missing) = (Vec::new(), None);
         for item in items {
-            // A name may stand for several, of which the host listens at one.
+            // A name may resolve to several addresses, and the host may listen on only one.
             match item.to_socket_addrs() {
                 Ok(found) => addresses.extend(found),
-                Err(_) => missing = Some(format!("`{item}` stands for no address now")),
+                Err(_) => missing = Some(format!("cannot resolve `{item}`")),
             }
         }
         match missing {
@@ -58,18 +71,18 @@ impl Contact {
     fn of_file(path: &Path) -> Result<Self, String> {
         let shown = path.display();
         let text = read_key_file(path, "kernel invite --client NAME")?;
-        let none = || format!("{shown} is no file that `kernel invite --client NAME` has written");
+        let none = || format!("{shown} was not written by `kernel invite --client NAME`");
         let facts = Facts::of(&text).ok_or_else(none)?;
         if let Some(format) = facts.newer() {
             return Err(format!(
-                "{shown} is of format {format}, and this program knows {FORMAT}: build it with a later \
-                 release"
+                "{shown} has format {format}, but this program supports formats up to {FORMAT}; \
+                 rebuild it with a later release"
             ));
         }
         if facts.one("invitation").is_some() {
             return Err(format!(
-                "{shown} is for a new host, and `kernel join`: `kernel invite --client NAME` writes a \
-                 file for a program"
+                "{shown} is a host invitation for `kernel join`; create a key file for a program \
+                 with `kernel invite --client NAME`"
             ));
         }
         let key = facts.secret("secret").map_err(|_| none())?;
@@ -77,7 +90,8 @@ impl Contact {
         Ok(Self::of(u16::MAX, &hosts, key))
     }
 
-    /// The cluster of these hosts, of which the one with this number is the nearest.
+    /// Creates a contact for the hosts in `known`, with host number `nearest` first. Hosts whose
+    /// addresses do not resolve are skipped.
     #[must_use]
     pub fn of(nearest: u16, known: &[Known], key: Option<Secret>) -> Self {
         let is_nearest = |host: &&Known| host.number == nearest;
@@ -100,31 +114,32 @@ impl Contact {
         }
     }
 
-    /// Reaches it, when that is needed.
+    /// Returns a connector that connects to the cluster on first use.
     #[cfg(feature = "host")]
     #[must_use]
     pub fn connector(&self) -> Connector {
         Connector::with_access(self.addresses.clone(), Arc::new(self.access()))
     }
 
-    /// What connections need.
+    /// Returns the credentials for connections to the cluster.
     #[must_use]
     pub fn access(&self) -> Access {
         Access::new(self.key.clone(), self.listed.clone(), None)
     }
 }
 
-/// Whether a text is HOST:PORT, whatever the host.
+/// Whether `text` has the form `HOST:PORT`. The host name is not resolved.
 #[must_use]
 pub fn is_address(text: &str) -> bool {
     let parts = text.rsplit_once(':');
     parts.is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
 }
 
-/// An address, by number or by name.
+/// Parses `HOST:PORT`, where the host is an IP address or a name. Returns the first address that a
+/// name resolves to.
 ///
 /// # Errors
-/// One line that says what is wrong.
+/// Returns a one-line message if `text` is malformed or the name does not resolve.
 pub fn address(text: &str) -> Result<SocketAddr, String> {
     if let Ok(address) = text.parse() {
         return Ok(address);
@@ -134,7 +149,7 @@ pub fn address(text: &str) -> Result<SocketAddr, String> {
     }
     let mut found = text
         .to_socket_addrs()
-        .map_err(|_| "this name stands for no address now".to_owned())?;
+        .map_err(|_| "cannot resolve the host name".to_owned())?;
     found.next().ok_or_else(|| "no such host".to_owned())
 }
 
@@ -143,15 +158,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_is_named_by_addresses() {
+    fn contact_is_parsed_from_addresses() {
         let contact = Contact::named("127.0.0.1:1, [::1]:2,missing.invalid:3").unwrap();
         let addresses = ["127.0.0.1:1", "[::1]:2"].map(|at| at.parse().unwrap());
         assert_eq!(contact.addresses, addresses);
         for (text, expected) in [
-            ("here", "`here` is no address such as 127.0.0.1:4000"),
-            ("", "`` is no address"),
-            ("127.0.0.1:1,", "`` is no address"),
-            ("missing.invalid:3", "stands for no address now"),
+            ("here", "`here` is not an address such as 127.0.0.1:4000"),
+            ("", "`` is not an address"),
+            ("127.0.0.1:1,", "`` is not an address"),
+            ("missing.invalid:3", "cannot resolve `missing.invalid:3`"),
         ] {
             let why = Contact::named(text).unwrap_err();
             assert!(why.contains(expected), "{why}");
@@ -159,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_is_named_by_a_file() {
+    fn contact_is_read_from_key_file() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("scope.key");
         let (own, host) = (Secret::of([1; 32]), Secret::of([2; 32]).public());
@@ -181,11 +196,11 @@ mod tests {
             (format!("format 2\n{facts}"), "is cut off"),
             (
                 Facts::text(format!("format 4\n{facts}")),
-                "is of format 4, and this program knows 3",
+                "has format 4, but this program supports formats up to 3",
             ),
             (
                 Facts::text(facts + "invitation 00\n"),
-                "is for a new host, and `kernel join`",
+                "is a host invitation for `kernel join`",
             ),
         ] {
             std::fs::write(&file, text).unwrap();

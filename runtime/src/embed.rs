@@ -1,8 +1,28 @@
-//! A program within an ordinary Rust program: its hosts, and what asynchronous code calls servers
-//! with. [`include!`](crate::include) gives the module whose functions lead here.
+//! Embeds a CMSL program in an ordinary Rust program: runs hosts in the process, and calls servers
+//! from async code.
 //!
-//! A [`Call`] runs on the task that awaits it. What is rare and waits on its thread, as finding and
-//! creating servers, runs on threads beside. Nothing below knows of this module.
+//! Compile the program with `cmsl_codegen::build::compile` in a build script, and include the
+//! result with [`include!`](crate::include). The included module has a typed client for each server
+//! class, and functions that return the builders of this module.
+//!
+//! A [`Call`] runs on the task that awaits it. Rare blocking operations, such as finding and
+//! creating servers, run on background threads.
+//!
+//! ```no_run
+//! use cmsl_runtime::embed::{HostBuilder, HostError};
+//!
+//! async fn serve(host: HostBuilder) -> Result<(), HostError> {
+//!     // `host` comes from the included module, for example `stock::host("a")`.
+//!     let node = host
+//!         .listen("127.0.0.1:4001")
+//!         .peers("a=127.0.0.1:4001,b=127.0.0.1:4002,c=127.0.0.1:4003")
+//!         .data("data/a")
+//!         .spawn()
+//!         .await?;
+//!     // Pass `&node` to a generated client: `StockClient::find_or_create(&node, "stock")`.
+//!     node.stop().await
+//! }
+//! ```
 
 mod backend;
 mod call;
@@ -28,12 +48,12 @@ pub use failure::Failure;
 pub use node::{HostBuilder, HostError, Node};
 pub use served::{Client, client, find};
 
-/// What each included module offers too, unless the program has the name for something else.
+/// Items that every included module re-exports, unless the program defines the same name.
 pub mod common {
     pub use super::{Cluster, Failure, HostError, Model, Node, Replication, Settled};
 }
 
-/// What only generated code uses.
+/// Items for generated code only.
 #[doc(hidden)]
 pub mod generated {
     pub use super::convert::{Copied, Copying, FromValue, ToValue};
@@ -41,8 +61,8 @@ pub mod generated {
     pub use super::remote::{Arguments, Exceptions, Remote};
 }
 
-/// Includes the module that `cmsl_codegen::build::compile` has made of a program: `"queue"` for
-/// `queue.cmsl`. It belongs at the root of the crate.
+/// Includes the module that `cmsl_codegen::build::compile` generated from a program. Pass `"queue"`
+/// for `queue.cmsl`. Invoke the macro at the crate root.
 #[macro_export]
 macro_rules! include {
     ($name:literal) => {
@@ -55,7 +75,7 @@ macro_rules! include {
     };
 }
 
-/// Without the simulator an included module has no `testing`.
+/// Without the `sim` feature, an included module has no `testing` submodule.
 #[cfg(not(feature = "sim"))]
 #[doc(hidden)]
 #[macro_export]
@@ -65,8 +85,9 @@ macro_rules! testing_module {
 
 use crate::program::{Program, run};
 
-/// Runs this process as a host of the program if its arguments say so (`kernel …`, and `inspect …`
-/// for a look at replicas), and then does not return. Otherwise does nothing.
+/// Runs this process as the program's executable if its first argument is `kernel` (to run or
+/// manage a host) or `inspect` (to examine replicas), and never returns in that case. Otherwise
+/// does nothing.
 pub fn host_if_asked(program: &'static Program) {
     let first = std::env::args_os().nth(1);
     if first.is_some_and(|first| first == "kernel" || first == "inspect") {

@@ -1,4 +1,4 @@
-//! Where a cluster's clients get time and threads from: the system, or a simulation.
+//! The source of time and threads for a cluster's clients: the operating system or a simulation.
 
 use super::failure::Failure;
 use super::pool::{Job, Pool};
@@ -21,13 +21,13 @@ pub(super) enum Backend {
     Simulated(Arc<Simulation>),
 }
 
-/// A timer that is used again: a new one for each call would wake the runtime's event loop.
+/// A reusable timer. Creating a timer for each call would wake the runtime's event loop.
 #[derive(Default)]
 pub(super) struct Timer(Option<(Id, Pin<Box<Sleep>>)>);
 
 impl Timer {
     fn at(&mut self, deadline: Instant) -> Pin<&mut Sleep> {
-        // The task before may have been one of another runtime.
+        // The previous task may have run on a different runtime.
         let runtime = Handle::current().id();
         self.0.take_if(|(known, _)| *known != runtime);
         let (_, sleep) = self
@@ -49,7 +49,8 @@ impl Backend {
         }
     }
 
-    /// What a future gives; none if the deadline comes first. Virtual time passes in here alone.
+    /// Awaits `future`. Returns `None` if the deadline passes first. Virtual time advances only
+    /// during such waits.
     pub(super) async fn wait<T>(
         &self,
         deadline: Time,
@@ -59,7 +60,7 @@ impl Backend {
             .await
     }
 
-    /// The same with a timer of the caller's.
+    /// Like `wait`, but reuses the caller's timer.
     pub(super) async fn wait_with<T>(
         &self,
         timer: &mut Timer,
@@ -82,7 +83,7 @@ impl Backend {
         }
     }
 
-    /// Has a thread with a session run the job.
+    /// Runs the job on a thread that has a session.
     pub(super) fn submit(&self, job: Job) -> Result<(), Failure> {
         let submitted = match self {
             Self::System(pool, _) => pool.submit(job),
@@ -92,13 +93,14 @@ impl Backend {
         submitted.map_err(Failure::unreachable)
     }
 
-    /// Runs something that blocks on a new thread. If there is none, no answer comes.
+    /// Runs a blocking function on a new thread. If no thread can be started, the receiver returns
+    /// an error.
     pub(super) fn spawn<T: Send + 'static>(
         &self,
         run: impl FnOnce() -> T + Send + 'static,
     ) -> oneshot::Receiver<T> {
         let (reply, answer) = oneshot::channel();
-        // Who no longer waits does not need it.
+        // The caller may have stopped waiting.
         let run = move || drop(reply.send(run()));
         match self {
             Self::System(..) => drop(thread::spawn("connect", run)),

@@ -1,4 +1,4 @@
-//! One call of a method from a task: its options, and what becomes of it when it is dropped.
+//! An async method call: its options and its cancellation behaviour.
 
 use super::cluster::Cluster;
 use super::observe::Observed;
@@ -14,14 +14,17 @@ use tokio::runtime::Handle;
 type Boxed<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 type Decode<T, E> = fn(Outcome<Reply>, &Cluster) -> Result<T, E>;
 
-/// A call of a server's method. `.await` sends it; its options go before that. It borrows nothing,
-/// so it can be spawned or joined like any future. It needs a tokio runtime with I/O and time.
+/// A call of a server's method. Set its options, then `.await` it to send it.
+///
+/// The future borrows nothing, so it can be spawned or joined. It requires a tokio runtime with I/O
+/// and time enabled.
 ///
 /// # Cancellation
-/// A call that is dropped before it was sent is never executed. One that was sent goes on in a task
-/// of its own, to its reply or its timeout. It is never executed twice or in part. To stop waiting
-/// and know which it was, use [`timeout`](Self::timeout).
-#[must_use = "nothing is sent before `.await`"]
+/// A call that is dropped before it was sent is never executed. A call that was already sent
+/// continues in a background task until it is answered or times out. It is never executed twice or
+/// partially. To stop waiting and still find out whether the call may have been executed, use
+/// [`timeout`](Self::timeout).
+#[must_use = "the call is not sent until it is awaited"]
 pub struct Call<T, E> {
     cluster: Cluster,
     names: (&'static str, &'static str),
@@ -50,9 +53,11 @@ impl<T, E> Call<T, E> {
         }
     }
 
-    /// Ends the call after this time: with `OutcomeUnknown` if it may have been executed, else with
-    /// `ServerFailed`. Without it a call waits for as long as its server works, and for 10 s while
-    /// that is unavailable.
+    /// Sets a timeout. When it expires, the call fails with `OutcomeUnknown` if it may have been
+    /// executed, and otherwise with `ServerFailed`.
+    ///
+    /// Without a timeout, a call waits as long as its server is working on it, and for 10 s while
+    /// the server is unavailable.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         if let State::New(Ok(request)) = &mut self.state {
             request.timeout = Some(timeout);
@@ -60,10 +65,11 @@ impl<T, E> Call<T, E> {
         self
     }
 
-    /// Of all calls to this server with this id, from any process, one is executed. The others get
-    /// its result or its exception; with other arguments they get `PreconditionFailed`.
+    /// Sets an idempotency key. Of all calls to this server with this id, from any process, only
+    /// one is executed. The others get its result or exception, or `PreconditionFailed` if their
+    /// arguments differ.
     ///
-    /// A server remembers its latest 250,000 ids, with 64 MiB of replies. Methods that only read
+    /// A server remembers its latest 250,000 ids, with up to 64 MiB of replies. Read-only methods
     /// ignore the id.
     pub fn request_id(mut self, id: impl AsRef<[u8]>) -> Self {
         if let State::New(Ok(request)) = &mut self.state {
@@ -91,7 +97,7 @@ impl<T, E> Future for Call<T, E> {
                         return Poll::Pending;
                     }
                 },
-                State::Done => panic!("a call was polled after its end"),
+                State::Done => panic!("`Call` polled after completion"),
             }
         };
         Poll::Ready((self.decode)(reply, &self.cluster))
@@ -117,14 +123,14 @@ async fn run(
     Sent(Some(Box::pin(sent))).await
 }
 
-/// A call that goes on when it is dropped.
+/// A call that continues in a background task when it is dropped.
 struct Sent(Option<Boxed<Result<Reply, CallError>>>);
 
 impl Future for Sent {
     type Output = Result<Reply, CallError>;
 
     fn poll(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Self::Output> {
-        // Taken out meanwhile: one that panics must not go on.
+        // Take the future out while polling it, so that `drop` does not spawn it after a panic.
         let Some(mut call) = self.0.take() else {
             return Poll::Pending;
         };

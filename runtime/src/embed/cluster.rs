@@ -1,4 +1,4 @@
-//! The cluster that a Rust program's clients talk to: named by the environment, or started on this
+//! A Rust program's handle to a cluster, which is either already running or started on this
 //! machine.
 
 use super::backend::Backend;
@@ -20,11 +20,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How many calls run at once, unless the program says otherwise.
+/// Default limit on concurrent calls.
 pub(super) const SESSIONS_MAX: usize = 32;
 
-/// A connection to a cluster that is being asked for; `.await` makes it.
-#[must_use = "nothing is connected before `.await`"]
+/// A builder for a connection to a cluster. `.await` it to connect.
+#[must_use = "no connection is made until this is awaited"]
 pub struct Connect {
     code: &'static Code,
     hosts: usize,
@@ -33,7 +33,7 @@ pub struct Connect {
 }
 
 impl Connect {
-    /// For a program; printed code calls this.
+    /// Called by generated code.
     #[doc(hidden)]
     pub fn new(code: &'static Code) -> Self {
         Self {
@@ -44,21 +44,22 @@ impl Connect {
         }
     }
 
-    /// How many hosts to start on loopback addresses if `CMSL_CLUSTER` names none. They keep
-    /// nothing: their data goes when they do.
+    /// Sets the number of hosts to start on loopback addresses if neither [`at`](Self::at) nor
+    /// `CMSL_CLUSTER` specifies a cluster. The default is 1. Their data is lost when they stop.
     pub fn hosts(mut self, count: usize) -> Self {
         self.hosts = count;
         self
     }
 
-    /// Where hosts listen, separated by commas, the nearest first: goes before `CMSL_CLUSTER`.
+    /// Sets the addresses of the hosts, separated by commas and nearest first. Takes precedence
+    /// over `CMSL_CLUSTER`.
     pub fn at(mut self, addresses: impl Into<String>) -> Self {
         self.at = Some(addresses.into());
         self
     }
 
-    /// How many calls may run at once; more wait. Each takes connections of its own, once it is
-    /// needed.
+    /// Sets the maximum number of concurrent calls, 32 by default. Further calls wait. Each
+    /// concurrent call uses its own connections, which are opened on demand.
     pub fn sessions(mut self, most: usize) -> Self {
         self.sessions = most;
         self
@@ -84,9 +85,9 @@ impl Connect {
 
     async fn connect(self) -> Result<Cluster, Failure> {
         let (reached, answer) = oneshot::channel();
-        // Starting hosts takes a while, and asynchronous code must not.
+        // Starting hosts blocks, which async code must not do.
         thread::spawn("connect", move || {
-            // Who no longer waits needs no cluster: it ends here.
+            // If the caller has stopped waiting, the cluster is dropped here.
             let _ = reached.send(self.reach());
         })
         .map_err(Failure::unreachable)?;
@@ -108,22 +109,24 @@ impl IntoFuture for Connect {
     }
 }
 
-/// What became of a call whose outcome was unknown.
+/// The result of [`Cluster::settle`] for a call whose outcome was unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Settled {
-    /// It was executed, once.
+    /// The call was executed exactly once.
     Executed,
-    /// It was not executed, and never will be.
+    /// The call was not executed and never will be.
     Never,
-    /// Nobody can say it yet: ask again later.
+    /// The outcome cannot be determined yet. Try again later.
     UnderWay,
-    /// The server has forgotten it, or is gone: nobody will ever say it.
+    /// The server has forgotten the call or no longer exists, so the outcome will never be known.
     Forgotten,
 }
 
-/// A cluster that is connected to; cheap to clone. With the last clone, those in clients included,
-/// the sessions end in order: servers without a name stop, and so do hosts that were started for
-/// this. Within a tokio runtime that happens on one of its blocking threads.
+/// A handle to a connected cluster. Cheap to clone.
+///
+/// Dropping the last clone, including those held by clients, ends the sessions gracefully: unnamed
+/// servers are deleted, and hosts that were started for this handle stop. Inside a tokio runtime,
+/// this cleanup runs on a blocking thread.
 #[derive(Clone)]
 pub struct Cluster(Arc<Owner>);
 
@@ -132,21 +135,23 @@ struct Shared {
     addresses: Vec<SocketAddr>,
     backend: Backend,
     sessions: Sessions,
-    /// Where objects are while they are encoded or decoded.
+    /// Reusable contexts, whose heaps hold objects during encoding and decoding.
     contexts: Mutex<Vec<Context>>,
-    /// Ends behind the sessions.
+    /// Declared last, so that the local hosts stop after the sessions have ended.
     _local: Option<Local>,
 }
 
-/// The owner of a cluster's resources. Dropping those waits for running calls and for local hosts,
-/// which must not happen on a thread that runs the service's tasks.
+/// The owner of a cluster's resources. Dropping them waits for running calls and for local hosts,
+/// so it must not happen on a thread that runs the service's tasks.
 struct Owner(Option<Shared>);
 
 impl Deref for Owner {
     type Target = Shared;
 
     fn deref(&self) -> &Shared {
-        self.0.as_ref().expect("only `drop` takes it")
+        self.0
+            .as_ref()
+            .expect("the resources are taken only in `drop`")
     }
 }
 
@@ -154,7 +159,7 @@ impl Drop for Owner {
     fn drop(&mut self) {
         let is_real = matches!(self.backend, Backend::System(..));
         if is_real && let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            // A runtime that shuts down drops or finishes this, so the end is orderly either way.
+            // A runtime that is shutting down drops or runs this closure. Both clean up.
             let shared = self.0.take();
             runtime.spawn_blocking(move || drop(shared));
         }
@@ -162,7 +167,7 @@ impl Drop for Owner {
 }
 
 impl Cluster {
-    /// Of real hosts. It connects when that is needed.
+    /// Creates a handle for real hosts, which connects on demand.
     pub(super) fn at(
         code: &'static Code,
         route: Route,
@@ -198,7 +203,7 @@ impl Cluster {
         &self.0.sessions
     }
 
-    /// Lends a context without a connection.
+    /// Runs `work` with a context that has no connection.
     pub(super) fn with_context<T>(&self, work: impl FnOnce(&mut Context) -> T) -> T {
         let contexts = || {
             self.0
@@ -209,7 +214,7 @@ impl Cluster {
         let cx = contexts().pop();
         let mut cx = cx.unwrap_or_else(|| Context::of_replica(self.0.code));
         let result = work(&mut cx);
-        // Objects may be few and large, and would stay until there are many.
+        // Collection is triggered by the object count, so a few large objects would linger.
         if cx.objects() > 0 {
             cx.heap_mut().clear();
         }
@@ -217,8 +222,8 @@ impl Cluster {
         result
     }
 
-    /// Waits for so long: on virtual time if the cluster is simulated, so that code which pauses
-    /// between calls can run in tests as it is.
+    /// Sleeps for `pause`. A simulated cluster uses virtual time, so code that pauses between calls
+    /// runs unchanged in tests.
     pub async fn sleep(&self, pause: Duration) {
         let until = self.backend().now() + pause;
         self.backend()
@@ -226,17 +231,18 @@ impl Cluster {
             .await;
     }
 
-    /// Where its hosts listen: what `cmsl status --cluster` takes.
+    /// Returns the addresses of the hosts, as accepted by `cmsl status --cluster`.
     #[must_use]
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.0.addresses
     }
 
-    /// What became of the call whose failure says that its outcome is unknown. Waits as a call
-    /// does.
+    /// Resolves the outcome of a call for which [`Failure::is_outcome_unknown`] is true. Waits like
+    /// an ordinary call.
     ///
     /// # Errors
-    /// What the method raised, if it did; or why the cluster cannot be asked.
+    /// The method's exception if it was executed and raised one, or the reason why the cluster
+    /// could not be queried.
     pub async fn settle(&self, failure: &Failure) -> Result<Settled, Failure> {
         let message = failure.message.clone();
         self.run(move |cx| match settle(&message, cx)? {
@@ -251,11 +257,11 @@ impl Cluster {
         .await
     }
 
-    /// Runs something on a session's thread; printed clients call this. It runs to its end even if
-    /// the future is dropped.
+    /// Runs `job` on a session thread. The job runs to completion even if the future is dropped.
+    /// Called by generated clients.
     ///
     /// # Errors
-    /// What it raises.
+    /// The exception that `job` raises.
     #[doc(hidden)]
     pub async fn run<T: Send + 'static>(
         &self,
@@ -264,14 +270,14 @@ impl Cluster {
         let (reply, answer) = oneshot::channel();
         let job: Job = Box::new(move |cx| {
             let outcome = job(cx).map_err(|raised| Failure::of(&raised, cx));
-            // Who no longer waits does not need it.
+            // The caller may have stopped waiting.
             let _ = reply.send(outcome);
         });
         self.backend().submit(job)?;
         let answer = self.backend().wait(Time::NEVER, answer).await;
         answer
             .and_then(Result::ok)
-            .unwrap_or_else(|| Err(Failure::unreachable("the session panicked")))
+            .unwrap_or_else(|| Err(Failure::unreachable("the session thread panicked")))
     }
 }
 

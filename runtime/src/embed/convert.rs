@@ -1,7 +1,7 @@
-//! Rust's values as values of the language, and back.
+//! Conversions between Rust values and CMSL values.
 //!
-//! Arguments are encoded from where the caller has them, and results are decoded into what it gets.
-//! Only objects, with all that is in them, go through a heap.
+//! Arguments are encoded directly from the caller's data, and results are decoded directly into
+//! Rust types. Only objects, with everything that they contain, pass through a heap.
 
 mod collections;
 mod times;
@@ -12,34 +12,35 @@ use crate::object::{
 };
 use crate::value::{Enumeration, Text, Value};
 
-/// What can stand for a value of type `V`.
+/// A Rust type that can be passed as a CMSL value of type `V`.
 pub trait ToValue<V: Value> {
-    /// That value; an exception if the type has no such value.
+    /// Converts to the CMSL value. Raises an exception if `V` cannot represent it.
     fn to_value(&self, cx: &mut Context) -> Outcome<V>;
 
-    /// Appends it.
+    /// Appends the encoded value to `out`.
     fn encode(&self, out: &mut Encoder, cx: &mut Context) -> Outcome<()> {
         self.to_value(cx)?.write(out);
         Ok(())
     }
 }
 
-/// What a value of type `V` can become.
+/// A Rust type that can be created from a CMSL value of type `V`.
 pub trait FromValue<V>: Sized {
-    /// What is known of it before the objects of its message are read.
+    /// The intermediate form of the value, before the objects of its message have been read.
     type Decoded;
 
-    /// Of that value; an exception if Rust's type has no such value.
+    /// Converts from the CMSL value. Raises an exception if `Self` cannot represent it.
     fn from_value(value: &V, from: &mut Copying<'_>) -> Outcome<Self>;
 
-    /// Takes it from a message.
+    /// Reads the intermediate form from a message.
     fn decode(from: &mut Decoder<'_>) -> Result<Self::Decoded, Damaged>;
 
-    /// Completes it when all of the message is read.
+    /// Completes the conversion after the whole message has been read.
     fn finish(decoded: Self::Decoded, from: &mut Copying<'_>) -> Outcome<Self>;
 }
 
-/// The rest of [`FromValue`] for what is decoded as that value first.
+/// Implements the rest of [`FromValue`] for a type that is first decoded as the CMSL value
+/// `$value`.
 macro_rules! decoded_as {
     ($value:ty) => {
         type Decoded = $value;
@@ -55,36 +56,36 @@ macro_rules! decoded_as {
 }
 use decoded_as;
 
-/// Where objects are copied from.
+/// The state for copying CMSL objects into Rust values.
 pub struct Copying<'a> {
     pub(super) cluster: &'a Cluster,
-    /// It has the objects.
+    /// The context whose heap holds the objects.
     pub cx: &'a mut Context,
     pub(super) depth: u32,
 }
 
 impl Copying<'_> {
-    /// A copy of a value.
+    /// Converts a CMSL value to a Rust value.
     pub fn copy<V, T: FromValue<V>>(&mut self, value: &V) -> Outcome<T> {
         T::from_value(value, self)
     }
 
-    /// A copy of an exception, if it is of that class.
+    /// Returns a copy of the exception if it belongs to the class of `T`.
     pub fn caught<T: Copied>(&mut self, raised: &Raised) -> Option<T> {
         let object = raised.caught::<T::Class>(self.cx)?;
         self.copy(&object).ok()
     }
 }
 
-/// What stands for the objects of a class: a generated struct, or a client.
+/// The Rust counterpart of a CMSL class: a generated struct or a client.
 pub trait Copied: Sized {
-    /// The class.
+    /// The CMSL class.
     type Class: Class;
 
-    /// Of an object.
+    /// Creates the Rust value from an object.
     fn copy(object: &Ref<Self::Class>, from: &mut Copying<'_>) -> Outcome<Self>;
 
-    /// The object.
+    /// Creates an object from the Rust value.
     fn make(&self, cx: &mut Context) -> Outcome<Ref<Self::Class>>;
 }
 
@@ -135,7 +136,7 @@ impl<T: Copied> FromValue<Ref<T::Class>> for Option<T> {
     }
 }
 
-/// What is the same in Rust and in the language.
+/// A type that is the same in Rust and in CMSL.
 pub trait Same: Value + Copy {}
 
 impl<T: Enumeration> Same for T {}

@@ -1,4 +1,4 @@
-//! `server C (…) properties`, in asynchronous Rust.
+//! Creates servers from async Rust, like the expression `server C (…) properties`.
 
 use super::cluster::Cluster;
 use super::failure::Failure;
@@ -15,25 +15,27 @@ use crate::world::{self, Clock};
 use std::pin::Pin;
 use std::time::Duration;
 
-/// How long `find_or_create` waits for the cluster, and how often it asks.
+/// Time for which `find_or_create` waits for the cluster, and the interval between its attempts.
 const PATIENCE: Duration = Duration::from_secs(60);
 const ASK_AGAIN: Duration = Duration::from_millis(250);
 
 type Start<C> = Box<dyn FnOnce(ServerOptions, &mut Context) -> Outcome<Ref<C>> + Send>;
 
-/// A server that is being asked for, with its properties; `.await` creates it and gives its client.
-#[must_use = "nothing is created before `.await`"]
+/// A builder for a new server. Set its properties, then `.await` it to create the server and get a
+/// client.
+#[must_use = "no server is created until this is awaited"]
 pub struct Creation<C: Client> {
     cluster: Cluster,
     options: ServerOptions,
     hosts: Vec<String>,
     start: Start<C::Class>,
-    /// Whether it is `model crash` because none was named: a service is to keep its state.
+    /// Whether to default to `model crash`, so that a service keeps its state unless it chooses
+    /// another model.
     implies_model: bool,
 }
 
 impl<C: Client> Creation<C> {
-    /// With what creates the servers; printed code calls this.
+    /// Creates a builder from a function that starts the servers. Called by generated code.
     #[doc(hidden)]
     pub fn new(
         cluster: &Cluster,
@@ -48,8 +50,9 @@ impl<C: Client> Creation<C> {
         }
     }
 
-    /// With a constructor and what writes its arguments; generated code calls this. With a name
-    /// `to_find`, the server that has it is taken if there is one.
+    /// Creates a builder from a constructor number and a function that encodes the arguments. If a
+    /// server named `to_find` exists, the builder returns that one instead. Called by generated
+    /// code.
     #[doc(hidden)]
     pub fn with(
         cluster: &Cluster,
@@ -79,68 +82,73 @@ impl<C: Client> Creation<C> {
         creation
     }
 
-    /// `replicas (count)`: raised to what the tolerance needs.
+    /// Sets the number of replicas, like `replicas (count)`. It is raised to the minimum that the
+    /// tolerance requires.
     pub fn replicas(mut self, count: u16) -> Self {
         self.options.replicas = count.into();
         self
     }
 
-    /// `tolerance (failures)`: how many replicas may fail.
+    /// Sets the number of replica failures that the server must survive, like `tolerance
+    /// (failures)`.
     pub fn tolerance(mut self, failures: u16) -> Self {
         self.options.tolerance = failures.into();
         self
     }
 
-    /// `model correct`, `crash`, `byzantine`: how failed replicas behave. For the clients of
-    /// [`include!`](crate::include) it is `crash` otherwise.
+    /// Sets the failure model, like `model correct`, `model crash` or `model byzantine`. For
+    /// clients from [`include!`](crate::include), the default is `crash`.
     pub fn model(mut self, model: Model) -> Self {
         self.options.model = model;
         self.implies_model = false;
         self
     }
 
-    /// `protocol executive`, `logical`: how the replicas are kept in step. With `logical` every
-    /// replica runs every method, so the creation fails if the class uses `extern` code.
+    /// Sets the replication protocol, like `protocol executive` or `protocol logical`. With
+    /// `logical` every replica runs every method, so creation fails if the class uses `extern`
+    /// code.
     pub fn protocol(mut self, protocol: Replication) -> Self {
         self.options.protocol = protocol;
         self
     }
 
-    /// `hosts (…)`: the hosts to prefer, by name or address, the first most.
+    /// Sets the preferred hosts by name or address, in order of preference, like `hosts (…)`.
     pub fn hosts<S: Into<String>>(mut self, hosts: impl IntoIterator<Item = S>) -> Self {
         self.hosts = hosts.into_iter().map(Into::into).collect();
         self
     }
 
-    /// `disjoint`: the servers of an array on different hosts, if possible.
+    /// Places the servers of an array on different hosts where possible, like `disjoint`.
     pub fn disjoint(mut self) -> Self {
         self.options.disjoint = true;
         self
     }
 
-    /// `priority (p)`: a higher one runs first on a host.
+    /// Sets the scheduling priority, like `priority (p)`. Higher priorities run first on a host.
     pub fn priority(mut self, priority: i16) -> Self {
         self.options.priority = priority.into();
         self
     }
 
-    /// `name ("…")`: the server can be found by it, and stays when its creator ends.
+    /// Names the server, like `name ("…")`. A named server can be looked up, and outlives its
+    /// creator.
     pub fn name(mut self, name: impl AsRef<str>) -> Self {
         self.options.name = Some(Text::from(name.as_ref()));
         self
     }
 
-    /// `durable`: the state survives the restart of every host. By default it does unless the model
-    /// is correct.
+    /// Sets whether the state survives a restart of all hosts, like `durable`. The default is true
+    /// unless the model is `correct`.
     pub fn durable(mut self, durable: bool) -> Self {
         self.options.durable = Some(durable);
         self
     }
 
-    /// `server C (…)[size]`: creates several servers with the same properties.
+    /// Creates `size` servers with the same properties, like `server C (…)[size]`.
     ///
     /// # Errors
-    /// As `.await`.
+    /// `resource_exhausted` if there are too few hosts, `server_failed` if the cluster is
+    /// unreachable, or the exception that a constructor raises.
     pub async fn array(mut self, size: u16) -> Result<Vec<C>, Failure> {
         self.options.size = Some(size.into());
         self.create().await
@@ -171,7 +179,8 @@ impl<C: Client> Creation<C> {
     }
 }
 
-/// All instances of a service may do this at the same time, and before the other hosts are there.
+/// Finds the named server or creates it. All instances of a service may run this concurrently, even
+/// before the other hosts have started.
 fn find_or_create<T: Class>(
     name: &Text,
     call: (u64, &[u8]),
@@ -180,7 +189,8 @@ fn find_or_create<T: Class>(
 ) -> Outcome<Ref<T>> {
     let clock = Clock::here();
     let deadline = clock.now() + PATIENCE;
-    // The cluster does not answer, has too few hosts yet, or another instance was first.
+    // Transient errors: the cluster is unavailable, it has too few hosts so far, or another
+    // instance created the server first.
     let passing = [
         Predefined::ServerFailed,
         Predefined::OutcomeUnknown,

@@ -1,22 +1,23 @@
-//! An exception, as the Rust code around the program sees it.
+//! CMSL exceptions as Rust errors.
 
 use crate::client::UnknownCall;
 use crate::object::{Context, Predefined, Raised};
 use std::fmt;
 
-/// Why a call gave no result: an exception that the method raised, or one of the runtime's own.
+/// The error of a failed call: an exception raised by the method or by the runtime.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// The class of the exception, as the program names it: `overdrawn`, `bank::overdrawn`,
+    /// The class of the exception, as the program spells it: `overdrawn`, `bank::overdrawn`,
     /// `server_failed`.
     pub class: String,
-    /// Its message; may be empty.
+    /// The message of the exception. May be empty.
     pub message: String,
-    /// Where in the program's source it was raised, as `FILE:LINE:COLUMN`; empty if not there.
+    /// The source location that raised the exception, as `FILE:LINE:COLUMN`. Empty if it was not
+    /// raised in the program.
     pub position: String,
 }
 
-/// The failures that every server's enum of errors has a variant for.
+/// The kinds of failure for which every generated error enum has a variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// `precondition_failed`.
@@ -30,7 +31,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Which one a failure is.
+    /// Classifies a failure.
     #[must_use]
     pub fn of(failure: &Failure) -> Self {
         if failure.is_outcome_unknown() {
@@ -49,7 +50,7 @@ impl Failure {
     pub(super) fn of(raised: &Raised, cx: &Context) -> Self {
         let (mut class, message) = raised.describe(cx);
         if raised.is_of(Predefined::OutcomeUnknown) {
-            // What the class derives from, as programs know it that compare with that.
+            // Report the base class, because existing programs compare `class` with it.
             Predefined::ServerFailed.name().clone_into(&mut class);
         }
         Self {
@@ -59,15 +60,15 @@ impl Failure {
         }
     }
 
-    /// Whether the call may have been executed, or may still be: then its class is `server_failed`,
-    /// and [`Cluster::settle`](super::Cluster::settle) finds out.
+    /// Whether the call may have been executed, or may be executed later. In that case the class is
+    /// `server_failed`, and [`Cluster::settle`](super::Cluster::settle) resolves the outcome.
     #[must_use]
     pub fn is_outcome_unknown(&self) -> bool {
         let failed = self.class == Predefined::ServerFailed.name();
         failed && UnknownCall::named_in(&self.message).is_some()
     }
 
-    /// Nothing can be reached, or nothing any more.
+    /// Creates a `server_failed` failure for a cluster that cannot be reached.
     pub(super) fn unreachable(why: impl fmt::Display) -> Self {
         Self {
             class: "server_failed".to_owned(),
@@ -77,7 +78,7 @@ impl Failure {
     }
 }
 
-/// Writes an exception for people.
+/// Formats an exception as `class: message`, or as `class` if the message is empty.
 pub fn describe(class: &str, message: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     f.write_str(class)?;
     if !message.is_empty() {
@@ -103,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_there_is_not_shown() {
+    fn display_omits_empty_fields() {
         let mut failure = Failure {
             class: "overdrawn".to_owned(),
             message: "by 3".to_owned(),

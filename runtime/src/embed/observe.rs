@@ -1,8 +1,9 @@
-//! The span and the figures of a call. Without the features `tracing` and `metrics` it is nothing.
+//! The tracing span and the metrics of a call. A no-op without the `tracing` and `metrics`
+//! features.
 
 use crate::client::{CallError, Reply};
 
-/// A call that has begun. What became of it is told when this is dropped.
+/// A call in progress. Dropping this value reports the outcome.
 pub(super) struct Observed {
     outcome: &'static str,
     #[cfg(feature = "tracing")]
@@ -12,7 +13,7 @@ pub(super) struct Observed {
 }
 
 impl Observed {
-    /// Of a call to this class and method.
+    /// Starts observing a call. `names` holds the class name and the method name.
     pub(super) fn begin(names: (&'static str, &'static str)) -> Self {
         let _ = names;
         Self {

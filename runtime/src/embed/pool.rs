@@ -1,8 +1,8 @@
-//! The threads of a cluster's sessions.
+//! The thread pool for a cluster's blocking operations.
 //!
-//! Each has a context and a connection of its own, and runs one call at a time to its end, also
-//! when whoever waited for it no longer does. Threads are started when calls find none idle, up to
-//! a limit; beyond it calls wait in order.
+//! Each thread has its own context and session. It runs one job at a time to completion, even if
+//! the caller has stopped waiting. A new thread starts when a job finds none idle, up to a limit.
+//! Beyond that limit, jobs wait in FIFO order.
 
 use super::sessions::Route;
 use crate::client::Connector;
@@ -14,13 +14,12 @@ use std::io;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// What a thread is to do.
 pub(super) type Job = Box<dyn FnOnce(&mut Context) + Send>;
 
-/// How long the end waits for calls that still run.
+/// Time for which closing the pool waits for running jobs.
 const FAREWELL: Duration = Duration::from_secs(2);
 
-/// How often an idle session looks after its connections.
+/// Interval at which an idle thread maintains its connections.
 const IDLE: Duration = Duration::from_secs(1);
 
 pub(super) struct Pool {
@@ -28,9 +27,9 @@ pub(super) struct Pool {
     route: Route,
     threads_max: usize,
     state: Mutex<State>,
-    /// There is something to do, or nothing any more.
+    /// Notified when a job is queued or the pool is closed.
     work: Condvar,
-    /// A thread has ended.
+    /// Notified when a thread exits.
     left: Condvar,
 }
 
@@ -54,10 +53,10 @@ impl Pool {
         }
     }
 
-    /// Has a thread run the job.
+    /// Queues a job, and starts a thread for it if necessary.
     ///
     /// # Errors
-    /// If there is no thread and the system gives none.
+    /// If the pool has no thread and cannot start one.
     pub(super) fn submit(self: &Arc<Self>, job: Job) -> io::Result<()> {
         let mut state = self.lock();
         if state.jobs.len() >= state.idle && state.threads < self.threads_max {
@@ -65,7 +64,7 @@ impl Pool {
             match thread::spawn("session", move || pool.serve()) {
                 Ok(_) => state.threads += 1,
                 Err(why) if state.threads == 0 => return Err(why),
-                // Those that run will come to it.
+                // An existing thread will run the job.
                 Err(_) => {}
             }
         }
@@ -86,7 +85,7 @@ impl Pool {
         connector.end();
     }
 
-    /// The next job; none when the pool is closed.
+    /// Waits for the next job. Returns `None` once the pool is closed and its queue is empty.
     fn next(&self, connector: &Connector) -> Option<Job> {
         let mut state = self.lock();
         loop {
@@ -111,7 +110,7 @@ impl Pool {
         }
     }
 
-    /// Ends the sessions; waits for calls that still run, but not for long.
+    /// Ends the sessions. Waits up to `FAREWELL` for running jobs.
     pub(super) fn close(&self) {
         let mut state = self.lock();
         state.is_closed = true;
@@ -119,7 +118,7 @@ impl Pool {
         let ended = self
             .left
             .wait_timeout_while(state, FAREWELL, |state| state.threads > 0);
-        // Sessions that did not end in time end with the process.
+        // Threads that are still running exit with the process.
         drop(ended);
     }
 
@@ -128,7 +127,7 @@ impl Pool {
     }
 }
 
-/// Counts a thread for as long as it runs, also if a job panics.
+/// Decrements the thread count when a thread exits, even if a job panics.
 struct Present<'a>(&'a Pool);
 
 impl Drop for Present<'_> {

@@ -1,4 +1,4 @@
-//! What a generated client is made of: its server, and how arguments and replies become bytes.
+//! Building blocks of generated clients: the server handle, argument encoding and reply decoding.
 
 use super::call::Call;
 use super::cluster::Cluster;
@@ -13,32 +13,32 @@ use crate::object::{
 use crate::value::Value;
 use std::fmt;
 
-/// One server of class `C`.
+/// A handle to one server of class `C`.
 #[derive(Clone)]
 pub struct Remote<C> {
-    /// Where it runs.
+    /// The cluster in which the server runs.
     pub cluster: Cluster,
-    /// Which one it is.
+    /// The reference to the server.
     pub server: Ref<C>,
 }
 
-/// The enum of a server's errors.
+/// Implemented by the generated error enum of a server class.
 pub trait Exceptions: From<Failure> + Send + 'static {
-    /// The variant of an exception of the program's own, if there is one.
+    /// Converts an exception that the program declares into its variant, if it has one.
     fn caught(raised: &Raised, from: &mut Copying<'_>) -> Option<Self>;
 
-    /// The variant for all other exceptions.
+    /// Wraps a failure in the catch-all variant.
     fn other(failure: Failure) -> Self;
 }
 
-/// The arguments of a call, while they are written.
+/// An encoder for the arguments of a call.
 pub struct Arguments<'a> {
     out: Encoder,
     cx: &'a mut Context,
 }
 
 impl Arguments<'_> {
-    /// The arguments of the call with this number, to a server of this class.
+    /// Encodes the arguments for method `number` of the class that `class` returns.
     pub(super) fn encode(
         cluster: &Cluster,
         class: impl FnOnce(&Context) -> Option<ClassInfo>,
@@ -59,24 +59,24 @@ impl Arguments<'_> {
         encoded.map_err(Raised::of_the_runtime)
     }
 
-    /// Appends one, as a value of type `V`.
+    /// Appends an argument as a CMSL value of type `V`.
     ///
     /// # Errors
-    /// If that type has no such value.
+    /// If `V` cannot represent the argument.
     pub fn push<V: Value>(&mut self, argument: &(impl ToValue<V> + ?Sized)) -> Outcome<()> {
         argument.encode(&mut self.out, self.cx)
     }
 }
 
 impl<C: Class> Remote<C> {
-    /// The server that a reference in a reply names.
+    /// Creates a handle from a reference in a reply.
     ///
     /// # Errors
-    /// `bad_cast` for an object that is no server.
+    /// `bad_cast` if the object is not a server.
     pub fn of(server: &Ref<C>, from: &Copying<'_>) -> Outcome<Self> {
         if server.server()?.is_none() {
             let why = format!(
-                "an object of class {} that is no server has no client",
+                "cannot create a client for an object of class {} that is not a server",
                 C::INFO.name
             );
             return Err(Raised::predefined(Predefined::BadCast, why));
@@ -85,7 +85,7 @@ impl<C: Class> Remote<C> {
         Ok(Self { cluster, server })
     }
 
-    /// A call of the method with this name and number, whose result is of type `V`.
+    /// Prepares a call of the method with this name and number, whose result has the CMSL type `V`.
     pub fn call<V, T: FromValue<V>, E: Exceptions>(
         &self,
         name: &'static str,
@@ -120,10 +120,10 @@ impl<C: Class> Remote<C> {
         )
     }
 
-    /// Stops the server.
+    /// Deletes the server.
     ///
     /// # Errors
-    /// `server_failed` if the cluster cannot be reached.
+    /// `server_failed` if the cluster is unreachable.
     pub async fn delete(self) -> Result<(), Failure> {
         let job = move |cx: &mut Context| delete(&self.server, cx).map_err(Raised::of_the_runtime);
         self.cluster.run(job).await
@@ -146,8 +146,10 @@ fn decode<V, T: FromValue<V>, E: Exceptions>(
             Ok(Ok(result)) => return Ok(result),
             Ok(Err(why)) => {
                 let (_, why) = why.describe(from.cx);
-                let why =
-                    format!("the method was executed, and Rust has no value for its result: {why}");
+                let why = format!(
+                    "the method was executed, but its result cannot be converted to Rust: \
+                     {why}"
+                );
                 Raised::predefined(Predefined::BadCast, why)
             }
             Err(raised) => raised,
@@ -157,7 +159,7 @@ fn decode<V, T: FromValue<V>, E: Exceptions>(
             return Err(own);
         }
         let failure = Failure::of(&raised, cx);
-        // Then it is another server that failed, which the method called.
+        // A `server_failed` in a reply comes from another server that the method called.
         let is_inner =
             is_answered && raised.is_of(Predefined::ServerFailed) && !is_refusal(&failure.message);
         Err(if is_inner {

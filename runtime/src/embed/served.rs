@@ -1,23 +1,23 @@
-//! Clients of servers, and how they are made of references.
+//! The trait of typed clients, and the functions that create them from references and names.
 
 use super::cluster::Cluster;
 use super::failure::Failure;
 use crate::object::{Class, Outcome, Predefined, Raised, Ref, running_server};
 use crate::value::Text;
 
-/// A client of one server; printed code implements it.
+/// A typed client of one server. Generated code implements this trait.
 pub trait Client: Sized + Send + 'static {
     /// The class of the server.
     type Class: Class;
 
-    /// The client of a server.
+    /// Creates a client for `server`.
     fn of(cluster: Cluster, server: Ref<Self::Class>) -> Self;
 }
 
-/// The client of the server that a reference names; none for `null`.
+/// Returns a client for the server that a reference points to, or `None` for `null`.
 ///
 /// # Errors
-/// `bad_cast` for an object that is no server.
+/// `bad_cast` if the object is not a server.
 #[track_caller]
 pub fn client<C: Client>(cluster: &Cluster, server: &Ref<C::Class>) -> Outcome<Option<C>> {
     if server.is_null() {
@@ -28,17 +28,17 @@ pub fn client<C: Client>(cluster: &Cluster, server: &Ref<C::Class>) -> Outcome<O
         None => Err(Raised::predefined(
             Predefined::BadCast,
             format!(
-                "an object of class {} that is no server has no client",
+                "cannot create a client for an object of class {} that is not a server",
                 C::Class::INFO.name
             ),
         )),
     }
 }
 
-/// The client of the running server of this name.
+/// Returns a client for the running server with this name, or `None` if there is no such server.
 ///
 /// # Errors
-/// `server_failed` if the cluster cannot be reached.
+/// `server_failed` if the cluster is unreachable.
 pub async fn find<C: Client>(cluster: &Cluster, name: &str) -> Result<Option<C>, Failure> {
     let name = Text::from(name);
     let found = cluster

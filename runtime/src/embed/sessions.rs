@@ -1,7 +1,7 @@
-//! The sessions that tasks take for their calls, one call at a time each.
+//! The pool of sessions that tasks use for their calls. Each session carries one call at a time.
 //!
-//! So a call that is given up takes no other along, and no thread stands between a task and its
-//! connection.
+//! As a result, giving up one call affects no other call, and a task uses its connection directly,
+//! without an intermediate thread.
 
 use super::backend::{Backend, Timer};
 use crate::client::{CallError, Client, Progress, Reply};
@@ -14,13 +14,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Between two attempts to open a session.
+/// Interval between attempts to open a session.
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Says where a new session finds hosts, and with which keys. It may look names up.
+/// Returns the host addresses and the keys for a new session. It may block on name resolution.
 pub(super) type Route = Arc<dyn Fn() -> (Vec<SocketAddr>, Arc<Access>) + Send + Sync>;
 
-/// The route to hosts that were named once.
+/// Returns a route to a fixed list of hosts.
 pub(super) fn fixed(addresses: Vec<SocketAddr>, access: Access) -> Route {
     let access = Arc::new(access);
     Arc::new(move || (addresses.clone(), Arc::clone(&access)))
@@ -50,7 +50,7 @@ impl Idle {
     }
 }
 
-/// A session that a call has taken. If it is dropped in the middle, it is not used again.
+/// A session that is checked out for one call. If it is dropped during the call, it is not reused.
 pub(super) struct Session {
     client: (Client, Timer),
     idle: Arc<Idle>,
@@ -67,7 +67,8 @@ impl Sessions {
         }
     }
 
-    /// A session: in the order of asking if all are in use.
+    /// Checks out a session, opening one if necessary. If all are in use, callers wait in FIFO
+    /// order.
     pub(super) async fn take(
         &self,
         backend: &Backend,
@@ -78,7 +79,7 @@ impl Sessions {
             .await;
         let mut place = place
             .and_then(Result::ok)
-            .ok_or_else(|| late("other calls used all sessions"))?;
+            .ok_or_else(|| late("all sessions were in use by other calls"))?;
         loop {
             let idle = Arc::clone(&self.idle);
             if let Some(client) = self.idle.clients().pop() {
@@ -89,8 +90,8 @@ impl Sessions {
                 });
             }
             let route = Arc::clone(&self.route);
-            // It keeps the place, so that there are no more such threads than sessions. If this
-            // call cannot wait for it, the next one has the session.
+            // The thread holds the permit, so there are never more such threads than sessions. If
+            // this call times out first, the next call gets the new session.
             let opening = backend.spawn(move || {
                 let (addresses, access) = route();
                 let opened = Client::connect_with(&addresses, access);
@@ -102,8 +103,8 @@ impl Sessions {
             let opened;
             (place, opened) = match backend.wait(deadline, opening).await {
                 Some(Ok(opened)) => opened,
-                Some(Err(_)) => return Err(late("there is no thread to connect on")),
-                None => return Err(late("no host answers")),
+                Some(Err(_)) => return Err(late("cannot start a thread to connect")),
+                None => return Err(late("no host responded")),
             };
             if let Err(error) = opened {
                 let again = backend.now() + CONNECT_PAUSE;
@@ -117,7 +118,8 @@ impl Sessions {
 }
 
 impl Session {
-    /// Sends a request until it is answered or given up, and frees the session.
+    /// Sends a request, retrying until it is answered or times out. Then returns the session to the
+    /// pool.
     pub(super) async fn call(
         mut self,
         request: Request,
@@ -141,7 +143,7 @@ async fn exchange(
     deadline: Time,
 ) -> Result<Reply, CallError> {
     if backend.now() >= deadline {
-        return Err(late("its timeout was over"));
+        return Err(late("its timeout had already expired"));
     }
     let call = (request.server, request.method, request.arguments.as_slice());
     let ticket = client.begin(call, request.id.as_ref(), request.timeout)?;

@@ -1,8 +1,8 @@
-//! Simulated clusters for the tests of a Rust service: no processes, no ports, no files.
+//! Simulated clusters for testing a Rust service without processes, ports or files.
 //!
-//! The hosts are those of `cmsl sim`. Their time is virtual, and passes only while the test waits
-//! for the cluster. On a runtime with one thread, as `#[tokio::test]` has, a seed gives the same
-//! run each time.
+//! The hosts run in the same simulator as `cmsl sim`. Their time is virtual, and advances only
+//! while the test waits for the cluster. On a single-threaded runtime, which is the default of
+//! `#[tokio::test]`, the same seed always produces the same run.
 
 mod simulation;
 
@@ -24,14 +24,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Names the seed of the tests that name none.
+/// The environment variable with the seed for tests that do not set one.
 const SEED_VARIABLE: &str = "CMSL_SEED";
 const HOSTS_MAX: u16 = 63;
-/// So often, with such pauses, a leader is looked for.
+/// Number of attempts to find a leader, and the interval between them.
 const LOOKS_MAX: u32 = 1000;
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
-/// The module `testing` of an included program.
+/// Defines the `testing` submodule of an included program.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! testing_module {
@@ -40,7 +40,8 @@ macro_rules! testing_module {
         pub mod testing {
             pub use $crate::embed::testing::{Report, TestCluster, TestClusterBuilder};
 
-            /// So many simulated hosts, named `host1`, `host2` and so on; `.await` starts them.
+            /// Returns a builder for a simulated cluster whose hosts are named `host1`, `host2` and
+            /// so on. `.await` it to start them.
             pub fn cluster(hosts: u16) -> TestClusterBuilder {
                 use super::program::client::{CODE, PROGRAM};
                 TestClusterBuilder::new(PROGRAM, CODE, hosts)
@@ -49,8 +50,8 @@ macro_rules! testing_module {
     };
 }
 
-/// The settings of a simulated cluster; `.await` starts it.
-#[must_use = "nothing runs before `.await`"]
+/// A builder for a simulated cluster. `.await` it to start the hosts.
+#[must_use = "the cluster does not start until this is awaited"]
 pub struct TestClusterBuilder {
     program: &'static Program,
     code: &'static Code,
@@ -61,12 +62,12 @@ pub struct TestClusterBuilder {
 }
 
 impl TestClusterBuilder {
-    /// For a program; generated code calls this.
+    /// Called by generated code.
     #[doc(hidden)]
     pub fn new(program: &'static Program, code: &'static Code, hosts: u16) -> Self {
         assert!(
             (1..=HOSTS_MAX).contains(&hosts),
-            "a cluster has 1 to {HOSTS_MAX} hosts, not {hosts}"
+            "a cluster must have 1 to {HOSTS_MAX} hosts, not {hosts}"
         );
         Self {
             program,
@@ -78,21 +79,22 @@ impl TestClusterBuilder {
         }
     }
 
-    /// All delays and random faults follow from it. Without this it is `CMSL_SEED`, or 1.
+    /// Sets the seed that determines all delays and random faults. The default is `CMSL_SEED`, or 1
+    /// if that is not set.
     pub fn seed(mut self, seed: u64) -> Self {
         self.seed = Some(seed);
         self
     }
 
-    /// Hosts, networks and disks fail every few seconds, as in `cmsl sim`: never more at a time
-    /// than the servers tolerate.
+    /// Injects host, network and disk faults every few seconds, as `cmsl sim` does. There are never
+    /// more simultaneous faults than the servers tolerate.
     pub fn random_faults(mut self) -> Self {
         self.faults = Faults::Random;
         self
     }
 
-    /// Draws the messages of the last seconds into this SVG file, at [`TestCluster::finish`] or
-    /// when the test fails.
+    /// Writes a diagram of the last seconds' messages to this SVG file, at [`TestCluster::finish`]
+    /// or when the test fails.
     pub fn picture(mut self, file: impl Into<PathBuf>) -> Self {
         self.picture = Some(file.into());
         self
@@ -109,7 +111,7 @@ impl IntoFuture for TestClusterBuilder {
             Some(
                 text.trim()
                     .parse()
-                    .unwrap_or_else(|_| panic!("{SEED_VARIABLE}: \"{text}\" is no number")),
+                    .unwrap_or_else(|_| panic!("{SEED_VARIABLE}: \"{text}\" is not a number")),
             )
         };
         let seed = self.seed.or_else(named).unwrap_or(1);
@@ -137,11 +139,14 @@ impl IntoFuture for TestClusterBuilder {
     }
 }
 
-/// Simulated hosts. It stands for its [`Cluster`] wherever one is asked for; the test is a client
-/// on a machine of its own.
+/// A simulated cluster. It dereferences to [`Cluster`], and the test acts as a client on a separate
+/// machine.
 ///
-/// If the test fails, the seed and all faults are printed. The methods panic if there is no host of
-/// the name, or the simulator finds that replicas differ.
+/// If the test fails, the seed and all injected faults are printed.
+///
+/// # Panics
+/// The methods panic if a host name is unknown, or if the simulator detects that replicas have
+/// diverged.
 pub struct TestCluster {
     cluster: Cluster,
     simulation: Arc<Simulation>,
@@ -150,7 +155,7 @@ pub struct TestCluster {
 }
 
 impl TestCluster {
-    /// The names of all hosts.
+    /// Returns the names of all hosts.
     #[must_use]
     pub fn hosts(&self) -> Vec<String> {
         (0..)
@@ -165,11 +170,14 @@ impl TestCluster {
         let hosts = self.hosts();
         match (0..).zip(&hosts).find(|(_, host)| *host == name) {
             Some((number, _)) => HostId(number),
-            None => panic!("there is no host \"{name}\", only {}", hosts.join(", ")),
+            None => panic!(
+                "there is no host \"{name}\"; the hosts are {}",
+                hosts.join(", ")
+            ),
         }
     }
 
-    /// The host loses its power, and with it all that was not on its disk yet.
+    /// Simulates a power failure. The host loses all data that was not synced to its disk.
     #[track_caller]
     pub fn kill(&self, host: &str) {
         let host = self.host(host);
@@ -177,7 +185,7 @@ impl TestCluster {
             .direct(|hosts| hosts.fail(host, Kind::Power));
     }
 
-    /// Starts a host with what its disk has. One that runs is killed first.
+    /// Starts a host from the data on its disk. A running host is killed first.
     #[track_caller]
     pub fn restart(&self, host: &str) {
         let (name, host) = (host, self.host(host));
@@ -192,14 +200,15 @@ impl TestCluster {
         self.simulation.direct(|hosts| hosts.restart(host));
     }
 
-    /// The host runs on, but neither the others nor the test reach it until [`heal`](Self::heal).
+    /// Isolates a host from the other hosts and from the test until [`heal`](Self::heal) is called.
+    /// The host keeps running.
     #[track_caller]
     pub fn cut(&self, host: &str) {
         let host = self.host(host);
         self.simulation.direct(|hosts| hosts.fail(host, Kind::Cut));
     }
 
-    /// These two do not hear each other until [`heal`](Self::heal).
+    /// Cuts the link between two hosts until [`heal`](Self::heal) is called.
     #[track_caller]
     pub fn cut_between(&self, one: &str, other: &str) {
         let (one, other) = (self.host(one), self.host(other));
@@ -207,23 +216,26 @@ impl TestCluster {
             .direct(|hosts| hosts.fail(one, Kind::Apart(other)));
     }
 
-    /// Ends all cuts. What was sent meanwhile arrives late.
+    /// Restores all cut links. Messages that were sent during a cut arrive late.
     pub fn heal(&self) {
         self.simulation.direct(Directed::heal);
     }
 
-    /// Lets virtual time pass. The hosts and the other tasks of the test work meanwhile.
+    /// Advances virtual time, while the hosts and the test's other tasks keep running.
     pub async fn advance(&self, time: Duration) {
         self.sleep(time).await;
     }
 
-    /// The virtual time: what `now ()` says in a method.
+    /// Returns the virtual time, which `now ()` returns in a method.
     #[must_use]
     pub fn now(&self) -> SystemTime {
         UNIX_EPOCH + Duration::from_nanos(self.simulation.now().nanos().unsigned_abs())
     }
 
-    /// The host that leads the server of this name. Waits for one, and panics after 10 s.
+    /// Waits until the named server has a leader, and returns the name of its host.
+    ///
+    /// # Panics
+    /// If there is no leader after 10 s of virtual time.
     pub async fn leader(&self, server: &str) -> String {
         let ballot = |host: &HostStatus| {
             let named = host
@@ -246,7 +258,7 @@ impl TestCluster {
         panic!("no server named \"{server}\" has a leader");
     }
 
-    /// Ends all faults, and checks that the replicas of each server come to the same state.
+    /// Ends all faults, and checks that the replicas of each server converge to the same state.
     pub fn finish(self) -> Report {
         self.simulation.direct(Directed::settle);
         self.report().unwrap_or_else(|why| panic!("{why}"))
@@ -279,7 +291,7 @@ impl Drop for TestCluster {
         if !std::thread::panicking() {
             return;
         }
-        eprintln!("-- a simulated cluster with seed {}", self.seed);
+        eprintln!("-- simulated cluster with seed {}", self.seed);
         match self.report() {
             Ok(report) => {
                 report

@@ -1,4 +1,5 @@
-//! Slices, vectors, sets and maps. Each is encoded as its length and its elements.
+//! Conversions of slices, vectors, sets and maps. Each is encoded as its length, followed by its
+//! elements.
 
 use super::{Copying, FromValue, ToValue};
 use crate::object::{Context, Damaged, Decoder, Encoder, Outcome};

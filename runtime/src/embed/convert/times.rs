@@ -1,4 +1,5 @@
-//! `Duration` and `SystemTime`. What does not fit is an exception, never another time.
+//! Conversions of `Duration` and `SystemTime`. An out-of-range value raises an exception, and is
+//! never clamped or wrapped.
 
 use super::{Copying, FromValue, ToValue, decoded_as};
 use crate::object::{Context, Damaged, Decoder, Outcome, Raised};
@@ -20,7 +21,7 @@ fn duration(nanos: i64) -> Outcome<Duration> {
 
 impl ToValue<Interval> for Duration {
     fn to_value(&self, _: &mut Context) -> Outcome<Interval> {
-        nanos(*self, "an interval has at most 292 years").map(Interval)
+        nanos(*self, "an interval must not exceed 292 years").map(Interval)
     }
 }
 
@@ -34,7 +35,7 @@ impl FromValue<Interval> for Duration {
 
 impl ToValue<Time> for Duration {
     fn to_value(&self, _: &mut Context) -> Outcome<Time> {
-        let limit = "a time of day is less than 24 hours";
+        let limit = "a time of day must be less than 24 hours";
         if *self >= DAY {
             return Err(Raised::arithmetic(limit));
         }
@@ -52,7 +53,7 @@ impl FromValue<Time> for Duration {
 
 impl ToValue<Timestamp> for SystemTime {
     fn to_value(&self, _: &mut Context) -> Outcome<Timestamp> {
-        let limit = "a timestamp lies between the years 1678 and 2262";
+        let limit = "a timestamp must be between the years 1678 and 2262";
         Ok(Timestamp(match self.duration_since(UNIX_EPOCH) {
             Ok(after) => nanos(after, limit)?,
             Err(before) => -nanos(before.duration(), limit)?,

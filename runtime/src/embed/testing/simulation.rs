@@ -1,7 +1,9 @@
-//! Virtual time for tasks: it passes when some wait for the cluster and none of them can go on.
+//! Virtual time for async tasks. It advances when some task waits for the cluster and no task can
+//! make progress.
 //!
-//! One task of the test's runtime runs the hosts, and stops them at the first event that wakes
-//! another. So each task sees the cluster at the very time at which its answer came.
+//! One task on the test's runtime runs the hosts, and pauses them at the first event that wakes
+//! another task. Each task therefore observes the cluster at the exact time at which its reply
+//! arrived.
 
 use super::Report;
 use crate::client::Connector;
@@ -20,27 +22,29 @@ use std::task::{self, Poll, Wake, Waker};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// The other tasks count as waiting when they have had so many turns without using the cluster.
+/// Number of scheduler turns without use of the cluster after which the other tasks count as
+/// blocked.
 const QUIET_TURNS: u32 = 4;
-/// They get turns at least so often.
+/// Maximum virtual time that passes before the other tasks get a turn.
 const STEP: Duration = Duration::from_secs(1);
 
-/// The hosts, and who waits for them. They end with the last client.
+/// The simulated hosts and the tasks that wait for them. The hosts stop when the last client is
+/// dropped.
 pub(in crate::embed) struct Simulation {
     hosts: Directed,
     code: &'static Code,
-    /// The sessions of jobs, between two of them.
+    /// Idle sessions, which later jobs reuse.
     connectors: Arc<Mutex<Vec<Connector>>>,
-    /// By their deadlines, then in the order of their coming.
+    /// The waiting tasks, ordered by deadline and then by arrival.
     waiting: Mutex<BTreeMap<(Time, u64), Waker>>,
-    /// Grows whenever a task begins to wait, is woken, or goes on.
+    /// Incremented whenever a task starts waiting, is woken or resumes.
     activity: Arc<AtomicU64>,
     is_needed: Arc<Notify>,
-    /// What should not have been: the run ends there.
+    /// The first violation that the simulator detected. It ends the run.
     found: OnceLock<String>,
 }
 
-/// Wakes a task, and stops the hosts for it.
+/// A waker that also pauses the hosts, so that the woken task can run.
 struct Interrupt(Waker, Arc<AtomicU64>);
 
 impl Wake for Interrupt {
@@ -50,7 +54,7 @@ impl Wake for Interrupt {
     }
 }
 
-/// The place of a task among those that wait.
+/// Removes a task's entry from `waiting` when it is dropped.
 struct Waiting<'a>(&'a Simulation, (Time, u64));
 
 impl Drop for Waiting<'_> {
@@ -86,7 +90,7 @@ impl Simulation {
         self.hosts.now()
     }
 
-    /// What a future gives; none if the deadline comes first.
+    /// Awaits `future`. Returns `None` if the deadline passes first.
     pub(in crate::embed) async fn wait<T>(
         &self,
         deadline: Time,
@@ -99,7 +103,7 @@ impl Simulation {
         let mut future = pin!(future);
         poll_fn(|task| {
             if let Some(found) = self.found.get() {
-                panic!("the simulation found: {found}");
+                panic!("the simulation failed: {found}");
             }
             let waker =
                 Arc::new(Interrupt(task.waker().clone(), Arc::clone(&self.activity))).into();
@@ -117,12 +121,12 @@ impl Simulation {
         .await
     }
 
-    /// Runs something on a simulated thread of the test's machine.
+    /// Runs `run` on a simulated thread of the test's machine.
     pub(in crate::embed) fn spawn(&self, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
         self.hosts.world().spawn(Box::new(run))
     }
 
-    /// The same with a session.
+    /// Like `spawn`, for a job that needs a session.
     pub(in crate::embed) fn submit(&self, job: Job) -> io::Result<()> {
         let (code, connectors) = (self.code, Arc::clone(&self.connectors));
         let connector = lock(&connectors)
@@ -139,7 +143,7 @@ impl Simulation {
         })
     }
 
-    /// Does something to the hosts; the test fails if something is found by that.
+    /// Applies an operation to the hosts. Panics if the simulator has detected a violation.
     #[track_caller]
     pub(super) fn direct<T>(&self, order: impl FnOnce(&Directed) -> Result<T, String>) -> T {
         match self
@@ -149,7 +153,10 @@ impl Simulation {
             .map_or_else(|| order(&self.hosts), Err)
         {
             Ok(value) => value,
-            Err(found) => panic!("the simulation found: {}", self.found.get_or_init(|| found)),
+            Err(found) => panic!(
+                "the simulation failed: {}",
+                self.found.get_or_init(|| found)
+            ),
         }
     }
 
@@ -157,7 +164,7 @@ impl Simulation {
         self.hosts.report(self.found.get().cloned())
     }
 
-    /// Returns when no task does anything with the cluster any more.
+    /// Waits until no task is using the cluster.
     async fn quiet(&self) {
         let mut turns = 0;
         while turns < QUIET_TURNS {
@@ -171,7 +178,7 @@ impl Simulation {
         }
     }
 
-    /// Runs the hosts until a task can go on; false if none waits.
+    /// Runs the hosts until a task can make progress. Returns false if no task is waiting.
     fn step(&self) -> bool {
         let activity = Arc::clone(&self.activity);
         let before = activity.load(Ordering::SeqCst);
