@@ -10,6 +10,7 @@ mod fmt;
 mod hostile;
 mod kernel;
 mod knowledge;
+mod links;
 mod lsp;
 mod nested;
 mod new;
