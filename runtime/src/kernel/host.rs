@@ -1,8 +1,11 @@
-//! The core of a host's kernel: events in, effects out.
+//! The core of a host's kernel: a state machine that turns events into effects.
 //!
-//! The same core runs in production, behind a driver with sockets and disks, and in the simulator:
-//! it reads no clock, draws no randomness but from its seed, and performs nothing itself. Effects
-//! are to be performed in the order given. Nothing here waits.
+//! The same core runs in production, behind a driver with sockets and disks, and in the simulator.
+//! It reads no clock, derives all randomness from its seed, performs no I/O and never blocks. The
+//! caller must perform the effects in the order given.
+//!
+//! "The directory" is the replicated list of servers and their hosts, and its state is the
+//! *catalogue*. The core acts only on the committed catalogue.
 
 mod agreement;
 mod belonging;
@@ -49,75 +52,75 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// What a host is told at its start.
+/// Startup configuration of a host.
 pub struct HostOptions {
-    /// Which host this is.
     pub me: HostId,
-    /// All hosts, as far as is known without the directory.
+    /// All hosts known before the directory has been read.
     pub peers: BTreeMap<HostId, Peer>,
-    /// How many hosts founded the cluster: they have the numbers from 0 on.
+    /// Number of hosts that bootstrapped the cluster. Their ids count up from 0.
     pub initial_hosts: u16,
-    /// The classes it can run.
+    /// The server classes that this host can run.
     pub classes: &'static [ServerClass],
-    /// Identifies the program that they are of.
+    /// Fingerprint of the program that defines `classes`.
     pub fingerprint: &'static str,
-    /// The classes of the program that wrote what the first release left here.
+    /// The classes of the program that wrote this host's data under release 0.1.0.
     pub first_classes: Vec<String>,
-    /// The operator has declared the program text to be the one that release 0.2.0 ran.
+    /// Whether the operator has declared the source code unchanged since release 0.2.0 ran it.
     pub assumes_unchanged: bool,
     /// The ids of the programs that have run on this data.
     pub programs: Vec<u64>,
-    /// Nothing is kept on disk.
+    /// Whether all state is kept in memory only.
     pub volatile: bool,
-    /// How far it has come in belonging to a cluster.
+    /// The join state stored in the data folder.
     pub join_state: JoinState,
-    /// The number of the cluster, if this host founds one.
+    /// The cluster id to use if this host bootstraps a cluster.
     pub new_cluster: u128,
-    /// Drawn anew at each start: the life of this host, and the source of its randomness.
+    /// Random value chosen at each start. It identifies this run of the host and seeds its
+    /// randomness.
     pub incarnation: u64,
-    /// A server without a name ends when its program has been gone for so long.
+    /// An unnamed server is deleted after its owning program has been disconnected for this long.
     pub orphan_after: Duration,
-    /// The replicas of a host go to others when it was silent for so long.
+    /// The replicas of a host move to other hosts after it has been unreachable for this long.
     pub replace_after: Duration,
-    /// The key of this host, by which methods that run here reach other servers.
+    /// This host's key. Methods that run here use it to call other servers.
     pub key: Option<Secret>,
-    /// Each call leaves lines in the log.
+    /// Whether every call is logged.
     pub logs_calls: bool,
-    /// How many packets its receive buffer holds.
+    /// Capacity of the UDP receive buffer, in packets.
     pub receive_packets: usize,
-    /// Changes the usual settings of its replicas' protocol.
+    /// Hook that overrides the default protocol settings of the replicas.
     pub configure: Configure,
 }
 
-/// The core.
+/// The core of a kernel. See the module documentation.
 pub struct Host {
     options: HostOptions,
     peers: BTreeMap<HostId, Peer>,
-    /// Groups whose leader is here and was told who is to be in them.
+    /// Servers led by this host whose replica was last given a target membership.
     told_members: BTreeSet<ServerId>,
-    /// When the directory was last asked to change something.
+    /// Time of the last request to the directory for a change of placement.
     tended: Time,
     membership: Membership,
     shared: Arc<Mutex<Shared>>,
     generation: u64,
     replicas: BTreeMap<ServerId, Replica>,
     opening: BTreeSet<ServerId>,
-    /// What replicas have left to it during this event.
+    /// Tasks that replicas have passed to the host during the current event.
     for_host: Vec<(ServerId, ForHost)>,
     /// The connected clients, with their sessions.
     clients: BTreeMap<ClientId, Option<u128>>,
-    /// Those that may not ask for everything.
+    /// The clients with restricted rights.
     limited: BTreeMap<ClientId, Rights>,
-    /// The keys that count.
+    /// The keys that are currently accepted.
     listed: Listed,
-    /// A host has another address.
+    /// Whether a host's address has changed since `listed` was computed.
     has_moved: bool,
     presence: Presence,
     seeds: Seeds,
     bootstrap: Bootstrap,
     started: Time,
     told: Told,
-    /// Servers whose only replica was here, and is lost.
+    /// Servers whose only replica was on this host and has lost its data.
     lost: BTreeSet<ServerId>,
     seen: Seen,
     /// A hash of the program's fingerprint and of the code of its server classes.
@@ -130,7 +133,8 @@ pub struct Host {
 }
 
 impl Host {
-    /// A host with what its directory left on disk.
+    /// Creates a host. If it is already a cluster member, the caller must open the directory's
+    /// store and deliver [`Event::Opened`].
     #[must_use]
     pub fn new(options: HostOptions, now: Time) -> Self {
         let hosts = usize::from(options.initial_hosts);
@@ -186,7 +190,7 @@ impl Host {
         host
     }
 
-    /// Handles one event and appends what is to be done.
+    /// Handles one event and appends the resulting effects.
     pub fn handle(&mut self, event: Event<'_>, now: Time, effects: &mut Vec<Effect>) {
         self.seen.now = now;
         if let Err(why) = self.try_handle(event, now, effects) {
@@ -287,7 +291,7 @@ impl Host {
         }
     }
 
-    /// What a replica had done aside is done.
+    /// Passes the result of a background task to its replica, or drops it if the replica is gone.
     fn task_done(
         &mut self,
         done: Done,
@@ -304,7 +308,7 @@ impl Host {
         })
     }
 
-    /// When the next [`Event::Tick`] is due.
+    /// Returns the time at which the next [`Event::Tick`] is due.
     #[must_use]
     pub fn wake(&self) -> Time {
         let replicas = self.replicas.values().map(Replica::wake).min();
@@ -327,7 +331,7 @@ impl Host {
         if !self.peers.contains_key(&from) {
             return Ok(());
         }
-        // A host that does not belong to this cluster, yet or any more, carries no replicas of it.
+        // A host that is not (or no longer) a member of this cluster holds none of its replicas.
         let belongs = sender.cluster != 0 && sender.cluster == self.cluster();
         let mut changed = belongs && self.membership.heard(from, now);
         match message {
@@ -401,7 +405,8 @@ impl Host {
         Ok(())
     }
 
-    /// Somebody is heard or not heard anew: tell groups, directory and clients.
+    /// Notifies the replicas, the directory and the clients that the set of hosts or their
+    /// reachability has changed.
     fn hosts_changed(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
         self.forget_where_lost_hosts_were();
         self.show_hosts();
@@ -444,7 +449,7 @@ impl Host {
         })
     }
 
-    /// Shows the directory which hosts are heard.
+    /// Publishes the hosts and their reachability to the local directory replica.
     fn show_hosts(&mut self) {
         let hosts = self
             .host_ids()
@@ -464,7 +469,7 @@ impl Host {
         self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The hosts that may carry replicas of new servers.
+    /// Returns the hosts that are eligible for replicas of new servers.
     fn host_ids(&self) -> impl Iterator<Item = HostId> + '_ {
         let stays = |id: &HostId| {
             let shared = self.shared();
@@ -474,7 +479,7 @@ impl Host {
         self.peers.keys().copied().filter(stays)
     }
 
-    /// Runs `operation` on a replica; without the replica it does nothing.
+    /// Runs `operation` on the local replica of `server`. Does nothing if there is none.
     fn with_replica(
         &mut self,
         server: ServerId,
@@ -503,8 +508,8 @@ impl Host {
     }
 }
 
-/// A hash of a program's fingerprint and of the code of these classes, in any order. States store
-/// it.
+/// Hashes a program's fingerprint and the code of `classes`, regardless of their order. The hash is
+/// stored in replicated state, so it must not change.
 fn code_of<'a>(fingerprint: &str, classes: impl IntoIterator<Item = &'a ServerClass>) -> u64 {
     let codes: BTreeSet<u64> = classes.into_iter().map(|class| class.code).collect();
     let mut hasher = blake3::Hasher::new();

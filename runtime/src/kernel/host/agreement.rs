@@ -1,6 +1,8 @@
-//! Whether the replicas of a server have the same state. They tell each other what identifies it
-//! after certain commands; one that differs from a majority ends its part, before it leads and
-//! gives wrong answers. Only states of the same program are compared.
+//! Detection of replicas whose state has diverged.
+//!
+//! Replicas exchange digests of their state at certain log indexes. A replica that differs from a
+//! majority shuts down before it can become leader and return wrong answers. Only digests from the
+//! same program are compared.
 
 use super::{Effect, Host};
 use crate::identity::{HostId, ServerId};
@@ -9,21 +11,22 @@ use crate::message::{StateMark, ToPeer};
 use crate::wire::{Wire as _, Writer};
 use std::collections::BTreeMap;
 
-/// The states after so many commands are remembered for each server.
+/// Number of log indexes per server for which digests are kept.
 const REMEMBERED: usize = 4;
-/// No more parts are named.
+/// Maximum number of differing parts named in the log line.
 const PARTS_MAX: usize = 5;
 
-/// What the hosts said of one server, by the number of the command.
+/// The digests reported for one server, by log index and host.
 type Marks = BTreeMap<u64, BTreeMap<HostId, StateMark>>;
 
-/// What the hosts said.
+/// The recently reported digests of all servers.
 #[derive(Debug, Default)]
 pub(super) struct Agreement(BTreeMap<ServerId, Marks>);
 
 impl Agreement {
-    /// Takes what a host says, and gives what differs if `me` is wrong: among the replicas on so
-    /// many hosts, more than half have another state.
+    /// Records the digest reported by `from`. If more than half of the server's `replicas` agree on
+    /// a state that differs from that of `me`, returns a message suffix that names the differing
+    /// parts (empty if they are unknown).
     fn differs(
         &mut self,
         (me, from): (HostId, HostId),
@@ -54,14 +57,15 @@ impl Agreement {
     }
 }
 
-/// How many have that state.
+/// Counts the hosts that reported the same state as `one`.
 fn same(said: &BTreeMap<HostId, StateMark>, one: &StateMark) -> usize {
     let same = |other: &&StateMark| other.digest.hash == one.digest.hash;
     said.values().filter(same).count()
 }
 
 impl Host {
-    /// A state of a replica here was hashed.
+    /// Handles the finished hash of a local replica's state, and broadcasts it if it is due for
+    /// comparison.
     pub(super) fn hashed(
         &mut self,
         hashed: Hashed,
@@ -84,7 +88,8 @@ impl Host {
         self.compare(self.options.me, mark, effects)
     }
 
-    /// A host says which state its replica has.
+    /// Compares a reported digest with the others, and shuts the local replica down if it has
+    /// diverged.
     pub(super) fn compare(
         &mut self,
         from: HostId,
@@ -97,7 +102,7 @@ impl Host {
             return Ok(());
         };
         let entry = &replica.entry;
-        // Replicas that all execute compare their results themselves.
+        // Under `protocol logical`, the replicas compare their results themselves.
         if !entry.hosts.contains(&from) || entry.group.is_some() {
             return Ok(());
         }
@@ -106,24 +111,25 @@ impl Host {
             return Ok(());
         };
         let what = format!(
-            "{server} ({}): after command {committed} the state here is another than that of most \
-             replicas{parts}",
+            "{server} ({}): the state of this replica has diverged from the majority at log index \
+             {committed}{parts}",
             entry.class
         );
         if server == ServerId::DIRECTORY {
-            // Without it this host does not know what runs where.
+            // The host cannot run without its directory replica, so this error is fatal.
             return Err(what);
         }
         effects.push(Effect::Note(format!(
-            "{what}. This replica has ended its part, and the others go on. Remove the folder \
-             `server-{}` and start this host again: it copies their state, and has no vote",
+            "{what}. This replica has shut down; the others continue. Remove the folder \
+             `server-{}` and restart this host: the replica then copies their state, and does not \
+             vote",
             server.0
         )));
         if let Some(replica) = self.replicas.remove(&server) {
             replica.leave(effects);
             effects.push(Effect::Close(server));
         }
-        // It is not begun again while this process lives.
+        // Marking the server as opening keeps this process from starting the replica again.
         self.opening.insert(server);
         Ok(())
     }
@@ -150,7 +156,7 @@ mod tests {
         }
     }
 
-    /// What the third of three hosts finds when they say this, one after the other.
+    /// Returns the result at the third of three hosts when they report these digests in order.
     fn found(said: [StateMark; 3]) -> Option<String> {
         let mut agreement = Agreement::default();
         let hosts = (0..3).map(HostId);
@@ -161,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_differs_from_a_majority_is_wrong_and_knows_in_what() {
+    fn replica_that_differs_from_the_majority_names_the_differing_parts() {
         let wrong = found([mark("a", 1000, 7), mark("a", 1000, 7), mark("a", 1000, 8)]);
         assert_eq!(wrong.as_deref(), Some(", in store.total"));
         assert_eq!(found([7, 8, 7].map(|total| mark("a", 1000, total))), None);
@@ -169,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn states_of_other_commands_and_other_programs_are_not_compared() {
+    fn digests_of_other_indexes_or_programs_are_not_compared() {
         assert_eq!(
             found([mark("a", 1000, 7), mark("a", 2000, 7), mark("a", 1000, 8)]),
             None

@@ -1,4 +1,5 @@
-//! How a host comes to belong to its cluster, and what it says when it does not.
+//! A host's membership in its cluster: driving the bootstrap, building heartbeats, and reporting
+//! why the host is excluded.
 
 use super::{Effect, Host};
 use crate::clock::Time;
@@ -7,10 +8,10 @@ use crate::message::{Sender, ToPeer};
 use crate::wire::{Wire as _, Writer};
 use std::time::Duration;
 
-/// A cluster that has not begun after so long says for whom it waits.
+/// Delay before an unfinished bootstrap logs the hosts that it is waiting for.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// What was said already.
+/// The conditions that have already been logged.
 #[derive(Debug, Default)]
 pub(super) struct Told {
     excluded: bool,
@@ -20,13 +21,13 @@ pub(super) struct Told {
 }
 
 impl Host {
-    /// The cluster that this host belongs to; 0 if it belongs to none yet.
+    /// Returns the id of this host's cluster, or 0 if it is not a member yet.
     #[must_use]
     pub fn cluster(&self) -> u128 {
         self.bootstrap.cluster().unwrap_or(0)
     }
 
-    /// What stands before each message to another host.
+    /// Returns the header that precedes every message to another host.
     #[must_use]
     pub fn sender(&self) -> Sender {
         Sender {
@@ -35,30 +36,30 @@ impl Host {
         }
     }
 
-    /// Whether that host is heard, on the connection that there is.
+    /// Whether `host` is reachable over its current connection.
     #[must_use]
     pub fn hears(&self, host: HostId) -> bool {
         self.membership.is_alive(host)
     }
 
-    /// Another host says what it has stored.
+    /// Records the join state that another host reports as stored.
     pub(super) fn peer_stands(&mut self, from: HostId, join_state: JoinState) {
         self.told.name_taken = false;
         self.bootstrap.heard(from, join_state);
     }
 
-    /// Another host hears a process that has this host's name.
+    /// Logs, once, that host `at` is already connected to another process with this host's name.
     pub(super) fn name_is_taken(&mut self, at: HostId, effects: &mut Vec<Effect>) {
         if !std::mem::replace(&mut self.told.name_taken, true) {
             effects.push(Effect::Note(format!(
-                "{} hears another process with the name of this host, and turns this one away until \
-                 that is gone; is it started twice?",
+                "host {} is connected to another process with the name of this host, and rejects \
+                 this one until that process is gone; check whether this host was started twice",
                 self.name_of(at)
             )));
         }
     }
 
-    /// Stores what is to be stored next, and says why this host takes no part, if it does not.
+    /// Requests the next bootstrap write, if any, and logs once if this host is excluded.
     pub(super) fn belong(&mut self, effects: &mut Vec<Effect>) {
         let new = self.options.new_cluster;
         if let Some(join_state) = self.bootstrap.store(|| new) {
@@ -71,7 +72,7 @@ impl Host {
         }
     }
 
-    /// What was to be stored is durable; a new member starts its replica of the directory.
+    /// Handles a durable bootstrap write. A new member opens its replica of the directory.
     pub(super) fn bootstrapped(&mut self, effects: &mut Vec<Effect>) {
         self.bootstrap.stored();
         if self.bootstrap.cluster().is_some() {
@@ -80,7 +81,7 @@ impl Host {
         }
     }
 
-    /// Says for whom a new cluster waits, if that takes long.
+    /// Logs, once, the hosts that a slow bootstrap is waiting for.
     pub(super) fn note_waiting(&mut self, now: Time, effects: &mut Vec<Effect>) {
         let waits = !self.told.waits && now.since(self.started) > PATIENCE;
         if waits && !self.bootstrap.missing().is_empty() {
@@ -89,21 +90,22 @@ impl Host {
         }
     }
 
-    /// Why this host takes no part in its cluster; none if it does.
+    /// Returns why this host is not participating in its cluster, or `None` if it is. The text has
+    /// no subject, because the log and `status` print it after the host's name.
     pub(super) fn absence(&self) -> Option<String> {
         if self.told.removed {
             return Some(
-                "takes no part: it is no host of its cluster any more. Its data folder can go; \
-                 `invite` and `join` make it one again"
+                "takes no part: it was removed from its cluster. Its data folder can be deleted; \
+                 to add the host again, use `invite` and `join`"
                     .to_owned(),
             );
         }
         if let Some(excluded) = self.bootstrap.excluded() {
             let name = self.name_of(self.options.me);
             return Some(format!(
-                "takes no part: {excluded}. Put the folder back and start this host again. If it is \
-                 lost, `kernel invite {name} --replaces {name}` on another host makes a place for a new \
-                 one; the others go on without it"
+                "takes no part: {excluded}. Restore the original folder and restart this host. If \
+                 the folder is lost, run `kernel invite {name} --replaces {name}` on another host \
+                 to invite a replacement; the other hosts continue without this one"
             ));
         }
         if let Some(why) = self.isolation() {
@@ -115,10 +117,10 @@ impl Host {
         let missing = self.bootstrap.missing();
         let names: Vec<&str> = missing.iter().map(|host| self.name_of(*host)).collect();
         Some(if names.is_empty() {
-            "begins a new cluster".to_owned()
+            "is bootstrapping a new cluster".to_owned()
         } else {
             format!(
-                "waits for {}: a new cluster begins when all of its hosts are there",
+                "is waiting for {}: a new cluster starts only when all of its hosts are up",
                 names.join(", ")
             )
         })
@@ -128,7 +130,7 @@ impl Host {
         self.peers.get(&host).map_or("?", |peer| &peer.name)
     }
 
-    /// What this host says to another to be heard.
+    /// Encodes this host's heartbeat message.
     #[must_use]
     pub fn heartbeat(&self) -> Vec<u8> {
         let mut bytes = Writer::new();

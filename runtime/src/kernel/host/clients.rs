@@ -1,4 +1,5 @@
-//! What clients ask of this host: requests for its replicas, directions to others, its status.
+//! Handling of client messages: requests for local replicas, redirects to other hosts, and status
+//! queries.
 
 use super::{Effect, Host};
 use crate::call::directory::DirectoryCall;
@@ -19,7 +20,7 @@ fn to(client: ClientId, message: ToClient) -> Effect {
 }
 
 impl Host {
-    /// A client attached itself: it is told who the hosts are.
+    /// Registers a new client and sends it the list of hosts.
     pub(super) fn client_joined(
         &mut self,
         client: ClientId,
@@ -34,8 +35,9 @@ impl Host {
         self.greet([&client], effects);
     }
 
-    /// Tells clients the hosts and the generation for new sessions. While the directory is being
-    /// opened they wait, because a server might refuse a session of a lower generation.
+    /// Sends clients the list of hosts and the generation for new sessions. This is deferred while
+    /// the directory is being opened, because a server might reject a session of a lower
+    /// generation.
     pub(super) fn greet<'c>(
         &self,
         clients: impl IntoIterator<Item = &'c ClientId>,
@@ -116,7 +118,7 @@ impl Host {
         }
     }
 
-    /// Hands a request to its replica, or answers that it cannot be taken here.
+    /// Passes a request to the local replica, or replies that this host cannot accept it.
     fn take_request(
         &mut self,
         client: ClientId,
@@ -140,7 +142,7 @@ impl Host {
         })
     }
 
-    /// A client asks for a piece of the state of the replica here.
+    /// Handles a client's request for a chunk of the local replica's state.
     fn show(
         &mut self,
         client: ClientId,
@@ -159,7 +161,8 @@ impl Host {
         })
     }
 
-    /// What a client is told that asks for more than it may.
+    /// Returns the rejection for a message that exceeds the client's rights, or `None` if the
+    /// message is allowed.
     fn is_refused(&self, client: ClientId, message: &ToKernel) -> Option<Effect> {
         let rights = *self.limited.get(&client)?;
         let not_allowed = |request| {
@@ -190,7 +193,7 @@ impl Host {
         (!may).then(|| not_allowed(request))
     }
 
-    /// Gives a client a piece of what a backup keeps of a server.
+    /// Sends a client one chunk of a server's backup snapshot.
     fn back_up(
         &mut self,
         client: ClientId,
@@ -208,7 +211,7 @@ impl Host {
         Ok(())
     }
 
-    /// The answer to a request that no replica of this host can take.
+    /// Returns the response to a request that no local replica can accept, or `None` if one can.
     fn not_here(&self, request: ServerRequest, call: &[u8]) -> Option<ToClient> {
         let (reenters, is_nested) = match Call::decode(call) {
             Ok(call) => (call.chain.contains(&request.server), !call.chain.is_empty()),
@@ -228,7 +231,8 @@ impl Host {
         if !self.has_room_for_request(request.server) {
             return Some(ToClient::Unknown { request });
         }
-        // Before the clocks of the others are known, a method could read one that is far ahead.
+        // Until the clocks of the other hosts are known, a method could read a local clock that is
+        // far ahead.
         let is_early = !self.clocks.are_known() && request.server != ServerId::DIRECTORY;
         if is_early || self.drains(request.server, is_nested) {
             return Some(ToClient::Redirect {
@@ -241,8 +245,8 @@ impl Host {
         self.elsewhere(request, true)
     }
 
-    /// The answer for a server that has no replica here. `is_untaken` tells a copy of the request
-    /// from a probe.
+    /// Returns the response for a server that has no local replica. `is_untaken` is true for a
+    /// request, which this host has then certainly not accepted, and false for a probe.
     fn elsewhere(&self, request: ServerRequest, is_untaken: bool) -> Option<ToClient> {
         let server = request.server;
         if self.replicas.contains_key(&server) {
@@ -282,7 +286,7 @@ impl Host {
         )
     }
 
-    /// What this host says about itself, with the hashes of all states.
+    /// Returns this host's status, including the state hashes of its replicas.
     #[must_use]
     pub fn status(&mut self) -> HostStatus {
         let directory = self.directory_entry();
@@ -310,7 +314,7 @@ impl Host {
             clock_difference: self.clocks.difference(),
             hosts: self.hosts(),
             servers,
-            // Only the driver knows these two.
+            // The driver fills in these two fields.
             disk: None,
             carriers: Vec::new(),
             replicas: self
@@ -321,7 +325,8 @@ impl Host {
         }
     }
 
-    /// The same for a client, which gets the hashes that are not known later.
+    /// Like [`Host::status`], but for a client: missing hashes are computed in the background
+    /// before the status is sent.
     fn status_for(&mut self, client: ClientId) -> Effect {
         let replicas = self.replicas.values_mut();
         let open = replicas.filter(|replica| replica.known_hash().is_none());
@@ -343,7 +348,7 @@ impl Host {
         }
     }
 
-    /// What this host has counted.
+    /// Returns this host's metrics.
     #[must_use]
     pub fn figures(&self) -> Metrics {
         let others = self.hosts().into_iter();
@@ -359,14 +364,15 @@ impl Host {
         }
     }
 
-    /// The issued state of the replica here for a person who looks at it; none without a replica,
-    /// or while a method runs there.
+    /// Formats the committed state of the local replica for a human reader. Returns `None` if there
+    /// is no replica, or while a method is running.
     #[must_use]
     pub fn describe(&self, server: ServerId) -> Option<String> {
         self.replicas.get(&server)?.describe()
     }
 
-    /// What the replicas here are at this moment; cheaper than [`Host::status`].
+    /// Returns the current status of each local replica. Cheaper than [`Host::status`], because it
+    /// computes no hashes.
     #[must_use]
     pub fn list_replicas(&self) -> Vec<ListedReplica> {
         let listed = |replica: &Replica| ListedReplica {
@@ -382,21 +388,18 @@ impl Host {
     }
 }
 
-/// A replica, without the hash of its state.
+/// The status of a local replica, together with the properties of its server.
 #[derive(Clone, Debug)]
 pub struct ListedReplica {
-    /// The class of its server.
     pub class: String,
-    /// Its name, if it has one.
+    /// The server's name, if it has one.
     pub name: Option<String>,
-    /// Its declared tolerance.
+    /// The server's declared tolerance.
     pub tolerance: u32,
-    /// How its replicas are kept in step.
     pub protocol: Replication,
-    /// How many replicas it has.
+    /// Number of replicas of the server.
     pub hosts: usize,
-    /// How many commands are known to be issued and are missing here.
+    /// Number of commands that are known to be committed but are missing at this replica.
     pub behind: u64,
-    /// What it says of itself.
     pub replica: ReplicaStatus,
 }

@@ -1,9 +1,9 @@
-//! Hosts that run out of disk space.
+//! Handling of low disk space.
 //!
-//! A host is *short* when its free space is below a reserve. When a server has too few other hosts
-//! to go on without the short ones, calls that may change its data are refused, so that reads,
-//! compaction and methods in progress still find room. If a disk fills up nevertheless, its writes
-//! wait, and other hosts lead meanwhile.
+//! A host is *short* of space when its free space is below a reserve. If a server cannot continue
+//! without the short hosts, calls that may change its data are rejected, which leaves room for
+//! reads, compaction and methods in progress. If a disk fills up anyway, its writes wait and other
+//! hosts take over as leaders.
 
 use super::{Effect, Host};
 use crate::call::{Call, is_of_runtime, is_read_only};
@@ -15,7 +15,7 @@ use crate::object::{method_name, refusing};
 use crate::status::{DiskSpace, size_text};
 use std::collections::BTreeMap;
 
-/// A shortage ends when the free space exceeds the reserve by this fraction of it.
+/// Hysteresis: a shortage ends when the free space exceeds the reserve by 1/`MARGIN` of it.
 const MARGIN: u64 = 8;
 
 /// The disks that are short of space.
@@ -26,12 +26,12 @@ pub(super) struct Disks {
 }
 
 impl Disks {
-    /// The disk of this host, if it is short.
+    /// Returns this host's disk space if it is short.
     pub(super) fn own(&self) -> Option<DiskSpace> {
         self.own
     }
 
-    /// Whether a write of this host is waiting for room.
+    /// Whether a write on this host is waiting for free space.
     pub(super) fn is_full(&self) -> bool {
         self.own.is_some_and(|disk| disk.is_full)
     }
@@ -43,7 +43,7 @@ impl Disks {
         };
     }
 
-    /// Takes a measurement. Returns a line for the log if the situation has changed.
+    /// Records a measurement. Returns a log line if the disk's condition has changed.
     fn measured(&mut self, disk: DiskSpace) -> Option<(Level, String)> {
         let before = self.own.map(|before| before.is_full);
         let is_near =
@@ -54,18 +54,20 @@ impl Disks {
             now if now == before => None,
             Some(true) => Some((
                 Level::Warning,
-                "the disk is full: writes wait until there is room, and nothing is lost".to_owned(),
+                "the disk is full: writes wait until space is freed, and no data is lost"
+                    .to_owned(),
             )),
             Some(false) => Some((
                 Level::Warning,
                 format!(
-                    "the disk is nearly full: {free} are free, and the reserve is {reserve}. Servers that \
-                     depend on this host refuse calls that change data. Make room, or lower CMSL_DISK_RESERVE_MIB"
+                    "the disk is nearly full: {free} free, reserve {reserve}. Servers that depend \
+                     on this host reject calls that change data. Free some space, or lower \
+                     CMSL_DISK_RESERVE_MIB"
                 ),
             )),
             None => Some((
                 Level::Info,
-                format!("the disk has room again: {free} are free"),
+                format!("the disk has enough space again: {free} free"),
             )),
         }
     }
@@ -89,9 +91,9 @@ impl Host {
             .try_for_each(|server| self.with_replica(server, now, effects, Replica::watch_disk))
     }
 
-    /// The call that is executed in place of this one, if it must be refused for lack of space.
+    /// If `call` must be rejected for lack of space, returns the call to execute in its place.
     ///
-    /// Nested calls are not refused, because that would leave their caller's work half done.
+    /// Nested calls are never rejected, because that would leave their caller's work half done.
     pub(super) fn refusal_for_space(&self, server: ServerId, call: &[u8]) -> Option<Vec<u8>> {
         if server == ServerId::DIRECTORY
             || (self.disks.own.is_none() && self.disks.others.is_empty())
@@ -115,14 +117,15 @@ impl Host {
         Some(refusing(&call, &why))
     }
 
-    /// A short disk that a durable server cannot do without.
+    /// Returns a short host that a durable server depends on, with its disk space.
     fn indispensable_short_disk(&self, replica: &Replica) -> Option<(HostId, DiskSpace)> {
         let hosts = &replica.entry.hosts;
         let majority = |hosts: &[HostId]| self.short_disk_among(hosts, hosts.len() / 2 + 1);
         match replica.entry.group {
             _ if !replica.entry.durable => None,
             None => majority(hosts),
-            // One member is enough, but only the directory can exclude the others.
+            // One member with space is enough, but excluding the others needs a majority of the
+            // directory.
             Some(_) => self.short_disk_among(hosts, hosts.len()).and_then(|_| {
                 self.short_disk_among(hosts, 1)
                     .or_else(|| majority(&self.directory_hosts()))
@@ -130,7 +133,7 @@ impl Host {
         }
     }
 
-    /// A short disk of these hosts, if fewer than `needed` of them are up and have room.
+    /// Returns a short host among `hosts` if fewer than `needed` of them are up and have space.
     fn short_disk_among(&self, hosts: &[HostId], needed: usize) -> Option<(HostId, DiskSpace)> {
         let disk_of = |host: HostId| match host == self.options.me {
             true => self.disks.own,
@@ -154,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shortage_is_logged_once_and_ends_a_little_above_the_reserve() {
+    fn shortage_is_logged_once_and_ends_slightly_above_the_reserve() {
         let mut disks = Disks::default();
         let mut measure = |free_bytes, is_full| {
             let line = disks.measured(DiskSpace {
@@ -170,6 +173,9 @@ mod tests {
         assert_eq!(measure(899, false), None);
         assert_eq!(measure(5000, true).unwrap(), "the disk is full");
         assert_eq!(measure(0, true), None);
-        assert_eq!(measure(900, false).unwrap(), "the disk has room again");
+        assert_eq!(
+            measure(900, false).unwrap(),
+            "the disk has enough space again"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! What the core of a host is told, and what it asks for.
+//! The inputs and outputs of a host's core.
 
 use super::{Kept, Peer, Stored};
 use crate::identity::{HostId, JoinState, ServerId};
@@ -14,150 +14,125 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// Something that happened.
+/// An input to the core.
 pub enum Event<'a> {
-    /// A message of another host.
+    /// A message arrived from another host.
     FromPeer {
-        /// Which host, as the transport knows it.
+        /// The sender, as identified by the transport.
         from: HostId,
         /// An encoded [`Sender`](crate::message::Sender) and [`ToPeer`](crate::message::ToPeer).
         message: &'a [u8],
     },
     /// The other host closed the connection.
     PeerLost(HostId),
-    /// A connection was turned away, here or by the other end, for this reason.
+    /// This host or the remote end rejected a connection for the given reason.
     Refused(&'a str),
-    /// A client attached itself.
+    /// A client connected.
     ClientJoined {
-        /// Which connection.
         client: ClientId,
-        /// The session that it is of, if it said so.
+        /// The client's session, if it named one.
         session: Option<u128>,
-        /// What it may ask for.
         rights: Rights,
     },
-    /// A message of a client.
+    /// A message arrived from a client.
     FromClient {
-        /// Which one.
         client: ClientId,
         /// An encoded [`ToKernel`](crate::message::ToKernel).
         message: &'a [u8],
     },
-    /// A client is gone.
+    /// A client disconnected.
     ClientLeft(ClientId),
-    /// The time of [`Host::wake`](super::Host::wake) has come.
+    /// The time returned by [`Host::wake`](super::Host::wake) has been reached.
     Tick,
-    /// The space on the disk of the data folder was measured.
+    /// The space on the data folder's disk was measured.
     Disk(DiskSpace),
-    /// This host is about to stop: others are to lead its servers.
+    /// This host is about to stop, and must transfer leadership of its servers.
     HandOver,
-    /// A method ran.
-    Executed {
-        /// What came of it.
-        finished: Finished,
-        /// How long it took.
-        took: Duration,
-    },
-    /// What [`Effect::BackgroundTask`] asked for is done.
+    /// A method finished.
+    Executed { finished: Finished, took: Duration },
+    /// An [`Effect::BackgroundTask`] finished.
     BackgroundTask(Box<Done>),
-    /// A method that runs is about to call other servers.
+    /// A running method is about to call other servers.
     Journal {
-        /// Whose.
         server: ServerId,
-        /// Which execution.
+        /// Identifies the execution.
         ticket: Ticket,
-        /// What is to be in the journal first.
+        /// The step that must be committed to the journal before the calls are sent.
         step: Step,
     },
-    /// Writes are on stable storage.
+    /// A replica's writes are durable.
     Durable {
-        /// Whose.
         server: ServerId,
-        /// Up to this one.
+        /// All writes up to and including this one are durable.
         write_sequence: WriteSequence,
     },
-    /// A store is open.
+    /// A replica's store has been opened.
     Opened {
-        /// Whose.
         server: ServerId,
-        /// What was in it.
+        /// The recovered snapshot and records.
         stored: Stored,
-        /// What that is of all that the replica answered.
+        /// Whether `stored` covers everything that the replica has acknowledged.
         kept: Kept,
     },
-    /// What [`Effect::Found`] asked for is durable.
+    /// The join state of an [`Effect::Found`] is durable.
     Bootstrapped,
-    /// The name of a host's address stands for this one now.
-    Resolved {
-        /// Which host.
-        host: HostId,
-        /// Its address.
-        address: SocketAddr,
-    },
-    /// A state was hashed.
+    /// The DNS name of a host was resolved.
+    Resolved { host: HostId, address: SocketAddr },
+    /// An [`Effect::Hash`] finished, or one of the jobs of an [`Effect::Status`].
     Hashed(Hashed),
 }
 
-/// Something to do.
+/// An action that the core asks its driver to perform.
 pub enum Effect {
-    /// Send a group's message to another host.
+    /// Send a replication message to another host.
     ToPeer {
-        /// Whom.
         to: HostId,
-        /// Whose message.
         server: ServerId,
-        /// The message.
         message: Bytes,
     },
-    /// Send a group's packets to several hosts, by any carrier. Each has at most 1,400 bytes and is
-    /// a message of the group; so are several of them joined.
+    /// Send replication packets to several hosts, over any carrier (IP multicast, UDP or TCP). Each
+    /// packet has at most 1,400 bytes and is a valid message, as is any concatenation of packets.
     Multicast {
-        /// Whom.
         to: Vec<HostId>,
-        /// Whose packets.
         server: ServerId,
-        /// The packets.
         packets: Vec<Vec<u8>>,
     },
-    /// Send a heartbeat to all other hosts.
+    /// Send a message, usually a heartbeat, to all other hosts.
     Heartbeat(Vec<u8>),
-    /// Send to a client.
     ToClient {
-        /// Whom.
         to: ClientId,
-        /// What.
         message: ToClient,
     },
-    /// The client's message was no message: close the connection.
+    /// Close the connection of a client that sent a malformed or forbidden message.
     DropClient(ClientId),
-    /// The peer's message was no message: close the connection.
+    /// Close the connection of a peer that sent a malformed message.
     DropPeer(HostId),
-    /// Append records as one write; then [`Event::Durable`].
+    /// Append records in one write, then deliver [`Event::Durable`].
     Persist {
-        /// Whose.
         server: ServerId,
-        /// What `Durable` will name.
+        /// The sequence number to report in `Durable`.
         write_sequence: WriteSequence,
-        /// The records.
         records: Vec<Bytes>,
     },
-    /// Replace what was written before by a snapshot; then [`Event::Durable`], if there is a token.
+    /// Replace all earlier writes with a snapshot, then deliver [`Event::Durable`] if there is a
+    /// write sequence number.
     SaveSnapshot {
-        /// Whose.
         server: ServerId,
-        /// What `Durable` will name; none if nothing that follows depends on the snapshot.
+        /// The sequence number to report in `Durable`, or `None` if nothing depends on the
+        /// snapshot.
         write_sequence: Option<WriteSequence>,
-        /// Number of the last command in it.
+        /// Log index of the last command in the snapshot.
         number: LogIndex,
-        /// The snapshot, in parts that follow one another.
+        /// The snapshot, in consecutive parts.
         snapshot: Vec<Part>,
     },
-    /// [`Effect::SaveSnapshot`] for a snapshot that is meant to free disk space. It is left out
-    /// only for lack of room, and the records that it covers are also removed from the shared log.
+    /// Like [`Effect::SaveSnapshot`], for a snapshot that is meant to free disk space. It is
+    /// skipped only for lack of space, and the records that it covers are also removed from the
+    /// shared log.
     Compact {
-        /// The replica's server.
         server: ServerId,
-        /// The token for [`Event::Durable`], if anything depends on the snapshot.
+        /// The sequence number to report in [`Event::Durable`], if anything depends on the
+        /// snapshot.
         write_sequence: Option<WriteSequence>,
         /// The snapshot, in consecutive parts.
         snapshot: Vec<Part>,
@@ -169,55 +144,52 @@ pub enum Effect {
         /// Servers whose replicas could not take a snapshot.
         skipped: Vec<ServerId>,
     },
-    /// Open the store of a replica; then [`Event::Opened`].
+    /// Open a replica's store, then deliver [`Event::Opened`].
     Open(ServerId),
-    /// Remove the store of a replica.
+    /// Delete a replica's store.
     Remove(ServerId),
-    /// Close the store of a replica, and keep what is in it: the replica may come back.
+    /// Close a replica's store but keep its contents, because the replica may return to this host.
     Close(ServerId),
-    /// Make durable whether the replica has a vote, with what is in its store now.
+    /// Durably record whether the replica may vote with the current contents of its store.
     Votes {
-        /// Whose.
         server: ServerId,
-        /// Whether it does.
+        /// True if the replica votes again, false if it has lost its vote.
         again: bool,
     },
-    /// Make durable how far this host has come in belonging to a cluster; then [`Event::Bootstrapped`].
+    /// Store this host's join state durably, then deliver [`Event::Bootstrapped`].
     Found(JoinState),
-    /// Make durable that the program with this id has run on this data.
+    /// Durably record that the program with this id has run on this data.
     RecordProgram(u64),
-    /// The hosts of the cluster are these from now on: connect to them, and to no others.
+    /// Replace the set of hosts: connect to these, and disconnect from all others.
     Peers(BTreeMap<HostId, Peer>),
-    /// These keys count from now on, and no others.
+    /// Replace the set of accepted keys.
     Access(Box<Listed>),
-    /// Send something else than a group's message to another host.
+    /// Send a message other than a replication message to another host.
     Tell {
-        /// Whom.
         to: HostId,
         /// An encoded [`Sender`](crate::message::Sender) and [`ToPeer`](crate::message::ToPeer).
         message: Vec<u8>,
     },
-    /// A line for the log of this host that somebody should look at.
+    /// Log a line at warning level.
     Note(String),
-    /// Another line for it.
+    /// Log a line at the given level.
     Log(Level, String),
-    /// Hash a state; then [`Event::Hashed`].
+    /// Hash a state, then deliver [`Event::Hashed`].
     Hash(HashJob),
-    /// Hash these states, put the hashes into the status unless that takes long, and send it to the
-    /// client; [`Event::Hashed`] for each.
+    /// Run the hash jobs, add the hashes that finish in time to the status, and send it to the
+    /// client. Deliver [`Event::Hashed`] for each job.
     Status {
-        /// Whom.
         to: ClientId,
-        /// What is known by now.
+        /// The status, with the hashes that are already known.
         status: Box<HostStatus>,
-        /// What is not.
+        /// Jobs for the missing hashes.
         jobs: Vec<HashJob>,
     },
-    /// Run a method; then [`Event::Executed`].
+    /// Run a method, then deliver [`Event::Executed`].
     Run(Box<Job>),
-    /// Do work that takes long, and for which only this server has to wait, if any; then
+    /// Run slow work off the core, so that it delays at most one server, then deliver
     /// [`Event::BackgroundTask`].
     BackgroundTask(Box<BackgroundTask>),
-    /// A broken invariant or damaged state: stop this kernel, saying so.
+    /// Stop the kernel with this message, because an invariant is broken or state is damaged.
     Fail(String),
 }

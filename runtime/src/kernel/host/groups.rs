@@ -1,7 +1,8 @@
-//! Between the directory and the replicas of the protocol `logical`.
+//! The link between the directory and the replicas of `protocol logical`.
 //!
-//! The replicas make proposals about their members, and are told what the settled directory says.
-//! The host that leads the directory names a spare in place of a host that is lost or is to go.
+//! Replicas propose membership changes to the directory, and receive the group that the committed
+//! directory holds. The host that leads the directory assigns a *spare* (a replica that is to
+//! become a member) in place of a host that is unreachable or leaving.
 
 use super::{Effect, Host};
 use crate::call::directory::DirectoryCall;
@@ -17,7 +18,7 @@ use crate::wire::Wire;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A host that is silent for so long gives its place to a spare.
+/// A host that is no longer a member and has been unreachable for this long is replaced by a spare.
 const SPARE_AFTER: Duration = Duration::from_millis(500);
 
 impl Host {
@@ -35,7 +36,7 @@ impl Host {
         })
     }
 
-    /// Tells a replica what its entry says of its group.
+    /// Passes the group in a replica's directory entry to its protocol.
     pub(super) fn tell_group(
         &mut self,
         server: ServerId,
@@ -54,7 +55,7 @@ impl Host {
         })
     }
 
-    /// Does what replicas have left to their host.
+    /// Performs the tasks that replicas have passed to the host.
     pub(super) fn serve_replicas(
         &mut self,
         now: Time,
@@ -69,16 +70,17 @@ impl Host {
                 ForHost::Differs(host, number, methods) => {
                     let (host, methods) =
                         (self.name_of(host), Vec::from_iter(methods).join(" or "));
-                    // Those of a snapshot are not known.
+                    // The methods behind the commands in a snapshot are unknown.
                     let methods = if methods.is_empty() {
                         "a method"
                     } else {
                         &methods
                     };
                     effects.push(Effect::Note(format!(
-                        "{server}: by command {number}, {methods} had another result on {host} than here. \
-                         If a majority agrees, it goes on. Otherwise the server answers no more \
-                         until you restart the host whose state is not to count"
+                        "{server}: {methods} returned a different result on host {host} than on \
+                         this host, at or before log index {number}. If a majority agrees on one \
+                         result, the server continues. Otherwise it stops responding until you \
+                         restart the host whose state should be discarded"
                     )));
                 }
             }
@@ -86,7 +88,8 @@ impl Host {
         Ok(())
     }
 
-    /// Where the members of a server are to be, if that is to change.
+    /// Returns the directory call that changes the target hosts of a server, if they need to
+    /// change.
     pub(super) fn place_to_ask_for(
         &self,
         catalogue: &Catalogue,
@@ -118,7 +121,7 @@ impl Host {
         Some(DirectoryCall::Place(entry.id, hosts))
     }
 
-    /// How a replica stands in its group, for the log.
+    /// Describes a replica's epoch and members for the log. The caller prepends the server's title.
     pub(super) fn membership_text(&self, replica: &Replica, now: Time) -> String {
         let status = replica.join_state(now);
         let members: Vec<_> = replica
@@ -128,21 +131,23 @@ impl Host {
             .collect();
         let reason = status.unreadable.as_ref().map(|it| it.reason.as_str());
         let waits = if reason == Some(Unreadable::OTHER_BUILD) {
-            "; the replica here waits, because another program text has stored calls that it must execute. \
-             If no host runs that text any more, start it once and stop it with SIGTERM, while the disk has room \
-             for a snapshot. If release 0.2.0 stored them with this very text, start with CMSL_ASSUME_UNCHANGED=1"
+            "; this replica is waiting, because a different version of the program stored calls \
+             that only that version can execute. If no host runs that version any more, start it \
+             once and stop it with SIGTERM while the disk has space for a snapshot. If release \
+             0.2.0 stored the calls and the source code is unchanged, start with \
+             CMSL_ASSUME_UNCHANGED=1"
         } else {
             ""
         };
         format!(
-            "is in epoch {} on {}{waits}",
+            "is in epoch {} with members {}{waits}",
             status.ballot,
             members.join(", ")
         )
     }
 
-    /// This host is about to stop. Whether the replicas of this protocol have left their groups, or
-    /// have saved a snapshot from which another build can go on.
+    /// Prepares the `protocol logical` replicas for this host to stop. Returns whether they all
+    /// have left their groups or saved a snapshot from which a different build can continue.
     pub fn rest(&mut self, now: Time, effects: &mut Vec<Effect>) -> bool {
         let logical = self
             .replicas

@@ -1,4 +1,7 @@
-//! Who the hosts are. Once they have changed, the settled directory says so.
+//! The set of hosts in the cluster, with their addresses and keys.
+//!
+//! The startup configuration defines the set until it first changes. From then on the committed
+//! directory does.
 
 use super::{Effect, Host};
 use crate::call::Call;
@@ -16,37 +19,36 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-/// Stands for the address of a host whose name was not found yet.
+/// Placeholder address of a host whose DNS name has not been resolved yet.
 const NOWHERE: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 
-/// What a host that is not one of the cluster may be.
+/// Classification of a connecting host that is not a known peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stranger {
-    /// One that has joined, which is not known here yet.
+    /// It may have joined without this host knowing yet.
     New,
-    /// One that was replaced or removed.
+    /// It was replaced or removed.
     Gone,
-    /// Neither.
+    /// It is neither new nor removed, so it is probably misconfigured.
     Other,
 }
 
-/// Another host, or this one.
+/// A host of the cluster, possibly this one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
-    /// Its name.
     pub name: String,
-    /// Where it listens, HOST:PORT, as it was said.
+    /// The listening address as configured, in the form HOST:PORT.
     pub at: String,
-    /// The address that this stands for; one without a port until that is known.
+    /// The resolved form of `at`. Its port is 0 until it is resolved.
     pub address: SocketAddr,
-    /// The host itself said so in its present life.
+    /// Whether the host itself announced `at` in its current incarnation.
     pub said: bool,
-    /// Its key; none if it speaks plainly, or that is not known yet.
+    /// The host's key, or `None` if it uses plaintext connections or its key is not known yet.
     pub key: Option<PublicKey>,
 }
 
 impl Peer {
-    /// A host whose address may be a name that is still to be looked up.
+    /// Creates a peer. `at` may contain a DNS name, which is resolved later.
     #[must_use]
     pub fn new(name: &str, at: &str) -> Self {
         Self {
@@ -58,7 +60,6 @@ impl Peer {
         }
     }
 
-    /// The same host with this key.
     #[must_use]
     pub fn with_key(self, key: Option<PublicKey>) -> Self {
         Self { key, ..self }
@@ -70,8 +71,8 @@ impl Peer {
 }
 
 impl Host {
-    /// Whether a host with this number, name and key is one of the cluster. Without a key on either
-    /// side nothing can be said of it.
+    /// Whether a host with this id, name and key belongs to the cluster. The keys are compared only
+    /// if both are known.
     #[must_use]
     pub fn knows(&self, host: HostId, name: &str, key: Option<PublicKey>) -> bool {
         let Some(peer) = self.peers.get(&host) else {
@@ -84,7 +85,7 @@ impl Host {
         peer.name == name && has_its_key
     }
 
-    /// The keys that count as far as this host knows.
+    /// Returns the keys that this host currently accepts.
     #[must_use]
     pub fn keys(&self) -> Listed {
         let shared = self.shared();
@@ -108,7 +109,7 @@ impl Host {
         }
     }
 
-    /// Says which keys count, if that has changed.
+    /// Emits [`Effect::Access`] if the accepted keys have changed.
     pub(super) fn follow_keys(&mut self, effects: &mut Vec<Effect>) {
         let is_news = self.shared().generation != self.generation;
         if !std::mem::take(&mut self.has_moved) && !is_news {
@@ -121,7 +122,7 @@ impl Host {
         }
     }
 
-    /// What a host with a number may be that is not known by it and its name.
+    /// Classifies a connecting host for which [`Host::knows`] is false.
     #[must_use]
     pub fn stranger(&self, host: HostId) -> Stranger {
         let shared = self.shared();
@@ -141,7 +142,8 @@ impl Host {
         }
     }
 
-    /// What methods that run here reach other servers by: this kernel first, for it is the nearest.
+    /// Returns the connector with which local methods call other servers. It tries this kernel
+    /// first, because it is the nearest.
     pub(super) fn connector(&self) -> Connector {
         let me = self.options.me;
         let peers = self.peers.range(me..).chain(self.peers.range(..me));
@@ -151,7 +153,7 @@ impl Host {
         Connector::with_access(addresses, Arc::new(access))
     }
 
-    /// The hosts of the cluster, this one included.
+    /// Returns the hosts of the cluster, including this one.
     #[must_use]
     pub fn peers(&self) -> &BTreeMap<HostId, Peer> {
         &self.peers
@@ -161,13 +163,13 @@ impl Host {
         self.peers.get(&host).map(text).cloned().unwrap_or_default()
     }
 
-    /// Whether the replica here leads its server, as far as it knows.
+    /// Whether the local replica believes that it leads `server`.
     pub(super) fn leads(&self, server: ServerId) -> bool {
         let replica = self.replicas.get(&server);
         replica.is_some_and(|replica| replica.leader() == Some(self.options.me))
     }
 
-    /// Whether this host leads the directory, and hears enough others to go on doing so.
+    /// Whether this host leads the directory and can reach a majority of its voters.
     #[must_use]
     pub fn leads_all(&self) -> bool {
         let hosts = self.directory_hosts();
@@ -175,7 +177,7 @@ impl Host {
         self.leads(ServerId::DIRECTORY) && heard.count() > hosts.len() / 2
     }
 
-    /// The hosts whose replicas of the directory have a vote.
+    /// Returns the hosts whose directory replicas are voters.
     pub(super) fn directory_hosts(&self) -> Vec<HostId> {
         match self.replicas.get(&ServerId::DIRECTORY) {
             Some(replica) => replica.group(),
@@ -183,24 +185,24 @@ impl Host {
         }
     }
 
-    /// Another host says that this one was replaced or removed.
+    /// Handles a notice from host `at` that this host was replaced or removed.
     pub(super) fn is_removed(&mut self, at: HostId, effects: &mut Vec<Effect>) {
         if !std::mem::replace(&mut self.told.removed, true) {
             let why = self.absence().unwrap_or_default();
             effects.push(Effect::Note(format!(
-                "{} says: this host {why}",
+                "host {} reports that this host {why}",
                 self.name_of(at)
             )));
         }
     }
 
-    /// Where this host is reached, if it is for itself to say that.
+    /// Returns this host's address if it is configured to announce it.
     pub(super) fn says_where(&self) -> Option<String> {
         let own = self.peers.get(&self.options.me).filter(|own| own.said);
         own.map(|own| own.at.clone())
     }
 
-    /// Another host says where it is reached; whether that is news.
+    /// Records the address that another host announces. Returns whether it has changed.
     pub(super) fn peer_is_at(&mut self, host: HostId, at: &str, effects: &mut Vec<Effect>) -> bool {
         let Some(peer) = self.peers.get_mut(&host) else {
             return false;
@@ -217,14 +219,15 @@ impl Host {
         is_news
     }
 
-    /// Whoever is not heard any more may come back at another address, and tells the directory.
+    /// Stops trusting the announced addresses of unreachable hosts. Such a host may return at a
+    /// different address, which it then reports to the directory.
     pub(super) fn forget_where_lost_hosts_were(&mut self) {
         for (host, peer) in &mut self.peers {
             peer.said &= *host == self.options.me || self.membership.is_alive(*host);
         }
     }
 
-    /// The name of a host's address was looked up.
+    /// Records the resolved address of a host.
     pub(super) fn resolved(
         &mut self,
         host: HostId,
@@ -239,7 +242,7 @@ impl Host {
         self.hosts_changed(now, effects)
     }
 
-    /// Follows the settled directory in who the hosts are; whether that is news.
+    /// Updates the set of hosts from the committed directory. Returns whether it has changed.
     pub(super) fn follow_members(&mut self, now: Time, effects: &mut Vec<Effect>) -> bool {
         let joined: BTreeMap<HostId, Peer> = {
             let shared = self.shared();
@@ -273,7 +276,10 @@ impl Host {
         }
         for (id, peer) in &self.peers {
             if !ids.contains(id) {
-                effects.push(Effect::Note(format!("host {} is gone for good", peer.name)));
+                effects.push(Effect::Note(format!(
+                    "host {} was removed from the cluster",
+                    peer.name
+                )));
             }
         }
         self.membership.follow(&ids, now);
@@ -282,8 +288,8 @@ impl Host {
         true
     }
 
-    /// Has a call of the directory executed, or passes it on to the host that leads that. It may be
-    /// lost: whoever wants something looks whether it is done.
+    /// Submits a call to the directory, or forwards it to the directory's leader. The call may be
+    /// lost, so callers must check for its effect and retry.
     pub(super) fn ask_directory(
         &mut self,
         call: Vec<u8>,
@@ -301,7 +307,7 @@ impl Host {
             }
             return Ok(());
         }
-        // A session of its own, which opens like any other.
+        // Each call uses a new session, which is opened like any client's.
         let session = Caller::Program.session(self.next_generation(), self.seeds.generate());
         let request = Request {
             id: RequestId {
@@ -335,8 +341,8 @@ impl Host {
         }
     }
 
-    /// The generation for new sessions. Nearly every program asks the directory for a server, so
-    /// the directory's table counts generations for the whole cluster.
+    /// Returns the generation for new sessions. Nearly every program asks the directory for a
+    /// server, so the directory's session table counts generations for the whole cluster.
     fn next_generation(&self) -> u64 {
         let directory = self.replicas.get(&ServerId::DIRECTORY);
         directory.map_or(0, Replica::next_generation)

@@ -1,9 +1,9 @@
-//! Replicas that go from one host to another.
+//! Moving replicas between hosts.
 //!
-//! The host that leads the directory sees to it that replicas on hosts that are lost, were silent
-//! for long or are to go come to others, one for each server at a time, and that a server which has
-//! too few gets more. The leader of a server's replicas lets the new ones in when they have caught
-//! up, and tells the directory where they are.
+//! The host that leads the directory moves replicas off hosts that were replaced, have been
+//! unreachable for a long time, or are leaving. It moves one replica per server at a time. It also
+//! adds replicas to servers that have too few. The leader of each server admits the new replicas
+//! once they have caught up, and reports the resulting membership to the directory.
 
 use super::{Effect, Host};
 use crate::call::directory::DirectoryCall;
@@ -16,11 +16,11 @@ use crate::wire::Wire;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// What cannot be done at once is tried again after this.
+/// Retry interval for placement requests to the directory.
 const TEND_AGAIN: Duration = Duration::from_millis(500);
 
 impl Host {
-    /// Sees to it that replicas are where they are to be.
+    /// Drives the replicas toward their target placement. Called at each heartbeat.
     pub(super) fn tend(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
         self.change_groups(now, effects)?;
         if now.since(self.tended) < TEND_AGAIN {
@@ -36,7 +36,7 @@ impl Host {
         Ok(())
     }
 
-    /// Tells the groups whose leaders are here who is to be in them.
+    /// Passes the target membership to each local leader whose group has to change.
     fn change_groups(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
         let mut wanted: BTreeMap<ServerId, BTreeSet<ReplicaId>> = BTreeMap::new();
         {
@@ -62,7 +62,7 @@ impl Host {
                 }
             }
         }
-        // Whoever was told once, and is not any more, is told that it is over.
+        // An empty set cancels a target that was given earlier and no longer applies.
         for server in std::mem::take(&mut self.told_members) {
             wanted.entry(server).or_default();
         }
@@ -77,7 +77,7 @@ impl Host {
         Ok(())
     }
 
-    /// What the directory has to be told or asked for from here.
+    /// Returns the reports and requests that this host needs to send to the directory.
     fn changes_to_ask_for(&self, now: Time) -> Vec<DirectoryCall> {
         let mut calls = Vec::new();
         let shared = self.shared();
@@ -133,18 +133,19 @@ impl Host {
         }
     }
 
-    /// Whether a host was silent for long, and whether it is not heard.
+    /// Returns whether `host` has been unreachable for longer than `replace_after`, and whether it
+    /// is unreachable now.
     fn lost(&self, host: HostId, now: Time) -> (bool, bool) {
         (self.is_silent(host, now), !self.membership.is_alive(host))
     }
 
-    /// Whether a host has been silent for so long that others take its place.
+    /// Whether `host` has been unreachable for so long that its replicas move to other hosts.
     fn is_silent(&self, host: HostId, now: Time) -> bool {
         self.membership.silent_for(host, now) > self.options.replace_after
     }
 
-    /// The replica of a server that is to go to another host, and that host; or the hosts to which
-    /// further replicas are to come.
+    /// Returns the directory call that moves one replica of a server to another host, or adds
+    /// missing replicas, if either is needed and possible.
     fn move_to_make(
         &self,
         catalogue: &Catalogue,
@@ -175,14 +176,15 @@ impl Host {
         let hears = |host: &HostId| self.membership.is_alive(*host);
         let heard = entry.hosts.iter().filter(|host| hears(host)).count();
         if heard <= entry.hosts.len() / 2 {
-            // Nobody could agree to it.
+            // Without a quorum the membership change could not commit.
             return None;
         }
         let spare = |host: &HostId| hears(host) && !is_gone(host) && !entry.hosts.contains(host);
         let mut hosts: Vec<HostId> = self.peers.keys().copied().filter(spare).collect();
         hosts.sort_by_key(|host| (catalogue.load(*host), *host));
         if instead_of.is_none() && hosts.len() < wanted {
-            // An even number would stop with more hosts and tolerate no more of them.
+            // An even number of replicas tolerates no more failures than one replica fewer, but has
+            // more hosts that can fail.
             let count = entry.hosts.len() + hosts.len();
             if count.is_multiple_of(2) {
                 hosts.pop();
@@ -196,7 +198,8 @@ impl Host {
         })
     }
 
-    /// The hosts that are to get a replica of a server, whether or not the directory says so yet.
+    /// Returns the hosts that are due to receive a replica of a server, even if the directory has
+    /// not recorded that yet.
     pub(super) fn coming(&self, catalogue: &Catalogue, entry: &Entry, now: Time) -> Vec<HostId> {
         let wanted = if entry.id == ServerId::DIRECTORY {
             directory_group(catalogue, &entry.hosts, |host| self.lost(host, now))
@@ -213,7 +216,7 @@ impl Host {
     }
 }
 
-/// The hosts that a server's replicas are to be on, if they are to change.
+/// Returns the target hosts of a server's replicas if a move is pending.
 fn changed_group(catalogue: &Catalogue, server: ServerId, group: &[HostId]) -> Option<Vec<HostId>> {
     let coming = catalogue.coming(server)?;
     let stays = group
@@ -223,9 +226,12 @@ fn changed_group(catalogue: &Catalogue, server: ServerId, group: &[HostId]) -> O
     Some(stays.chain(new).copied().collect())
 }
 
-/// The hosts whose replicas of the directory are to have a vote, if the hosts have ever changed: an
-/// odd number of them, so that the second of two does not stop the first by its loss. `lost` says
-/// whether a host was silent for long, and whether it is not heard.
+/// Returns the target voters of the directory, or `None` if the cluster still has its initial
+/// hosts.
+///
+/// The number of voters is odd, so that in a cluster of two hosts the loss of the second does not
+/// stop the first. `lost` returns whether a host has been unreachable for a long time, and whether
+/// it is unreachable now.
 fn directory_group(
     catalogue: &Catalogue,
     group: &[HostId],
@@ -251,7 +257,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_odd_number_of_hosts_votes_on_the_directory() {
+    fn directory_voters_are_unchanged_with_the_initial_hosts() {
         let bootstrapped = Catalogue::default();
         let heard = |_| (false, false);
         assert_eq!(directory_group(&bootstrapped, &[HostId(0)], heard), None);

@@ -1,5 +1,5 @@
-//! What a host says in its log of what it sees: who leads which server and why that changed, whom
-//! it hears, which replicas catch up, whether the disk is slow. Each change is told once.
+//! Logging of the changes that a host observes: server leaders and why they changed, reachability
+//! of hosts, lagging replicas and a slow disk. Each change is logged once.
 
 use super::agreement::Agreement;
 use super::refused::Refusals;
@@ -13,16 +13,16 @@ use crate::protocol::Reason;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A write that takes longer is a slow one.
+/// A write that takes at least this long counts as slow.
 const SLOW_WRITE: Duration = Duration::from_secs(1);
-/// After so long without a slow write the disk is no longer called slow.
+/// The disk counts as recovered after this long without a slow write.
 const DISK_RECOVERS: Duration = Duration::from_secs(10);
-/// A server may be without a leader, or a replica behind, for so long before that is told.
+/// Time for which a server may be leaderless, or a replica may lag, before that is logged.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// No more servers are named in a line.
+/// Maximum number of servers named in one line.
 const NAMED_MAX: usize = 3;
 
-/// What a host has seen since it started.
+/// A host's observations since it started.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     /// The time of the last event.
@@ -33,7 +33,7 @@ pub(super) struct Seen {
     noticed: Noticed,
 }
 
-/// What was told last.
+/// The most recently logged state.
 #[derive(Debug, Default)]
 struct Noticed {
     heard: BTreeSet<HostId>,
@@ -44,20 +44,20 @@ struct Noticed {
 #[derive(Clone, Debug, Default)]
 struct Server {
     leader: Option<HostId>,
-    /// Who its members are, if it has no leader by its protocol.
+    /// The last logged membership, under `protocol logical`.
     members: String,
     leaderless: Lasting,
     behind: Lasting,
 }
 
-/// Something that is told when it has lasted for a while, and when it is over.
+/// A condition that is logged once it has lasted for [`PATIENCE`], and again when it ends.
 #[derive(Clone, Debug, Default)]
 struct Lasting {
     since: Option<Time>,
     told: bool,
 }
 
-/// What is to be told of it.
+/// A transition of a [`Lasting`] condition that must be logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Turn {
     Begins,
@@ -79,18 +79,18 @@ impl Lasting {
 
 #[derive(Debug, Default)]
 struct Disk {
-    /// When it was last slow, if that was told and is not over.
+    /// Time of the last slow write. `None` unless the disk is currently reported as slow.
     slow: Option<Time>,
     slowest: Duration,
 }
 
 impl Disk {
-    /// What is to be told, if the oldest write has been under way for so long.
+    /// Returns the line to log, if any, given the age `waits` of the oldest pending write.
     fn look(&mut self, waits: Duration, now: Time) -> Option<String> {
         if waits >= SLOW_WRITE {
             self.slowest = self.slowest.max(waits);
             let is_news = self.slow.replace(now).is_none();
-            let says = "the disk is slow: a write has not been durable after";
+            let says = "the disk is slow: a write is still not durable after";
             return is_news.then(|| format!("{says} {:.1} s", waits.as_secs_f64()));
         }
         self.slow.take_if(|at| now.since(*at) >= DISK_RECOVERS)?;
@@ -102,7 +102,7 @@ impl Disk {
 }
 
 impl Host {
-    /// Looks around, and says what has changed since the last time.
+    /// Logs the changes since the previous call. Called at each heartbeat.
     pub(super) fn notice(&mut self, now: Time, effects: &mut Vec<Effect>) {
         let mut noticed = std::mem::take(&mut self.seen.noticed);
         let mut lines = self.notice_hosts(&mut noticed);
@@ -126,14 +126,20 @@ impl Host {
             .collect();
         let before = std::mem::replace(&mut noticed.heard, heard);
         let lost = before.difference(&noticed.heard);
-        let lost = lost.map(|host| format!("does not hear {} any more", self.name_of(*host)));
+        let lost = lost.map(|host| format!("host {} is unreachable", self.name_of(*host)));
         let found = noticed.heard.difference(&before);
         let found = found.map(|host| {
             let name = self.name_of(*host);
             match self.membership.program(*host) {
-                "" => format!("hears {name}"),
-                program if program == self.options.fingerprint => format!("hears {name}"),
-                program => format!("hears {name}, which runs another program ({program})"),
+                "" => format!("host {name} is reachable"),
+                program if program == self.options.fingerprint => format!(
+                    "host {name} is \
+                                                      reachable"
+                ),
+                program => format!(
+                    "host {name} is reachable, and runs a different program \
+                                    ({program})"
+                ),
             }
         });
         lost.chain(found).collect()
@@ -169,13 +175,13 @@ impl Host {
             match known.leaderless.look(leader.is_none(), now) {
                 Some(Turn::Begins) => lines.push(format!("{title} has no leader")),
                 Some(Turn::Ends) if !is_other => {
-                    lines.push(format!("{title} has its leader again"));
+                    lines.push(format!("{title} has a leader again"));
                 }
                 Some(Turn::Ends) | None => {}
             }
             match known.behind.look(behind > 0, now) {
                 Some(Turn::Begins) => {
-                    lines.push(format!("{title} catches up: {behind} commands behind"));
+                    lines.push(format!("{title} is catching up: {behind} commands behind"));
                 }
                 Some(Turn::Ends) => lines.push(format!("{title} has caught up")),
                 None => {}
@@ -187,18 +193,18 @@ impl Host {
         led.chain(lines).collect()
     }
 
-    /// Why a host does not lead any more, as far as can be seen from here: the one that leads now
-    /// knows what it stood for.
+    /// Returns a message suffix that explains why host `before` no longer leads. `stood_for` is the
+    /// reason for the election, which only the new leader knows.
     fn why_not(&self, before: HostId, stood_for: Option<Reason>) -> String {
         let name = self.name_of(before);
         match stood_for {
-            _ if !self.membership.is_alive(before) => format!(", for {name} is not heard any more"),
+            _ if !self.membership.is_alive(before) => format!(", because {name} is unreachable"),
             Some(Reason::Handover) => {
-                format!(", for {name} stops or has slow links, and asked it to")
+                format!(", because {name} handed over (it is stopping or has slow links)")
             }
-            Some(Reason::Silence) => format!(", for {name} was not heard to lead"),
+            Some(Reason::Silence) => format!(", because the leader {name} timed out"),
             Some(Reason::LeaderGone | Reason::HigherBallot | Reason::NewGroup) | None => {
-                format!(", for {name} gave way")
+                format!(", because {name} stepped down")
             }
         }
     }
@@ -229,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lasts_is_told_once_and_what_passes_is_not() {
+    fn lasting_condition_is_logged_once_and_brief_one_is_not() {
         let mut lasting = Lasting::default();
         assert_eq!(lasting.look(true, at(0)), None);
         assert_eq!(lasting.look(false, at(900)), None);
@@ -241,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_disk_is_told_once_until_it_has_been_fast_for_a_while() {
+    fn slow_disk_is_logged_once_until_it_recovers() {
         let mut disk = Disk::default();
         let second = Duration::from_secs(1);
         assert_eq!(disk.look(second / 2, at(0)), None);
@@ -255,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_names_few_servers() {
+    fn log_line_names_at_most_three_servers() {
         let servers: Vec<String> = (1..=5).map(|id| format!("server {id}")).collect();
         assert_eq!(some_of(&servers[..1]), "server 1");
         assert_eq!(some_of(&servers), "server 1, server 2, server 3 and 2 more");

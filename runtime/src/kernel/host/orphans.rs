@@ -1,9 +1,9 @@
-//! Servers whose program is gone: those without a name end some time after the session that made
-//! them.
+//! Deletion of orphaned servers: an unnamed server is deleted some time after the session that
+//! created it has disconnected.
 //!
-//! A session is present while any kernel has a connection of it; kernels tell each other with their
-//! heartbeats which sessions they see. The host that leads the directory deletes what no present
-//! session owns. A program need not speak to be present, but it must be connected.
+//! A session is *present* while it has a connection to any kernel, even an idle one. Kernels list
+//! their connected sessions in heartbeats. The host that leads the directory deletes the servers
+//! whose owner has been absent for too long.
 
 use super::{Effect, Host};
 use crate::call::directory::DirectoryCall;
@@ -15,7 +15,7 @@ use crate::wire::Wire;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// When each session that owns servers was last seen anywhere.
+/// The time at which each session that owns servers was last seen on any host.
 #[derive(Debug, Default)]
 pub(super) struct Presence {
     seen: BTreeMap<u128, Time>,
@@ -23,15 +23,16 @@ pub(super) struct Presence {
 }
 
 impl Presence {
-    /// Another host sees this session.
+    /// Records that another host has a connection from `session`.
     pub(super) fn seen(&mut self, session: u128, now: Time) {
-        // Others are not known to own anything; they would stay for ever.
+        // Ignore sessions that are not known to own a server, so that they cannot accumulate.
         if let Some(seen) = self.seen.get_mut(&session) {
             *seen = now;
         }
     }
 
-    /// What nobody present owns; `here` are the sessions that are connected to this host.
+    /// Returns the servers whose owner has been absent for longer than `patience`. `here` holds the
+    /// sessions that are connected to this host.
     fn orphans(
         &mut self,
         catalogue: &Catalogue,
@@ -42,7 +43,8 @@ impl Presence {
         let stopped = self.looked.map_or(Duration::ZERO, |at| now.since(at));
         self.looked = Some(now);
         if stopped > 2 * HEARTBEAT {
-            // Whoever was stopped has seen nobody meanwhile.
+            // This process was paused and could not see any session, so the pause does not count as
+            // absence.
             self.seen.values_mut().for_each(|at| *at = *at + stopped);
         }
         let owners: BTreeSet<u128> = catalogue
@@ -68,7 +70,7 @@ impl Presence {
 }
 
 impl Host {
-    /// The sessions connected to this host that own servers.
+    /// Returns the sessions that are connected to this host and own servers.
     pub(super) fn owners_here(&self) -> Vec<u128> {
         let present = self.clients.values().flatten();
         present
@@ -77,7 +79,7 @@ impl Host {
             .collect()
     }
 
-    /// Deletes, if this host leads the directory, the servers whose program is gone.
+    /// Deletes orphaned servers if this host leads the directory.
     pub(super) fn end_orphans(
         &mut self,
         now: Time,
@@ -94,7 +96,7 @@ impl Host {
         if orphans.is_empty() || !self.leads(ServerId::DIRECTORY) {
             return Ok(());
         }
-        // Until that is issued, and settled here, there is no need to ask again.
+        // Restart the timeouts, so that the request is not repeated while the deletion commits.
         self.presence
             .seen
             .values_mut()
@@ -136,8 +138,7 @@ mod tests {
         catalogue
     }
 
-    /// Looks every heartbeat from one time to another, in milliseconds; what was orphaned in the
-    /// end.
+    /// Checks for orphans at every heartbeat in the interval `ms`, and returns the last result.
     fn look(
         presence: &mut Presence,
         here: &[u128],
@@ -158,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_nobody_present_owns_is_an_orphan() {
+    fn only_servers_of_absent_sessions_are_orphans() {
         let mut presence = Presence::default();
         assert_eq!(look(&mut presence, &[7], &[8], (0, 900)), []);
         assert_eq!(look(&mut presence, &[7], &[8], (900, 1500)), [4]);
@@ -167,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_was_stopped_takes_nobody_for_gone() {
+    fn paused_host_does_not_count_the_pause_as_absence() {
         let mut presence = Presence::default();
         assert_eq!(look(&mut presence, &[], &[7, 8, 9], (0, 500)), []);
         assert_eq!(look(&mut presence, &[], &[], (9_000, 9_500)), []);

@@ -1,20 +1,21 @@
 //! The record of the programs that have run on a host's data.
 //!
-//! A recorded program may start although it cannot read every server. Any other is refused in that
-//! case, and is recorded only when it has read all that the host had stored.
-//! One that the operator declares to be a previous version is recorded before the host starts.
+//! A recorded program may start even if it cannot read the state of every server. An unrecorded
+//! program is rejected in that case, and is recorded only once it has read everything that the host
+//! had stored. A program that the operator declares to be a previous version is recorded before the
+//! host starts.
 
 use super::{Effect, Host, HostOptions};
 use crate::identity::ServerId;
 use crate::kernel::replica::Replica;
 
-/// The place of this host's program in the record.
+/// Whether this host's program is in the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Record {
-    /// It has never run here.
+    /// The program has never run on this data.
     New,
 
-    /// The host is about to end with an error.
+    /// The host is about to exit with an error, so the program must not be recorded.
     Refused,
     Recorded,
 }
@@ -34,13 +35,14 @@ impl Record {
 }
 
 impl Host {
-    /// Takes this program for one that has run here. Returns its id if that is not recorded yet.
+    /// Treats this program as one that has run on this data. Returns its id if that still has to be
+    /// stored.
     pub fn declare_previous(&mut self) -> Option<u64> {
         let before = std::mem::replace(&mut self.record, Record::Recorded);
         (before != Record::Recorded).then_some(self.program)
     }
 
-    /// Records the program once all replicas have started, unless these effects end the host.
+    /// Records the program once all replicas have started, unless `effects` stop the host.
     pub(super) fn record_program(&mut self, effects: &mut Vec<Effect>) {
         if self.record != Record::New {
             return;

@@ -1,24 +1,24 @@
-//! Why hosts do not talk to each other although the network would let them: started with other
-//! peers, of another cluster, of another program.
+//! Reporting of rejected connections between hosts, for example because they were started with
+//! different peers, or belong to different clusters or programs.
 
 use super::{Effect, Host};
 use crate::clock::Time;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Hosts try again all the time; what has not been said for so long is over.
+/// Hosts reconnect continually, so a reason that has not recurred for this long no longer applies.
 const CURRENT: Duration = Duration::from_secs(3);
-/// What comes back within this time is no news.
+/// A reason that recurs within this time is not logged again.
 const REMEMBERED: Duration = Duration::from_secs(600);
-/// Whoever connects may make reasons up.
+/// Maximum number of stored reasons. A remote process can send arbitrary ones.
 const REASONS_MAX: usize = 32;
 
-/// The reasons, and when each was last heard.
+/// The reasons for rejected connections, each with the time of its last occurrence.
 #[derive(Debug, Default)]
 pub(super) struct Refusals(BTreeMap<String, Time>);
 
 impl Refusals {
-    /// Whether this is to be told: once, and not at each attempt.
+    /// Records a reason. Returns whether to log it, which happens once and not at every attempt.
     fn is_news(&mut self, why: &str, now: Time) -> bool {
         self.0.retain(|_, at| now.since(*at) < REMEMBERED);
         if let Some(at) = self.0.get_mut(why) {
@@ -39,16 +39,16 @@ impl Refusals {
 }
 
 impl Host {
-    /// A connection was turned away, here or by the other end.
+    /// Handles a connection that this host or the remote end rejected.
     pub(super) fn refused(&mut self, why: &str, now: Time, effects: &mut Vec<Effect>) {
-        // The same, said by the other end.
+        // Treat a reason as the same one regardless of which end reports it.
         let why = why.strip_prefix("turned away: ").unwrap_or(why);
         if self.seen.refusals.is_news(why, now) {
-            effects.push(Effect::Note(format!("no connection: {why}")));
+            effects.push(Effect::Note(format!("connection rejected: {why}")));
         }
     }
 
-    /// Why no other host talks to this one, if they are there and will not.
+    /// Returns the current reasons for rejected connections if no other host is reachable.
     pub(super) fn isolation(&self) -> Option<String> {
         let me = self.options.me;
         let mut others = self.peers.keys().filter(|host| **host != me);
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reason_is_news_once_and_current_while_it_is_repeated() {
+    fn reason_is_logged_once_and_stays_current_while_it_recurs() {
         let mut refusals = Refusals::default();
         let at = |seconds| Time::ZERO + Duration::from_secs(seconds);
         assert!(refusals.is_news("other peers", at(0)));

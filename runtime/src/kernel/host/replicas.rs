@@ -1,4 +1,4 @@
-//! Starting and stopping replicas as the settled directory says.
+//! Starting and stopping replicas to match the committed directory.
 
 use super::{Effect, Host, Kept, Stored};
 use crate::call::FirstCalls;
@@ -13,13 +13,13 @@ use crate::protocol::ReplicaId;
 use std::sync::Arc;
 
 impl Host {
-    /// Whether the server once ran and does not any more: what is left of it may go.
+    /// Whether the server has been deleted, so that its remaining files can be removed.
     #[must_use]
     pub fn is_gone(&self, server: ServerId) -> bool {
         self.shared().committed.is_gone(server)
     }
 
-    /// Brings the replicas of this host in line with the settled catalogue. Gives those whose
+    /// Starts and stops local replicas to match the committed catalogue. Returns the servers whose
     /// entries have changed.
     pub(super) fn reconcile(&mut self, effects: &mut Vec<Effect>) -> Vec<ServerId> {
         let mut changed = Vec::new();
@@ -77,7 +77,7 @@ impl Host {
                 effects.push(Effect::Close(entry.id));
                 let (server, class) = (entry.id, &entry.class);
                 effects.push(Effect::Note(format!(
-                    "{server} ({class}): its replica has gone to another host"
+                    "{server} ({class}): the replica on this host has moved to another host"
                 )));
             }
         }
@@ -88,7 +88,7 @@ impl Host {
         changed
     }
 
-    /// Whether a replica of that server belongs on this host in this life.
+    /// Whether the current incarnation of this host should have a replica of the server.
     pub(super) fn has_replica(&self, entry: &Entry) -> bool {
         if entry.group.is_some() {
             return entry.all_hosts().contains(&self.options.me);
@@ -96,18 +96,18 @@ impl Host {
         let Some(position) = entry.hosts.iter().position(|host| *host == self.options.me) else {
             return false;
         };
-        // What was held in memory alone is gone with the life that held it.
+        // In-memory state is lost with the incarnation that held it.
         let lost =
             !entry.durable && entry.incarnations.get(position) != Some(&self.options.incarnation);
         !lost
     }
 
-    /// Whether the state of that server is kept in memory alone.
+    /// Whether the server's state is kept in memory only.
     pub(super) fn is_volatile(&self, entry: &Entry) -> bool {
         self.options.volatile || !entry.durable
     }
 
-    /// Whether the store of that server is kept in memory alone; unknown ones are.
+    /// Whether the server's store is kept in memory only. True for unknown servers.
     #[must_use]
     pub fn keeps_in_memory(&self, server: ServerId) -> bool {
         if server == ServerId::DIRECTORY {
@@ -117,7 +117,7 @@ impl Host {
         entry.is_none_or(|entry| self.is_volatile(&entry))
     }
 
-    /// The store of a replica is open: start it.
+    /// Starts a replica whose store has been opened.
     pub(super) fn opened(
         &mut self,
         server: ServerId,
@@ -169,7 +169,7 @@ impl Host {
             logical: self.logical_options(&entry, class),
         };
         let (machine, outputs) = machine(options, stored, now)
-            .map_err(|why| format!("{server}: what is on disk cannot be used: {why}"))?;
+            .map_err(|why| format!("{server}: cannot recover the data on disk: {why}"))?;
         let connector = self.connector();
         let may_block = class.is_some_and(|class| class.calls_servers || class.unreplicable);
         let first = &self.options.first_classes;
@@ -191,7 +191,8 @@ impl Host {
         self.tell_reachable(server, now, effects)
     }
 
-    /// The hosts with which a server's group was made, and those that know it now.
+    /// Returns the initial hosts of a server's group, and the hosts to contact for its current
+    /// membership.
     fn group_at_first(&self, entry: &Entry) -> (Vec<HostId>, Vec<HostId>) {
         if entry.id == ServerId::DIRECTORY {
             let first = (0..self.options.initial_hosts).map(HostId).collect();
@@ -202,7 +203,7 @@ impl Host {
         }
     }
 
-    /// A blank service for a server, and its class unless this program lacks that.
+    /// Returns a blank service for a server, and its class if this program defines it.
     fn service_of(
         &self,
         entry: &Entry,
@@ -223,7 +224,7 @@ impl Host {
         Ok((Box::new(Stranger(why)), None))
     }
 
-    /// What the directory would say of itself.
+    /// Builds an entry for the directory itself, which the catalogue does not list.
     pub(super) fn directory_entry(&self) -> Entry {
         let hosts = self.directory_hosts();
         Entry {
@@ -241,8 +242,8 @@ impl Host {
         }
     }
 
-    /// The same for the replica here, which sends clients on to any host: each has a replica that
-    /// knows who leads, also if it has no vote.
+    /// Returns the entry for the local directory replica. It lists all hosts as redirect targets,
+    /// because even a non-voting directory replica knows the leader.
     pub(super) fn directory_here(&self) -> Entry {
         Entry {
             hosts: self.peers.keys().copied().collect(),
@@ -255,21 +256,26 @@ impl Host {
     }
 }
 
-/// Says what a replica without all its data does.
+/// Logs how a replica with missing or possibly stale data recovers.
 fn note_kept(entry: &Entry, kept: Kept, effects: &mut Vec<Effect>) {
     let server = entry.id;
     let what = match kept {
         Kept::All => return,
         Kept::Copy => {
-            "its data was copied or moved; it has no vote before it holds what all others hold"
+            "the data of this replica was copied or moved; it does not vote until it has caught up \
+             with all other replicas"
         }
         Kept::Lost if entry.hosts.len() == 1 => {
-            "its data is missing, and there was no other replica: its state is lost"
+            "the data of this replica is missing, and there is no other replica: the server's \
+             state is lost"
         }
         Kept::Lost if entry.group.is_some() => {
-            "its data is missing: it copies the state of a member"
+            "the data of this replica is missing: it copies the state from a member"
         }
-        Kept::Lost => "its data is missing: it copies the state of the others, and has no vote",
+        Kept::Lost => {
+            "the data of this replica is missing: it copies the state from the other \
+                       replicas, and does not vote"
+        }
     };
     effects.push(Effect::Note(format!("{server} ({}): {what}", entry.class)));
 }

@@ -1,7 +1,7 @@
-//! The limits on memory that apply to a host as a whole, and compaction on request.
+//! Host-wide memory limits, and compaction on request.
 //!
 //! Each replica bounds its own queues, but a host can have any number of replicas. At each
-//! heartbeat the host adds up what they hold, and acts on the totals.
+//! heartbeat the host adds up their memory use and acts on the totals.
 
 use super::{Effect, Host};
 use crate::clock::Time;
@@ -13,18 +13,19 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Memory for past commands, beyond the size of each server's snapshot. Commands up to that size
-/// are not counted: replacing them by a snapshot would write more than it frees.
+/// Memory budget for past commands. Each server's commands count only beyond the size of its
+/// snapshot: below that size, replacing them with a snapshot would write more than it frees.
 const HISTORY_BYTES_MAX: usize = 64 << 20;
 /// Maximum number of replicas that release their history in one heartbeat.
 const RELEASES_MAX: usize = 16;
-/// Memory for requests that wait for their execution.
+/// Memory budget for requests that are waiting to execute.
 const WAITING_BYTES_MAX: usize = 256 << 20;
-/// A replica with less than this always accepts a request: the waiting calls may depend on it.
+/// A replica with fewer waiting bytes always accepts a request, because calls that are waiting
+/// elsewhere may depend on it.
 const WAITING_BYTES_MIN: usize = 64 << 10;
-/// Memory for records that wait for the disk.
+/// Memory budget for records that are waiting to be written.
 const UNWRITTEN_BYTES_MAX: usize = 256 << 20;
-/// Delay of a requested compaction, in which followers learn the leader's commit index.
+/// Delay before a requested compaction starts, so that followers receive the leader's commit index.
 const COMPACTION_DELAY: Duration = Duration::from_millis(200);
 /// A replica that has no snapshot after this time, plus a second for every
 /// [`SNAPSHOT_BYTES_PER_SECOND`] on the host, is reported as skipped.
@@ -48,12 +49,12 @@ enum Compaction {
 }
 
 impl Space {
-    /// Whether so many records wait for the disk that the replicas must take no more messages.
+    /// Whether the write backlog is so large that replicas must stop accepting messages.
     pub(super) fn is_disk_behind(&self) -> bool {
         self.unwritten_bytes > UNWRITTEN_BYTES_MAX
     }
 
-    /// Schedules a compaction of all replicas. One that is in progress begins again.
+    /// Schedules a compaction of all replicas. A compaction in progress restarts.
     pub(super) fn request_compaction(&mut self, client: ClientId, now: Time) {
         self.clients.insert(client);
         let start = now + COMPACTION_DELAY;
@@ -61,7 +62,7 @@ impl Space {
     }
 }
 
-/// The replicas that are to release their history, the largest first.
+/// Returns the replicas that must release their history, largest first.
 fn over_budget(footprints: &[(ServerId, Footprint)]) -> Vec<ServerId> {
     let excess = |of: &Footprint| of.history_bytes.saturating_sub(of.state_bytes);
     let mut total: usize = footprints.iter().map(|(_, of)| excess(of)).sum();
@@ -103,7 +104,7 @@ impl Host {
         Ok(())
     }
 
-    /// Whether a request for this server may wait here. Otherwise its client repeats it.
+    /// Whether there is memory to queue a request for `server`. If not, the client retries.
     pub(super) fn has_room_for_request(&self, server: ServerId) -> bool {
         let has_few = |replica: &Replica| replica.footprint().waiting_bytes < WAITING_BYTES_MIN;
         self.space.waiting_bytes <= WAITING_BYTES_MAX
@@ -115,7 +116,8 @@ impl Host {
         self.space.unwritten_bytes = self.replicas.values().map(Replica::unwritten_bytes).sum();
         if self.space.is_disk_behind() && !was_behind {
             let line = format!(
-                "more than {} MiB wait for the disk; replication pauses until it has caught up",
+                "more than {} MiB of writes are waiting for the disk; replication pauses until the \
+                 disk catches up",
                 UNWRITTEN_BYTES_MAX >> 20
             );
             effects.push(Effect::Log(Level::Warning, line));
@@ -164,7 +166,7 @@ impl Host {
 mod tests {
     use super::*;
 
-    /// The servers chosen among these, each given as MiB of history and of state.
+    /// Returns the servers that `over_budget` picks. Each size is (history, state) in MiB.
     fn chosen(sizes: &[(usize, usize)]) -> Vec<u64> {
         let footprint = |&(history, state): &(usize, usize)| Footprint {
             history_bytes: history << 20,

@@ -1,9 +1,10 @@
-//! A host that stops in order: methods that call other servers finish, others take over what it
-//! leads, and then its replicas end.
+//! Graceful shutdown of a host: methods that call other servers finish, leadership moves to other
+//! hosts, and then the replicas stop.
 //!
-//! A method that is interrupted between its nested calls can be finished by the same code only. So
-//! a stopping host first *drains*: its servers that call others take nested calls only, while all
-//! others go on as usual. Hosts that stop at the same time wait for each other.
+//! A method that is interrupted between its nested calls can be finished only by the same code. A
+//! stopping host therefore first *drains*: servers that call other servers accept only nested
+//! calls, while the remaining servers work as usual. Hosts that stop at the same time wait for each
+//! other.
 
 use super::{Effect, Host};
 use crate::clock::Time;
@@ -14,15 +15,15 @@ use crate::message::Stop;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Within this time a stopping host hears of others that were told to stop together with it.
+/// Time within which a stopping host detects other hosts that were stopped at the same moment.
 const GRACE: Duration = HEARTBEAT.saturating_mul(3);
 
-/// The progress of all hosts towards an orderly stop.
+/// The shutdown progress of all hosts.
 #[derive(Debug, Default)]
 pub(super) struct Stopping {
     pub own: Stop,
     since: Option<Time>,
-    /// No method needs this host any more, so none may begin.
+    /// Whether draining is complete. No method needs this host any more, so no new one may start.
     is_over: bool,
     others: BTreeMap<HostId, Stop>,
 }
@@ -34,7 +35,8 @@ impl Stopping {
 }
 
 impl Host {
-    /// Begins or continues to drain. Returns whether no method on a stopping host needs this one.
+    /// Starts or continues draining. Returns true once no method on any stopping host needs this
+    /// host.
     pub fn drain(&mut self, now: Time, effects: &mut Vec<Effect>) -> bool {
         let since = *self.stopping.since.get_or_insert(now);
         let is_needed = self
@@ -67,7 +69,8 @@ impl Host {
         self.stopping.is_over
     }
 
-    /// Lets hosts that stay lead the idle servers whose clients this host turns away.
+    /// Transfers leadership of the idle servers whose clients this host rejects to hosts that keep
+    /// running.
     fn hand_over_idle(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
         let stays = |host: HostId| self.stop_of(host) == Some(Stop::Running);
         let idle = self.replicas.values().filter(|replica| {
@@ -81,21 +84,21 @@ impl Host {
             .try_for_each(|server| self.with_replica(server, now, effects, Replica::hand_over))
     }
 
-    /// The progress of another host, if that is alive.
+    /// Returns the shutdown progress of another host if it is reachable.
     fn stop_of(&self, host: HostId) -> Option<Stop> {
         let stop = self.stopping.others.get(&host).copied();
         stop.filter(|_| self.membership.is_alive(host))
     }
 
-    /// Whether a replica has methods to finish that may call servers. Under `protocol logical`, any
-    /// member that stays finishes them too.
+    /// Whether a replica has to finish methods that may call servers. Under `protocol logical` it
+    /// does not if another member keeps running, because that member finishes them too.
     fn must_finish(&self, replica: &Replica) -> bool {
         let stays = |host: HostId| self.stop_of(host) == Some(Stop::Running);
         let is_covered = || replica.entry.group.is_some() && replica.group().into_iter().any(stays);
         replica.may_call_servers() && replica.is_busy() && !is_covered()
     }
 
-    /// Whether a call of this server is turned away because the host stops.
+    /// Whether a call to `server` is rejected because the host is stopping.
     pub(super) fn drains(&self, server: ServerId, is_nested: bool) -> bool {
         self.stopping.since.is_some()
             && (!is_nested || self.stopping.is_over)
@@ -111,14 +114,14 @@ impl Host {
         })
     }
 
-    /// Whether it leads any server, or the directory.
+    /// Whether this host leads any server or the directory.
     #[must_use]
     pub fn leads_any(&self) -> bool {
         self.replicas.keys().any(|server| self.leads(*server))
     }
 
-    /// Ends all replicas, and the methods that wait in them. Nobody is told: to all others this is
-    /// a crash. No event may follow.
+    /// Stops all replicas and their blocked methods. No message is sent, so other hosts see a
+    /// crash. No event may be delivered afterwards.
     pub fn end(&mut self) {
         for replica in std::mem::take(&mut self.replicas).into_values() {
             replica.end(&mut Vec::new());

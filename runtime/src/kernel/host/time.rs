@@ -1,4 +1,4 @@
-//! Keeping the replicas of a host informed of the time that their methods are to see.
+//! Tracks the clocks of the hosts, and passes the time that methods see to the replicas.
 
 use super::{Effect, Host};
 use crate::clock::Time;
@@ -6,7 +6,7 @@ use crate::identity::{HostId, ServerId};
 use crate::protocol::Input;
 
 impl Host {
-    /// Tells the host its system clock. Without this, the `now` of events is taken for it.
+    /// Sets the host's system time. If this is never called, the `now` of events is used instead.
     pub fn set_system_time(&mut self, system: Time, now: Time, effects: &mut Vec<Effect>) {
         let correction = self.clocks.correction();
         if self.clocks.set_own(system, now)
@@ -16,7 +16,7 @@ impl Host {
         }
     }
 
-    /// A heartbeat has brought the system clock of another host.
+    /// Records the system time from another host's heartbeat.
     pub(super) fn peer_clock(
         &mut self,
         host: HostId,
@@ -64,7 +64,8 @@ impl Host {
     ) -> Result<(), String> {
         match (former_correction, self.clocks.correction()) {
             (0, correction) if correction != 0 => effects.push(Effect::Note(format!(
-                "the clock here is {:.1} s ahead of most hosts, so now () uses their time",
+                "the clock of this host is {:.1} s ahead of most hosts, so now () uses their time; \
+                 check the clock synchronisation",
                 -correction as f64 / 1e9
             ))),
             (former, 0) if former != 0 => effects.push(Effect::Note(
