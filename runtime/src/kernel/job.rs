@@ -1,8 +1,8 @@
-//! One execution of a method, away from the host's core.
+//! One execution of a method, outside the host's core.
 //!
-//! The core hands out a [`Job`] with the service inside, so that nothing else can touch the state
-//! while the method runs, and goes on handling messages. Whether the job may run on the thread that
-//! took the request, or must go to one of its own, follows from how the method behaved before.
+//! The core hands out a [`Job`] that owns the service, so nothing else can touch the state while
+//! the method runs, and the core keeps handling messages. The method's past running times decide
+//! whether the job runs on the thread that received the request or on a separate thread.
 
 mod gate;
 mod replay;
@@ -20,15 +20,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A method that always took less is run where its request arrived.
+/// A method that consistently takes less than this runs on the thread that received its request.
 pub const QUICK: Duration = Duration::from_millis(1);
-/// After so many quick runs a method has proved quick.
+/// Number of consecutive quick runs after which a method counts as quick.
 const RUNS_TO_PROVE: u32 = 3;
 
-/// No more methods of a server are remembered.
+/// Maximum number of methods tracked per server.
 const METHODS_MAX: usize = 4096;
 
-/// A method about to run.
+/// A method call that is ready to run.
 pub struct Job {
     pub(super) server: ServerId,
     pub(super) incarnation: Incarnation,
@@ -38,16 +38,17 @@ pub struct Job {
     pub(super) service: Box<dyn Service>,
     pub(super) environment: Environment,
     pub(super) inline: bool,
-    /// The client of this host that waits for it.
+    /// The local client that is waiting for the reply.
     pub(super) caller: Option<ClientId>,
     pub(super) calls_rust: bool,
-    /// What makes it repeatable; none if it calls no servers, or nothing survives it.
+    /// The journal that makes the execution repeatable. `None` if the method calls no servers, or
+    /// if no state would survive a crash.
     pub(super) journal: Option<Journal>,
-    /// The code of its class.
+    /// Hash of the code of the server's class.
     pub(super) code: u64,
-    /// The outcome as far as it is known beforehand.
+    /// The outcome as far as it is known before the method runs.
     pub(super) outcome: Outcome,
-    /// The operator has declared the program text to be the one that release 0.2.0 ran.
+    /// Whether the operator has declared the source code unchanged since release 0.2.0 ran it.
     pub(super) assumes_unchanged: bool,
     pub(super) interrupt: Interrupt,
 }
@@ -55,11 +56,11 @@ pub struct Job {
 /// The relation of an execution to earlier ones of the same call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// The call is new, or was begun by the same code.
+    /// The call is new, or was started by the same code.
     Executed,
-    /// Release 0.2.0 has begun it, and nothing shows that the program text was another.
+    /// Release 0.2.0 started the call, and there is no sign that the source code has changed.
     AssumedUnchanged,
-    /// Other code has begun it, so this execution does not count.
+    /// Different code started the call, so this execution is discarded.
     LeftOpen,
 }
 
@@ -67,20 +68,20 @@ pub(super) enum Outcome {
 const ABANDONED: &str =
     "an operator has abandoned the method; it changed nothing in its own server";
 
-/// What an execution that may be repeated starts with.
+/// The initial journal state of a repeatable execution.
 pub(super) struct Journal {
     pub(super) told: Option<Box<Journaled>>,
     pub(super) gate: Arc<StepGate>,
-    /// All replicas execute it, with the same build, time, seed and host.
+    /// Whether all replicas execute the call, with the same build, time, seed and host.
     pub(super) is_stamped: bool,
 }
 
-/// What the reply to a call begins with that was given up instead of executed; others begin with
-/// whether the method raised.
+/// First byte of the reply to a call that was given up instead of executed. In other replies the
+/// first byte is 1 if the method raised, and 0 if not.
 const NEVER: u8 = 2;
 
-/// Tells a replica from the one that this host had of the same server before, and whose work may
-/// still be under way.
+/// Distinguishes a replica from an earlier replica of the same server on this host, whose work may
+/// still be in progress.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Incarnation(Arc<()>);
 
@@ -90,7 +91,7 @@ impl PartialEq for Incarnation {
     }
 }
 
-/// A method that ran.
+/// The result of a [`Job`].
 pub struct Finished {
     pub(super) server: ServerId,
     pub(super) incarnation: Incarnation,
@@ -102,25 +103,26 @@ pub struct Finished {
 }
 
 impl Job {
-    /// Whether it may run on a thread that handles messages.
+    /// Whether the job may run on a thread that handles messages.
     #[must_use]
     pub fn is_inline(&self) -> bool {
         self.inline
     }
 
-    /// Whether it may wait, for other servers or in embedding Rust code.
+    /// Whether the job may block, on other servers or in `extern` Rust code.
     #[must_use]
     pub fn may_wait(&self) -> bool {
         self.environment.connector.is_some() || self.calls_rust
     }
 
-    /// Higher runs first.
+    /// Returns the server's priority. Higher values run first.
     #[must_use]
     pub fn priority(&self) -> i32 {
         self.priority
     }
 
-    /// The same, if one call may take so much of its host; unless all replicas execute it.
+    /// Applies this host's call limits. Has no effect if all replicas execute the call, because
+    /// they must all use the same limits.
     #[must_use]
     pub fn within(mut self, limits: CallLimits) -> Self {
         if self.environment.limits != CallLimits::EVERYWHERE {
@@ -129,7 +131,7 @@ impl Job {
         self
     }
 
-    /// Says how its steps reach the core.
+    /// Sets the callback that sends the job's journal steps to the core.
     pub fn post_with(&self, post: impl Fn(ServerId, Ticket, Step) + Send + Sync + 'static) {
         if let Some(journal) = &self.journal {
             let (server, ticket) = (self.server, self.ticket);
@@ -139,7 +141,7 @@ impl Job {
         }
     }
 
-    /// Runs the method to its end.
+    /// Runs the method to completion.
     #[must_use]
     pub fn run(mut self) -> Finished {
         let call = Arc::clone(&self.call);
@@ -167,9 +169,9 @@ impl Job {
         }
     }
 
-    /// Does nothing, in place of a call that is given up.
+    /// Produces the result of a call that was given up, without running the method.
     fn skip(mut self) -> Finished {
-        // An empty delta fits every state, and pushes the record that belongs to the execution.
+        // An empty delta is valid for every state. Applying it pushes this execution's undo record.
         let _ = self.service.apply(&[]);
         Finished {
             server: self.server,
@@ -215,7 +217,8 @@ impl Job {
         self.execute_journaled(call, connector, journal)
     }
 
-    /// A method that called servers has its command, whatever it did.
+    /// Replaces an execution that is too large for a command with an exception. A method that has
+    /// called other servers must always get a command, so the protocol must not reject it.
     fn within_a_command(&mut self, call: &[u8], execution: Execution) -> Execution {
         let bytes = execution.delta.len() + execution.reply.len();
         if bytes <= EFFECT_BYTES_MAX {
@@ -225,9 +228,9 @@ impl Job {
         self.instead(object::too_large(call, bytes, &self.environment))
     }
 
-    /// An execution that changes nothing and raises.
+    /// Returns an execution that changes nothing and raises the exception in `reply`.
     fn instead(&mut self, reply: Vec<u8>) -> Execution {
-        // An empty delta fits every state, and pushes the record that belongs to the execution.
+        // An empty delta is valid for every state. Applying it pushes this execution's undo record.
         let _ = self.service.apply(&[]);
         Execution {
             delta: Vec::new(),
@@ -258,7 +261,7 @@ fn convert(execution: Execution) -> protocol::Execution {
     }
 }
 
-/// What is known of how long the methods of one server take.
+/// Tracks which methods of a server have been running quickly.
 #[derive(Debug, Default)]
 pub struct Quickness {
     quick_runs: BTreeMap<u64, u32>,
@@ -273,10 +276,10 @@ impl Quickness {
             .is_some_and(|runs| *runs >= RUNS_TO_PROVE)
     }
 
-    /// Takes note of a run; a slow one makes the method prove itself anew.
+    /// Records a run. A slow run resets the method's count of quick runs.
     pub fn note(&mut self, method: u64, took: Duration) {
         if self.quick_runs.len() >= METHODS_MAX {
-            // A caller may make numbers up.
+            // Bound the map, because a caller can send arbitrary method ids.
             self.quick_runs.clear();
         }
         let runs = self.quick_runs.entry(method).or_default();
@@ -293,7 +296,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_method_proves_quick_and_loses_that_with_one_slow_run() {
+    fn method_counts_as_quick_until_one_slow_run() {
         let mut quickness = Quickness::default();
         assert!(!quickness.proved(7));
         for _ in 0..RUNS_TO_PROVE {

@@ -1,8 +1,8 @@
-//! One replica: a protocol's state machine and the service that it replicates.
+//! One replica: a protocol state machine and the service that it replicates.
 //!
-//! Messages, writes and replies leave as soon as the machine asks for them. What concerns the
-//! service is queued and performed strictly in the order given; while a method runs somewhere else,
-//! the queue waits and the machine goes on.
+//! Messages, writes and replies are emitted as soon as the state machine requests them. Operations
+//! on the service are queued and performed strictly in order. While a method runs on another
+//! thread, the queue waits but the state machine keeps running.
 
 mod abandon;
 mod background;
@@ -52,15 +52,15 @@ use crate::wire::Part;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// Names a client's connection to this kernel.
+/// Identifies a client connection to this kernel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientId(pub u64);
 
-/// What a replica needs of its host while it handles an event.
+/// The parts of the host that a replica uses while it handles an event.
 pub(super) struct HostContext<'a> {
     pub me: HostId,
     pub now: Time,
-    /// Seeds of `random()`, one an execution.
+    /// Source of the seeds for `random()`, one per execution.
     pub seeds: &'a mut Seeds,
     pub effects: &'a mut Vec<Effect>,
     pub for_host: &'a mut Vec<(ServerId, ForHost)>,
@@ -69,20 +69,19 @@ pub(super) struct HostContext<'a> {
     pub clocks: &'a Clocks,
     /// The id of the program that this host runs.
     pub program: u64,
-    /// The operator has declared the program text to be the one that release 0.2.0 ran.
+    /// Whether the operator has declared the source code unchanged since release 0.2.0 ran it.
     pub assumes_unchanged: bool,
-    /// This program has run on the data of this host before.
+    /// Whether this program has run on this host's data before.
     pub has_run: bool,
-    /// A write of this host is waiting for room on its disk.
+    /// Whether a write on this host is waiting for free disk space.
     pub is_disk_full: bool,
 }
 
-/// A sequence of seeds that follows from the first (splitmix64).
+/// A deterministic sequence of seeds (splitmix64).
 #[derive(Debug)]
 pub struct Seeds(pub u64);
 
 impl Seeds {
-    /// The next one.
     pub fn generate(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -92,7 +91,7 @@ impl Seeds {
     }
 }
 
-/// What happened inside while work was performed.
+/// A protocol input that the replica generated itself while performing work.
 enum Inner {
     Executed(Ticket, Execution),
     SnapshotTaken(LogIndex, Part),
@@ -105,67 +104,69 @@ enum Inner {
 
 /// One replica of one server.
 pub struct Replica {
-    /// What the directory says of it.
+    /// The server's directory entry.
     pub(super) entry: Arc<Entry>,
     incarnation: Incarnation,
     machine: Box<dyn Protocol>,
-    /// Absent while a method runs.
+    /// `None` while a method runs or the state is being loaded in the background.
     service: Option<Box<dyn Service>>,
     work: VecDeque<Work>,
     outputs: Vec<Output>,
-    /// The requests whose answers are to go to clients, and since when.
+    /// The unanswered requests, each with its client and arrival time.
     waiting: BTreeMap<RequestId, (ClientId, Time)>,
-    /// Who sent the same requests before: the other replicas of a caller.
+    /// Clients that sent the same request earlier, such as other replicas of a calling server.
     also_waiting: BTreeMap<RequestId, BTreeSet<ClientId>>,
-    /// The request that the machine is being handed, until its first outputs are distributed.
+    /// The request being passed to the state machine. Cleared once its first outputs are
+    /// distributed.
     arriving: Option<RequestId>,
     wake: Time,
     committed: u64,
     hashes: Hashes,
     volatile: bool,
-    /// How often the store reported that something is durable.
+    /// Number of durability notifications received from the store.
     syncs: u64,
-    /// Methods may block: they never run on a thread that handles messages.
+    /// Whether methods may block. If so, they never run on a thread that handles messages.
     may_block: bool,
-    /// They may wait in embedding Rust code.
+    /// Whether methods may block in `extern` Rust code.
     pub(super) calls_rust: bool,
-    /// Stands for what its methods do.
+    /// Hash of the code of the server's methods.
     pub(super) code: u64,
-    /// The names of its constructors and methods, with the numbers of their calls.
+    /// The names of the constructors and methods, with their method ids.
     pub(super) calls: &'static [(&'static str, u64)],
-    /// What calls of the first release have become; none for the directory.
+    /// Translation of calls stored by release 0.1.0. `None` for the directory.
     pub(super) first_calls: Option<FirstCalls>,
-    /// How its methods reach other servers; its own, because a method may wait on it for long.
+    /// Connector for calls to other servers. Each replica has its own, because a method may block
+    /// on it for a long time.
     connector: Connector,
     constructing: bool,
     quickness: Quickness,
-    /// How long methods have run since their time last made a snapshot due.
+    /// Total execution time since that total last triggered a snapshot.
     replay: std::time::Duration,
-    /// The state that each client is being shown; none while it is written down.
+    /// The state being sent to each inspecting client. `None` while it is being serialised.
     shown: BTreeMap<ClientId, Option<Shown>>,
-    /// How many more are written down, for clients that have gone.
+    /// Number of states still being serialised for clients that have disconnected.
     unwanted: usize,
-    /// A snapshot was taken since this process began.
+    /// Whether a snapshot has been taken since this process started.
     has_snapshot: bool,
-    /// The snapshot that a client copies.
+    /// The snapshot that a backup client is downloading.
     copied: Option<Copied>,
-    /// Where the method that runs waits for its steps.
+    /// The gate at which the running method waits for its journal steps.
     gate: Option<(Ticket, Arc<StepGate>)>,
-    /// Those of methods that have draws before they begin.
+    /// Gates of executions that received recorded values before they started.
     early_gates: BTreeMap<Ticket, Arc<StepGate>>,
     versions: Versions,
     interrupts: Interrupts,
-    /// The time until which `now ()` stands still, if it does.
+    /// The time until which `now ()` is frozen, if it is.
     stands_until: Option<Time>,
     watched: Watched,
     space: Space,
     /// The latest request or execution, if it exceeds the size of a command.
     oversized: Option<Oversized>,
-    /// What was stored here before is being read.
+    /// Whether the data stored before this start is still being loaded.
     begins: bool,
 }
 
-/// The session of the one request that a server sends to itself: its construction.
+/// Returns the id of a server's constructor call, the only request that a server sends to itself.
 fn construction(server: ServerId) -> RequestId {
     RequestId {
         session: u128::from(server.0),
@@ -222,19 +223,19 @@ impl Replica {
         }
     }
 
-    /// The machine wanted a tick now.
+    /// Delivers the tick that the state machine requested.
     pub(super) fn tick(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
-        // Unless it asks anew it wants none.
+        // No further tick is due unless the state machine requests one.
         self.wake = Time::NEVER;
         self.step(Input::Tick, cx)
     }
 
-    /// When the machine wants a tick.
+    /// Returns the time at which the state machine needs its next tick.
     pub(super) fn wake(&self) -> Time {
         self.wake
     }
 
-    /// Takes what recovery left to be done.
+    /// Starts the replica by processing the outputs of recovery.
     pub(super) fn begin(
         &mut self,
         recovered: Vec<Output>,
@@ -250,7 +251,7 @@ impl Replica {
         self.drain(inner, cx)
     }
 
-    /// Hands one event to the machine and performs what follows.
+    /// Passes one input to the state machine and performs the resulting work.
     pub(super) fn step(
         &mut self,
         input: Input<'_>,
@@ -306,7 +307,8 @@ impl Replica {
         Ok(())
     }
 
-    /// A new server's first leader sends it its constructor call.
+    /// Whether this replica must submit the constructor call, which is the job of a new server's
+    /// first leader.
     fn must_construct(&mut self) -> bool {
         if self.committed > 0 || self.entry.id == ServerId::DIRECTORY {
             return false;
@@ -318,7 +320,7 @@ impl Replica {
         leads && !self.constructing
     }
 
-    /// A request to this server, as messages name it.
+    /// Qualifies a request id with this server's id, as messages require.
     fn named(&self, id: RequestId) -> ServerRequest {
         let server = self.entry.id;
         ServerRequest { server, id }
@@ -329,7 +331,7 @@ impl Replica {
         (*waiting == ticket).then_some(gate)
     }
 
-    /// A method came back.
+    /// Handles a finished method.
     pub(super) fn finished(
         &mut self,
         finished: Finished,
@@ -364,7 +366,7 @@ impl Replica {
         self.step(Input::Executed { ticket, execution }, cx)
     }
 
-    /// A client's request arrived.
+    /// Handles a client request.
     pub(super) fn request(
         &mut self,
         client: ClientId,
@@ -384,10 +386,11 @@ impl Replica {
             return Ok(());
         }
         let blank = self.committed == 0 && self.entry.id != ServerId::DIRECTORY;
-        // One that is no member knows best where to ask, or that the state is lost.
+        // A non-member lets the protocol respond, because the protocol knows where to redirect, or
+        // that the state is lost.
         let is_spare = || self.entry.group.is_some() && self.machine.status().role != Role::Leading;
         if blank && !is_spare() && (id.is_read() || !self.constructing) {
-            // Nothing may come before the construction, and a read is not behind it in the queue.
+            // Nothing may run before the constructor, and a read would bypass it in the queue.
             let message = ToClient::Redirect {
                 request: self.named(id),
                 leader: self.leader(),
@@ -405,20 +408,20 @@ impl Replica {
         {
             self.also_waiting.entry(id).or_default().insert(other);
         }
-        self.log_call(id, cx, |server| format!("arrives for {server}"));
+        self.log_call(id, cx, |server| format!("received for {server}"));
         self.oversized = Oversized::arguments(&request.call);
         self.arriving = Some(id);
         self.step(Input::Request(request), cx)
     }
 
-    /// Whether it calls a method that only reads.
+    /// Whether `request` calls a read-only method and can run without a log entry.
     fn only_reads(&self, request: &Request) -> bool {
         self.entry.id != ServerId::DIRECTORY
             && Call::decode(&request.call)
                 .is_ok_and(|call| is_read_only(call.method()) && call.request_id.is_none())
     }
 
-    /// A client asks after its request.
+    /// Answers a client's query about the progress of its request.
     pub(super) fn probe(&mut self, client: ClientId, id: RequestId, cx: &mut HostContext<'_>) {
         let status = self.machine.status();
         let request = self.named(id);
@@ -441,7 +444,7 @@ impl Replica {
         });
     }
 
-    /// A client is gone: nobody waits for its replies.
+    /// Forgets a disconnected client and its pending replies.
     pub(super) fn forget(&mut self, client: ClientId, effects: &mut Vec<Effect>) {
         self.waiting.retain(|_, (waiting, _)| *waiting != client);
         self.also_waiting.retain(|_, others| {
@@ -452,7 +455,7 @@ impl Replica {
         self.copied.take_if(|copied| copied.client == client);
     }
 
-    /// The replica has gone to another host: whoever waits asks there.
+    /// Stops a replica that has moved to another host, and redirects its waiting clients.
     pub(super) fn leave(mut self, effects: &mut Vec<Effect>) {
         for (id, (client, _)) in std::mem::take(&mut self.waiting) {
             let message = ToClient::Redirect {
@@ -469,7 +472,8 @@ impl Replica {
         self.end(effects);
     }
 
-    /// The server was deleted.
+    /// Stops the replica, for example because the server was deleted. Pending requests fail as
+    /// interrupted.
     pub(super) fn end(self, effects: &mut Vec<Effect>) {
         self.connector.stop();
         self.interrupts.raise();
@@ -497,33 +501,33 @@ impl Replica {
         }
     }
 
-    /// Whether other replicas have told it of a later epoch than this entry has.
+    /// Whether other replicas have reported a later epoch than the one in `entry`.
     pub(super) fn is_ahead_of(&self, entry: &Entry) -> bool {
         let group = entry.group.as_ref();
         group.is_some_and(|group| self.machine.status().round > group.active.number)
     }
 
-    /// Whether its methods may call other servers.
     pub(super) fn may_call_servers(&self) -> bool {
         self.may_block
     }
 
-    /// Whether it runs a method or has requests to execute, and could go on with them.
+    /// Whether the replica is running a method or has requests to execute, and can make progress on
+    /// them.
     pub(super) fn is_busy(&self) -> bool {
         let status = self.machine.status();
         let has_work =
             self.service.is_none() || !self.waiting.is_empty() || self.committed < status.voted.0;
-        // Under `protocol logical`, a method goes on while the next epoch forms.
+        // Under `protocol logical`, a method keeps running while the next epoch forms.
         let runs_on = self.entry.group.is_some() && self.service.is_none();
         runs_on || (has_work && status.role == Role::Leading && status.quorum_connected)
     }
 
-    /// The generation from which it admits new sessions of programs.
+    /// Returns the lowest generation that the replica admits for new sessions of programs.
     pub(super) fn next_generation(&self) -> u64 {
         self.machine.next_generation(Caller::Program)
     }
 
-    /// Who leads, as far as is known here.
+    /// Returns the leader as known to this replica.
     pub(super) fn leader(&self) -> Option<HostId> {
         self.machine
             .status()
@@ -531,15 +535,15 @@ impl Replica {
             .map(|replica_id| HostId(replica_id.0))
     }
 
-    /// Who leads, why if it is this host, and how many commands are known to be issued elsewhere
-    /// and not here.
+    /// Returns the leader, the reason for its election if it is this host, and the number of
+    /// committed commands that this replica is known to lack.
     pub(super) fn follows(&self) -> (Option<HostId>, Option<Reason>, u64) {
         let status = self.machine.status();
         let leader = status.leader.map(|replica_id| HostId(replica_id.0));
         (leader, status.stood_for, status.behind)
     }
 
-    /// A look from outside.
+    /// Returns the replica's status, computing the state hash if necessary.
     pub(super) fn status(&mut self, now: Time) -> ReplicaStatus {
         let state_hash = self.state_hash();
         ReplicaStatus {
@@ -548,7 +552,7 @@ impl Replica {
         }
     }
 
-    /// The hosts of the group, as its issued commands say, in the order of their numbers.
+    /// Returns the hosts in the group's committed membership, ordered by id.
     pub(super) fn group(&self) -> Vec<HostId> {
         let replica_ids = self.machine.status().replica_ids.into_iter();
         replica_ids.map(|replica_id| HostId(replica_id.0)).collect()

@@ -1,11 +1,11 @@
-//! Where the thread of a method waits until a step of it is issued.
+//! The gate at which a method's thread waits until its journal step is committed.
 
 use crate::client::Gate;
 use crate::protocol::Step;
 use crate::world::{self, Parker};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 
-/// Hands a step to the core.
+/// Sends a step to the core.
 type Post = Box<dyn Fn(Step) + Send + Sync>;
 
 /// The gate of one execution.
@@ -20,30 +20,30 @@ pub struct StepGate {
 struct State {
     committed: bool,
     closed: bool,
-    /// The draws that count, where all replicas execute.
+    /// The agreed recorded values, under `protocol logical`.
     drawn: Vec<Step>,
-    /// Where the thread waits, in a world of its own.
+    /// Parks the thread if it runs in a simulated world.
     parker: Option<Arc<dyn Parker>>,
 }
 
 impl StepGate {
-    /// Says how steps reach the core.
+    /// Sets the callback that sends steps to the core.
     pub(super) fn post_with(&self, post: Post) {
-        // Once, before the method runs.
+        // This is called only once, before the method runs.
         let _ = self.post.set(post);
     }
 
-    /// The step that was handed in is issued.
+    /// Signals that the submitted step is committed.
     pub fn open(&self) {
         self.change(|state| state.committed = true);
     }
 
-    /// The next draw that counts is this one.
+    /// Appends the next agreed recorded value.
     pub fn push(&self, step: Step) {
         self.change(|state| state.drawn.push(step));
     }
 
-    /// The execution is of no use any more.
+    /// Cancels the execution and wakes its thread.
     pub fn close(&self) {
         self.change(|state| state.closed = true);
     }
@@ -64,7 +64,8 @@ impl StepGate {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Hands a step to the core, and waits until it is done with; false if the gate is closed.
+    /// Sends a step to the core and blocks until `is_done` holds. Returns false if the gate is
+    /// closed.
     fn hand_in(&self, step: Step, is_done: impl Fn(&State) -> bool) -> bool {
         let Some(post) = self.post.get() else {
             return false;

@@ -1,10 +1,10 @@
-//! Executing a method that may have been begun before: by an earlier leader, before a restart, or
-//! by an earlier release.
+//! Execution of a method that may have been started before: by an earlier leader, before a restart,
+//! or by an earlier release.
 //!
 //! Only the same code may continue a method, so its journal begins with a fingerprint of the code.
-//! Release 0.2.0 took that from the generated Rust, and it cannot be computed again. The program
-//! text is then assumed to be unchanged if the stored classes are, and for as long as the method
-//! repeats what the journal says.
+//! Release 0.2.0 derived that fingerprint from the generated Rust, and it cannot be recomputed. In
+//! that case the source code is assumed to be unchanged if the stored classes are unchanged, and
+//! for as long as the method's steps match the journal.
 
 use super::{Job, Journal, Outcome};
 use crate::call::{Call, read_only, with_names};
@@ -13,10 +13,10 @@ use crate::identity::{Caller, HostId};
 use crate::object::{self, Environment, Execution};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// The first draw of a method under a leader.
+/// The first recorded value of a method under `protocol executive`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fingerprint {
-    /// A hash of the program text. A zero byte follows it.
+    /// A hash of the source code. It is encoded with a trailing zero byte.
     Source(u64),
     /// A hash of the Rust that release 0.2.0 generated.
     Legacy(u64),
@@ -45,7 +45,8 @@ impl Wire for Fingerprint {
 }
 
 impl Job {
-    /// Whether the program text can be the one with which release 0.2.0 took this call.
+    /// Whether this program could have the same source code as the one with which release 0.2.0
+    /// accepted `call`.
     pub(super) fn fits_legacy_call(&self, call: &Call<'_>) -> bool {
         let method = read_only(call.method());
         let mut calls = self.environment.calls.iter();
@@ -53,7 +54,7 @@ impl Job {
         self.assumes_unchanged || (is_known && self.service.has_same_classes())
     }
 
-    /// Executes a method with a journal, from which it learns the same again.
+    /// Executes a method with a journal, which supplies the values recorded by earlier attempts.
     pub(super) fn execute_journaled(
         &mut self,
         call: &Call<'_>,
@@ -81,7 +82,8 @@ impl Job {
         self.within_a_command(call.body, execution)
     }
 
-    /// The connector of the execution. It also takes the environment from the journal.
+    /// Returns the connector for a journaled execution. Also restores the time, seed and host from
+    /// the journal.
     fn repeatable(
         &mut self,
         connector: Connector,

@@ -1,4 +1,4 @@
-//! Ending a method early: because the protocol has no use for it, or an operator abandons it.
+//! Interrupting a method, because the protocol has cancelled it or an operator has abandoned it.
 
 use super::{HostContext, Replica};
 use crate::identity::RequestId;
@@ -7,20 +7,21 @@ use crate::limits::Interrupt;
 use crate::protocol::{Input, Ticket};
 use std::collections::BTreeSet;
 
-/// The executions of one replica that are to end early.
+/// The interruption state of one replica's executions.
 #[derive(Debug, Default)]
 pub(super) struct Interrupts {
     interrupt: Interrupt,
-    /// The execution that runs.
     running: Option<(Ticket, RequestId)>,
-    /// Executions that were cancelled while they waited for an earlier one.
+    /// Executions that were cancelled while queued behind an earlier one.
     cancelled: BTreeSet<Ticket>,
-    /// The request that an operator has abandoned last, if this replica may decide that alone.
+    /// The last request that an operator abandoned. Set only if this replica may decide that
+    /// without the other replicas.
     abandoned: Option<RequestId>,
 }
 
 impl Interrupts {
-    /// The interrupt of an execution that begins. It is raised if the method must not run.
+    /// Registers a starting execution and returns its interrupt, which is already raised if the
+    /// method must not run.
     pub(super) fn begin(&mut self, ticket: Ticket, id: RequestId) -> Interrupt {
         self.running = Some((ticket, id));
         self.interrupt.clear();
@@ -36,7 +37,7 @@ impl Interrupts {
         self.interrupt.clear();
     }
 
-    /// Ends the method that runs, if there is one.
+    /// Interrupts the running method, if any.
     pub(super) fn raise(&self) {
         if self.running.is_some() {
             self.interrupt.raise();
@@ -45,7 +46,7 @@ impl Interrupts {
 }
 
 impl Replica {
-    /// Ends an execution, or keeps it from beginning.
+    /// Interrupts an execution, or prevents it from starting.
     pub(super) fn cancel(&mut self, ticket: Ticket) {
         if self
             .interrupts
@@ -61,7 +62,7 @@ impl Replica {
         }
     }
 
-    /// An operator abandons the method of this request, which runs or was interrupted.
+    /// Abandons the running or interrupted method of request `id` for an operator.
     pub(in crate::kernel) fn abandon(
         &mut self,
         id: RequestId,
@@ -76,7 +77,7 @@ impl Replica {
         {
             let (server, class) = (self.entry.id, &self.entry.class);
             cx.effects.push(Effect::Note(format!(
-                "{server} ({class}): an operator abandons call {id}"
+                "{server} ({class}): abandoning call {id} at an operator's request"
             )));
         }
         if self.entry.group.is_some() && !id.is_read() {

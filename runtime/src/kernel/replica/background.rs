@@ -1,8 +1,8 @@
-//! Work on a state that takes longer than the core can wait: writing a snapshot down, and reading
-//! one with all that came after it.
+//! Work on a state that is too slow for the core: serialising a snapshot, and loading a snapshot
+//! with the commands that follow it.
 //!
-//! To write a state down nobody has to wait: it is [frozen](Service::freeze) first. While a state
-//! is read, the service is away, as it is while a method runs.
+//! Serialising blocks nothing, because the state is [frozen](Service::freeze) first. Loading takes
+//! the service out of the replica, as running a method does.
 
 use super::show::{Shown, ToShow};
 use super::work::Work;
@@ -15,10 +15,10 @@ use crate::protocol::LogIndex;
 use std::any::Any;
 use std::collections::VecDeque;
 
-/// What has more bytes is read aside.
+/// Larger amounts of state are loaded in the background.
 const BYTES_MAX: usize = 1 << 20;
 
-/// Work to be done away from the core.
+/// Work to run outside the core.
 pub struct BackgroundTask {
     server: ServerId,
     incarnation: Incarnation,
@@ -30,20 +30,20 @@ enum What {
     Measure(Frozen),
     Show(ClientId, ToShow),
     Read(Reading),
-    /// To give back much memory takes long too.
+    /// Freeing a large amount of memory is slow too.
     Drop(Box<dyn Any + Send>),
 }
 
-/// A service that is being brought to a state.
+/// A service, with the snapshot and deltas to load into it.
 struct Reading {
     service: Box<dyn Service>,
     work: VecDeque<Work>,
     result: Result<(), Damaged>,
-    /// It is what was stored here before.
+    /// Whether this is the data stored before the replica started.
     begins: bool,
 }
 
-/// Work that was done.
+/// The result of a [`BackgroundTask`].
 pub struct Done {
     server: ServerId,
     incarnation: Incarnation,
@@ -52,7 +52,7 @@ pub struct Done {
 
 enum Came {
     Written(LogIndex, Vec<u8>),
-    /// The size of the state in a snapshot.
+    /// The serialised size of the state, in bytes.
     Measured(usize),
     Shown(ClientId, Shown),
     Read(Reading),
@@ -60,7 +60,7 @@ enum Came {
 }
 
 impl BackgroundTask {
-    /// Drops what may be large.
+    /// Returns an effect that drops a potentially large value in the background.
     pub(super) fn drop(server: ServerId, what: impl Any + Send) -> Effect {
         let (what, incarnation) = (What::Drop(Box::new(what)), Incarnation::default());
         Effect::BackgroundTask(Box::new(BackgroundTask {
@@ -70,13 +70,13 @@ impl BackgroundTask {
         }))
     }
 
-    /// Whether nobody waits for it.
+    /// Whether the task may run at low priority, because no client is waiting for it.
     #[must_use]
     pub fn can_wait(&self) -> bool {
         !matches!(self.what, What::Read(_) | What::Show(..))
     }
 
-    /// Does it, on any thread.
+    /// Runs the task. May be called on any thread.
     #[must_use]
     pub fn run(self) -> Done {
         let what = match self.what {
@@ -101,12 +101,11 @@ impl BackgroundTask {
 }
 
 impl Done {
-    /// Whose work it was.
     pub(in crate::kernel) fn server(&self) -> ServerId {
         self.server
     }
 
-    /// The replica for which it was done is gone.
+    /// Drops the result in the background, because its replica no longer exists.
     pub(in crate::kernel) fn forget(self, effects: &mut Vec<Effect>) {
         if !matches!(self.what, Came::Dropped) {
             effects.push(BackgroundTask::drop(self.server, self.what));
@@ -115,7 +114,7 @@ impl Done {
 }
 
 impl Reading {
-    /// Up to the end, or to what does not fit.
+    /// Performs the queued work, stopping at the first error.
     fn run(&mut self) {
         while self.result.is_ok()
             && let Some(work) = self.work.pop_front()
@@ -127,14 +126,15 @@ impl Reading {
                 Work::DiscardUndo => self.service.discard_undo(),
                 Work::Committed(_) => {}
                 Work::Execute { .. } | Work::TakeSnapshot(_) => {
-                    unreachable!("only what is read is handed over")
+                    unreachable!("only loading work is passed to the background")
                 }
             }
         }
     }
 }
 
-/// How many bytes there are to read, and the last command in them; none if it is something else.
+/// Returns the number of bytes that `work` loads and the log index that it reaches, if any. Returns
+/// `None` if `work` is not part of loading.
 fn reads(work: &Work) -> Option<(usize, Option<LogIndex>)> {
     match work {
         Work::Install { log_index, state } => Some((state.len(), Some(*log_index))),
@@ -146,7 +146,7 @@ fn reads(work: &Work) -> Option<(usize, Option<LogIndex>)> {
 }
 
 impl Replica {
-    /// Has the state of this moment written down.
+    /// Serialises the current state in the background.
     pub(super) fn write_in_background(
         &self,
         log_index: LogIndex,
@@ -156,12 +156,12 @@ impl Replica {
         self.run_task(What::Write(log_index, service.freeze()), cx);
     }
 
-    /// Finds out how large a snapshot of the current state would be.
+    /// Measures the serialised size of the current state in the background.
     pub(super) fn measure_in_background(&self, service: &dyn Service, cx: &mut HostContext<'_>) {
         self.run_task(What::Measure(service.freeze()), cx);
     }
 
-    /// Has the state written down for a client.
+    /// Serialises the state for an inspecting client in the background.
     pub(super) fn show_in_background(
         &self,
         client: ClientId,
@@ -181,7 +181,8 @@ impl Replica {
         cx.effects.push(Effect::BackgroundTask(background));
     }
 
-    /// Has what is to be read next read aside, if it is much.
+    /// Moves the loading work at the front of the queue to the background if it exceeds
+    /// [`BYTES_MAX`].
     pub(super) fn read_in_background(&mut self, cx: &mut HostContext<'_>) {
         let server = self.entry.id;
         let next = || self.work.iter().map_while(reads);
@@ -208,7 +209,7 @@ impl Replica {
         self.run_task(What::Read(reading), cx);
     }
 
-    /// What was done aside is of use now.
+    /// Handles the result of a background task.
     pub(in crate::kernel) fn task_done(
         &mut self,
         done: Done,

@@ -1,5 +1,5 @@
-//! Giving a client what a backup keeps of a server: a snapshot of what is issued when it asks, in
-//! pieces.
+//! Serving backups: sends a client, in chunks, a snapshot that covers everything committed at the
+//! time of its request.
 
 use super::{ClientId, HostContext, Replica};
 use crate::clock::Time;
@@ -8,15 +8,16 @@ use crate::message::BackupPiece;
 use crate::protocol::{Input, Role};
 use crate::wire::{Part, piece_bytes, piece_of};
 
-/// No piece is larger.
+/// Maximum size of a chunk.
 const PIECE_BYTES_MAX: usize = 1 << 20;
 
-/// A snapshot that a client copies; kept until the client has its last piece, or is gone.
+/// A snapshot that a client is downloading. It is kept until the client has received the last chunk
+/// or disconnects.
 pub(super) struct Copied {
     pub(super) client: ClientId,
     number: u64,
     parts: Vec<Part>,
-    /// When it asked last.
+    /// Time of the client's last request.
     asked: Time,
 }
 
@@ -38,9 +39,12 @@ impl Copied {
 }
 
 impl Replica {
-    /// A piece of the snapshot with that number; of the first one from that number on, if the piece
-    /// is the first, and an empty one while that is being taken. None if somebody else leads: only
-    /// who leads has all that was answered.
+    /// Returns the chunk at `offset` of the snapshot with log index `number`.
+    ///
+    /// For the first chunk, any snapshot at or after `number` qualifies, and 0 means the current
+    /// commit index. The chunk is empty while that snapshot is still being taken. Returns `None` if
+    /// this replica is not the leader, because only the leader is sure to have every acknowledged
+    /// command.
     pub(in crate::kernel) fn backup(
         &mut self,
         client: ClientId,
@@ -65,7 +69,7 @@ impl Replica {
         } else {
             number
         };
-        // One from before this process may be of another release.
+        // A snapshot from before this process started may have the format of another release.
         let taken = self.machine.snapshot().filter(|_| self.has_snapshot);
         if let Some((taken, parts)) = taken.filter(|(taken, _)| taken.0 >= wanted) {
             let number = taken.0;

@@ -1,5 +1,5 @@
-//! Hashes of the issued state. The state is taken at one moment and hashed on another thread, so
-//! that no call waits for it, however large it is.
+//! Hashes of the committed state. The state is captured at one log index and hashed on another
+//! thread, so that no call waits for the hash, however large the state is.
 
 use super::{HostContext, Replica};
 use crate::identity::ServerId;
@@ -8,39 +8,37 @@ use crate::message::Digest;
 use crate::object::{Service, Summary};
 use crate::status::{HostStatus, ReplicaStatus};
 
-/// Replicas compare their states after every so many commands.
+/// Number of commands between two comparisons of the replicas' states.
 pub const COMPARED_EVERY: u64 = 1000;
-/// Larger states are compared less often: that many bytes are hashed for each such round.
+/// Hashing budget per [`COMPARED_EVERY`] commands, in bytes. Larger states are compared less often.
 const BYTES_A_ROUND: u64 = 1 << 20;
 
-/// A state that is to be hashed.
+/// A captured state that is ready to be hashed.
 pub struct HashJob {
     server: ServerId,
     committed: u64,
-    /// How many times as long as a small state it takes, as far as is known.
+    /// Estimated relative cost of hashing, based on the size of the state at the last hash.
     effort: u64,
     summary: Summary,
 }
 
-/// A state that was hashed.
+/// The result of a [`HashJob`].
 #[derive(Clone, Debug)]
 pub struct Hashed {
-    /// Whose.
     pub server: ServerId,
-    /// The last command in it.
+    /// Log index of the last command in the state.
     pub committed: u64,
-    /// What identifies it.
     pub digest: Digest,
 }
 
 impl HashJob {
-    /// What takes longer comes later.
+    /// Returns the estimated relative cost, so that cheap jobs can run first.
     #[must_use]
     pub fn effort(&self) -> u64 {
         self.effort
     }
 
-    /// Takes as long as the state is large.
+    /// Computes the hash, in time proportional to the size of the state.
     #[must_use]
     pub fn run(self) -> Hashed {
         Hashed {
@@ -52,7 +50,7 @@ impl HashJob {
 }
 
 impl HostStatus {
-    /// Takes the hash of the state of a replica, if that is still what it was.
+    /// Fills in a replica's state hash if the status is for the same log index.
     pub(in crate::kernel) fn set_hash(&mut self, hashed: &Hashed) {
         let same = |replica: &&mut ReplicaStatus| replica.server == hashed.server;
         if let Some(replica) = self.replicas.iter_mut().find(same)
@@ -63,16 +61,16 @@ impl HostStatus {
     }
 }
 
-/// What is known of the hashes of a replica.
+/// The hashing state of a replica.
 #[derive(Debug)]
 pub(super) struct Hashes {
-    /// The last one, and the number of the command before it.
+    /// The log index and value of the last hash.
     last: Option<(u64, [u8; 32])>,
     is_hashing: bool,
-    /// The state that is being hashed was replaced since.
+    /// Whether a snapshot has replaced the state that is being hashed.
     is_stale: bool,
-    /// After every so many commands the state is compared; a power of two times the usual number,
-    /// and the same for replicas that have the same state.
+    /// Comparison interval, in commands. It is [`COMPARED_EVERY`] times a power of two, and is
+    /// equal on replicas that have the same state.
     every: u64,
 }
 
@@ -88,21 +86,22 @@ impl Default for Hashes {
 }
 
 impl Hashes {
-    /// A snapshot replaces the state, perhaps by another one of the same command.
+    /// Invalidates the hashes when a snapshot replaces the state. The new state may differ even at
+    /// the same log index.
     pub(super) fn forget(&mut self) {
         (self.last, self.is_stale) = (None, self.is_hashing);
     }
 }
 
 impl Replica {
-    /// The hash of the issued state, if it was computed before.
+    /// Returns the hash of the committed state if it has already been computed.
     pub(in crate::kernel) fn known_hash(&self) -> Option<[u8; 32]> {
         let (committed, hash) = self.hashes.last?;
         (committed == self.committed).then_some(hash)
     }
 
-    /// What computes the hash of the issued state; none while a method runs, or one is computed, or
-    /// if it must be computed at once.
+    /// Returns a job that hashes the committed state. Returns `None` while a method runs, while
+    /// another hash is in progress, or if the service can only be hashed synchronously.
     pub(in crate::kernel) fn hash_job(&mut self) -> Option<HashJob> {
         let service = self.service.take()?;
         let job = self.hash_job_of(service.as_ref());
@@ -124,7 +123,7 @@ impl Replica {
         })
     }
 
-    /// A command was issued: the state is compared now and then.
+    /// Starts a hash for comparison if one is due. Called after each committed command.
     pub(super) fn compare_if_due(&mut self, service: &dyn Service, cx: &mut HostContext<'_>) {
         let is_due = self.committed.is_multiple_of(self.hashes.every);
         if is_due && !self.begins && self.entry.hosts.len() > 1 && self.entry.group.is_none() {
@@ -133,7 +132,7 @@ impl Replica {
         }
     }
 
-    /// The state was hashed; whether the others are to know it.
+    /// Records a finished hash. Returns whether to send it to the other replicas.
     pub(in crate::kernel) fn hashed(&mut self, hashed: &Hashed) -> bool {
         let Hashed {
             committed, digest, ..
@@ -146,7 +145,8 @@ impl Replica {
         committed.is_multiple_of(COMPARED_EVERY) && self.entry.hosts.len() > 1
     }
 
-    /// The hash of the issued state, computed here and now unless it is known or on its way.
+    /// Returns the hash of the committed state, computing it synchronously unless it is cached or
+    /// already in progress.
     pub(super) fn state_hash(&mut self) -> Option<[u8; 32]> {
         let known = self.known_hash();
         if known.is_some() || self.hashes.is_hashing || self.versions.is_outdated() {

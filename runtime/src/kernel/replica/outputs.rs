@@ -1,4 +1,5 @@
-//! What the protocol asks for that does not concern the service: it is done at once.
+//! Handling of protocol outputs. Outputs that do not involve the service take effect immediately,
+//! and the rest are queued as work.
 
 use super::work::Work;
 use super::{HostContext, Inner, Replica};
@@ -11,12 +12,13 @@ use crate::protocol::multicast::Proposal;
 use crate::protocol::{self, Bytes, LogIndex, Output, RequestId};
 use std::collections::{BTreeSet, VecDeque};
 
-/// What a replica leaves to its host.
+/// A task that a replica passes to its host.
 #[derive(Debug)]
 pub(in crate::kernel) enum ForHost {
-    /// To ask this of the directory.
+    /// Submit this proposal to the directory.
     Proposal(Proposal),
-    /// To say that the replica there has other results after that command, by one of these methods.
+    /// Log that the replica on this host has different results at this log index, caused by one of
+    /// these methods.
     Differs(HostId, LogIndex, BTreeSet<&'static str>),
 }
 
@@ -75,14 +77,15 @@ impl Replica {
                 other => self.store_or_queue(other, cx, inner),
             }
         }
-        // Its memory serves the next step.
+        // Reuse the allocation for the next step.
         self.outputs = outputs;
         self.arriving = None;
     }
 
     fn votes(&self, again: bool, cx: &mut HostContext<'_>) {
         let server = self.entry.id;
-        // Under `protocol logical` it may be empty still; the line of each epoch names the members.
+        // Under `protocol logical` the replica may still be empty, and the log line for each epoch
+        // names the members anyway.
         if self.entry.group.is_none() {
             cx.effects
                 .push(Effect::Note(format!("{server}: {}", vote_again(again))));
@@ -90,7 +93,7 @@ impl Replica {
         cx.effects.push(Effect::Votes { server, again });
     }
 
-    /// What is no write is work of the service.
+    /// Turns a write into an effect, and queues any other output as work for the service.
     fn store_or_queue(
         &mut self,
         output: Output,
@@ -201,7 +204,7 @@ impl Replica {
             cx.counters.calls.note(took, cx.now);
             self.log_call(id, cx, |server| {
                 format!(
-                    "{server} answers after {:.1} ms",
+                    "{server} responded after {:.1} ms",
                     took.as_secs_f64() * 1000.0
                 )
             });
@@ -213,12 +216,12 @@ impl Replica {
     }
 }
 
-/// What is said of a replica whose data was older than what it answered.
+/// Returns the log text for a replica that loses or regains its vote because of stale storage.
 fn vote_again(again: bool) -> &'static str {
     if again {
-        "this replica holds what all others hold, and votes again"
+        "this replica has caught up with all other replicas, and votes again"
     } else {
-        "the data of this replica is older than what it answered before: was the folder restored from \
-         a copy? It has no vote before it holds what all others hold"
+        "the data of this replica is older than what it has acknowledged; was the data folder \
+         restored from a copy? It does not vote until it has caught up with all other replicas"
     }
 }

@@ -1,7 +1,7 @@
-//! Explaining why the protocol refuses a call as too large.
+//! Error details for calls that the protocol rejects as too large.
 //!
-//! The protocol sees only bytes. It refuses in the same step in which it gets the request or the
-//! execution, so the replica notes the method and the size just before that step.
+//! The protocol sees only bytes. It rejects a call in the same step in which it receives the
+//! request or the execution, so the replica records the method and the size just before that step.
 
 use super::Replica;
 use crate::call::Call;
@@ -36,7 +36,7 @@ impl Oversized {
 }
 
 impl Replica {
-    /// The answer to a request that the protocol has refused as too large.
+    /// Returns the response to a request that the protocol has rejected as too large.
     pub(super) fn too_large(&self, request: ServerRequest) -> ToClient {
         let class = &self.entry.class;
         let name = |method| method_name(self.calls, method);

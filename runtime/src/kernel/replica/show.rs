@@ -1,28 +1,29 @@
-//! Showing the issued state to whoever looks from outside. It is written down away from the core,
-//! and sent in pieces: a state may be larger than any message.
+//! Sending the committed state to a client that inspects it. The state is serialised outside the
+//! core and sent in chunks, because it may exceed the maximum message size.
 
 use super::{BackgroundTask, ClientId, HostContext, Replica};
 use crate::kernel::host::Effect;
 use crate::message::{StateHere, ToClient};
 
-/// Pieces have this size.
 const PIECE_BYTES: usize = 1 << 20;
-/// No more clients are shown a state at the same time: each has a copy.
+/// Maximum number of concurrent inspections. Each holds a copy of the state.
 const CLIENTS_MAX: usize = 4;
 
-/// A state that a client is being shown; kept until the client has its last piece, or is gone.
+/// A serialised state that is being sent to a client. It is kept until the client has received the
+/// last chunk or disconnects.
 pub(super) struct Shown {
     committed: u64,
     hash: [u8; 32],
     snapshot: Vec<u8>,
 }
 
-/// Writes such a state down, on any thread.
+/// Serialises a frozen state. May run on any thread.
 pub(super) type ToShow = Box<dyn FnOnce() -> Shown + Send>;
 
 impl Replica {
-    /// Sends a piece of the state after command `committed`, or the first one of the state as it is
-    /// now if that one is not kept; none while a method runs.
+    /// Sends the chunk at `offset` of the state at log index `committed`. If that state is no
+    /// longer held, sends the first chunk of the current state instead. While a method runs, the
+    /// response contains no state.
     pub(in crate::kernel) fn show(
         &mut self,
         client: ClientId,
@@ -43,7 +44,7 @@ impl Replica {
         }
     }
 
-    /// The state that a client asked for is written down.
+    /// Sends the first chunk once the requested state has been serialised.
     pub(super) fn begin_to_show(
         &mut self,
         client: ClientId,
@@ -85,7 +86,7 @@ impl Replica {
         }
     }
 
-    /// A client is gone.
+    /// Releases the state held for a disconnected client.
     pub(super) fn stop_showing(&mut self, client: ClientId, effects: &mut Vec<Effect>) {
         match self.shown.remove(&client) {
             Some(Some(shown)) => effects.push(BackgroundTask::drop(self.entry.id, shown)),
@@ -94,7 +95,6 @@ impl Replica {
         }
     }
 
-    /// Answers a client that asked for the state.
     pub(super) fn send_state(
         &self,
         to: ClientId,
@@ -106,7 +106,7 @@ impl Replica {
         effects.push(Effect::ToClient { to, message });
     }
 
-    /// The issued state for a person; none while a method runs.
+    /// Formats the committed state for a human reader. Returns `None` while a method runs.
     pub(in crate::kernel) fn describe(&self) -> Option<String> {
         Some(self.service.as_ref()?.describe())
     }

@@ -1,4 +1,4 @@
-//! Giving back the memory and disk space of a replica.
+//! Reclaiming the memory and disk space of a replica.
 //!
 //! The protocol takes a snapshot when the log has grown as large as the previous snapshot. That
 //! never happens for a state that was emptied and then left alone. So the replica measures its
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// Unused disk space below this size is not worth a snapshot.
 const WASTE_BYTES_MIN: usize = 1 << 20;
-/// A replica without a new command for this long is idle. Also the least pause between
+/// A replica without a new command for this long is idle. Also the minimum pause between
 /// measurements.
 const IDLE: Duration = Duration::from_secs(2);
 /// Average rate at which a replica may encode its state in order to measure it.
@@ -36,7 +36,7 @@ pub(super) struct Space {
     paused_until: Time,
     /// The time at which the past measurements have averaged out to the permitted rate.
     paid_until: Time,
-    /// The share of the last measurement in that time.
+    /// The amount that the last measurement added to `paid_until`.
     cost: Duration,
 }
 
@@ -50,7 +50,7 @@ impl Space {
         self.compaction = None;
     }
 
-    /// Notes the current log index; returns whether it has been unchanged for [`IDLE`].
+    /// Records the current log index. Returns whether it has been unchanged for [`IDLE`].
     fn is_idle(&mut self, index: u64, now: Time) -> bool {
         self.latest.take_if(|(latest, _)| *latest != index);
         let (_, since) = *self.latest.get_or_insert((index, now));
@@ -76,14 +76,14 @@ impl Space {
     }
 }
 
-/// The size of the files that a compaction could replace. The log of a busy replica is left out,
-/// because the protocol will soon replace it anyway.
+/// Returns the size of the files that a compaction could replace. The log of a busy replica is not
+/// counted, because the protocol will soon replace it anyway.
 fn replaceable_bytes(footprint: Footprint, is_idle: bool) -> usize {
     footprint.state_bytes + if is_idle { footprint.log_bytes } else { 0 }
 }
 
 impl Replica {
-    /// The memory and disk space that it takes beside its live state.
+    /// Returns the memory and disk space that the replica uses in addition to its live state.
     pub(in crate::kernel) fn footprint(&self) -> Footprint {
         self.machine.footprint()
     }
@@ -110,7 +110,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Takes the result of a measurement, and compacts if the state has shrunk.
+    /// Records the result of a measurement, and compacts if the state has shrunk.
     pub(super) fn measured(
         &mut self,
         state_bytes: usize,
@@ -141,13 +141,13 @@ impl Replica {
         self.space.compaction.is_some()
     }
 
-    /// Whether its program reads all of the state, as a snapshot requires.
+    /// Whether this program can read the whole state, which a snapshot requires.
     pub(in crate::kernel) fn can_take_snapshot(&self) -> bool {
         !self.versions.is_outdated() && !self.machine.status().needs_other_build
     }
 
-    /// Frees the memory of past commands: at once for those that the latest snapshot covers, and
-    /// through a new snapshot for the others if they are larger than the state.
+    /// Frees the memory of past commands. Commands that the latest snapshot covers are dropped
+    /// immediately. The rest trigger a new snapshot if they are larger than the state.
     pub(in crate::kernel) fn release_history(
         &mut self,
         cx: &mut HostContext<'_>,
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_state_is_measured_rarely_and_an_unchanged_one_not_again() {
+    fn large_state_is_measured_rarely_and_unchanged_state_only_once() {
         let mut space = Space::default();
         assert!(space.may_measure(1, false, at(0)));
         space.measured = Some((1, true));

@@ -1,4 +1,7 @@
-//! The time that the methods of a replica see, and the report when it stands still.
+//! The time that a replica's methods see, and the log line for a frozen `now ()`.
+//!
+//! The replicated state holds a *bound*: an upper limit on the times that `now ()` has returned.
+//! Because `now ()` never goes back, it is frozen while the bound is far ahead of the clock.
 
 use super::{HostContext, Replica};
 use crate::clock::Time;
@@ -8,16 +11,18 @@ use crate::object::{Executors, Timing};
 use crate::protocol::{Mode, Stamped};
 use std::time::Duration;
 
-/// A read puts the bound this far ahead. After a change of leader, `now ()` jumps to the bound.
+/// Distance by which a read moves the bound ahead of the clock. After a leader change, `now ()`
+/// jumps to the bound.
 const LEAD: Duration = Duration::from_secs(1);
-/// The same under `protocol logical`, where every change that reads the time jumps to the bound.
+/// [`LEAD`] for `protocol logical`, where every modifying call that reads the time jumps to the
+/// bound.
 const LOGICAL_LEAD: Duration = Duration::from_millis(250);
-/// A bound that is further ahead of the clock is reported.
+/// A bound that is more than this far ahead of the clock is reported.
 const STANDSTILL_MIN: Duration = Duration::from_secs(2);
 
 impl Replica {
-    /// The clock of an execution, and the way in which it is used. `inherited` is the time of the
-    /// last command of an earlier release.
+    /// Returns the clock reading for an execution, and the rules for using it. `inherited` is the
+    /// time of the last command stored by an earlier release.
     pub(super) fn timing(
         &self,
         inherited: Time,
@@ -36,7 +41,8 @@ impl Replica {
         };
         let lead = match self.entry.group {
             None => LEAD,
-            // Each `now ()` of such a class is a draw, so no read could profit.
+            // In such a class every `now ()` is a recorded value, so reads would gain nothing from
+            // a lead.
             Some(_) if self.may_block => Duration::ZERO,
             Some(_) => LOGICAL_LEAD,
         };
@@ -49,7 +55,7 @@ impl Replica {
         (now, timing)
     }
 
-    /// Notes whether `now ()` stands still, and logs each change of that.
+    /// Checks whether `now ()` is frozen, and logs each transition.
     pub(in crate::kernel) fn watch_time(&mut self, cx: &mut HostContext<'_>) {
         let Some(service) = &self.service else {
             return;
@@ -65,8 +71,9 @@ impl Replica {
         let (server, class) = (self.entry.id, &self.entry.class);
         let line = match (std::mem::replace(&mut self.stands_until, until), until) {
             (None, Some(until)) => format!(
-                "{server} ({class}): now () stands still until {}, because it has returned that time and the \
-                 clock here is {:.0} s earlier. If that time was wrong, run `kernel reset-clock`",
+                "{server} ({class}): now () is frozen until {}, because it has already returned \
+                 that time and the clock of this host is {:.0} s behind it. If that time was \
+                 wrong, run `kernel reset-clock`",
                 Rfc3339(until),
                 until.since(clock).as_secs_f64()
             ),

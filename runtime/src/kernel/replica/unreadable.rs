@@ -1,10 +1,11 @@
-//! A replica whose program cannot read the state. It votes and stores, and does not lead.
+//! Replicas whose program cannot read the state. They vote and store commands, but do not lead.
 //!
-//! If the state merely has a [`Surplus`], the replica keeps the rest of it up to date. An
-//! operator's rollback call then lets it lead, and the command of that call drops the surplus.
+//! If the state merely has a [`Surplus`] (stored attributes that this program lacks), the replica
+//! keeps the rest of the state up to date. An operator's rollback call then lets it lead, and the
+//! command of that call drops the surplus.
 //!
-//! A program that has never run on this host's data is probably a faulty edit rather than a
-//! previous version. If it cannot read what is stored, the host refuses to start.
+//! A program that has never run on this host's data is more likely a faulty edit than a previous
+//! version. If it cannot read the stored data, the host refuses to start.
 
 use super::{ClientId, HostContext, Inner, Replica};
 use crate::call::{Call, ROLL_BACK};
@@ -15,27 +16,28 @@ use crate::protocol::{Request, Role};
 use crate::status::Unreadable;
 use std::collections::VecDeque;
 
-/// The end of the message with which a host refuses to start.
-pub(in crate::kernel) const IF_PREVIOUS: &str = "If a later text of the program has stored this, start that \
-     one instead, or set CMSL_PREVIOUS_PROGRAM=1 to go back to this one";
+/// The advice at the end of the error with which a host refuses to start.
+pub(in crate::kernel) const IF_PREVIOUS: &str = "If a later version of the program stored this \
+                                                 data, start that version instead, or set \
+                                                 CMSL_PREVIOUS_PROGRAM=1 to roll back to this one";
 
 /// The extent to which a replica's program can read the state.
 #[derive(Debug, Default)]
 pub(super) struct Fit {
-    /// The reason why the state is not kept at all.
+    /// The reason why the state is unreadable. While it is set, no commands are applied.
     unfit: Option<String>,
     surplus: Option<Surplus>,
-    /// The last committed command at the time when a record with a surplus was undone. That record
-    /// may still commit, and a replica that led again would only meet it again.
+    /// The commit index at which a record with a surplus was undone. That record may still commit,
+    /// so a replica that led again would only run into it again.
     undone_at: Option<u64>,
-    /// An operator has asked to drop the surplus.
+    /// Whether an operator has asked to drop the surplus.
     pub(super) rolls_back: bool,
-    /// The state is being read in the background.
+    /// Whether the state is being loaded in the background.
     pub(super) is_reading: bool,
 }
 
 impl Fit {
-    /// Whether the state is not kept at all.
+    /// Whether the state is unreadable, so that no commands are applied.
     pub(super) fn is_unfit(&self) -> bool {
         self.unfit.is_some()
     }
@@ -50,7 +52,7 @@ impl Fit {
         self.unfit.is_some() || (self.surplus.is_some() && !self.rolls_back)
     }
 
-    /// Notes that the newest record is undone, while `committed` is the last committed command.
+    /// Records that the newest record is being undone at commit index `committed`.
     pub(super) fn undoes(&mut self, committed: u64) {
         self.undone_at = self.surplus.is_some().then_some(committed);
     }
@@ -62,7 +64,7 @@ impl Fit {
 }
 
 impl Replica {
-    /// Takes the result of reading what another replica wrote.
+    /// Handles the result of loading data that another program may have written.
     pub(super) fn reads(
         &mut self,
         result: Result<(), Damaged>,
@@ -74,7 +76,8 @@ impl Replica {
             Err(why) if !why.is_unfit => return Err(format!("{}: {why}", self.entry.id)),
             Err(why) => why.what,
         };
-        // Nothing was stored here for a server whose first command is still to come.
+        // The start is refused only if data was stored, which is not the case before a server's
+        // first command.
         if self.begins && !cx.has_run && self.machine.status().voted.0 > 0 {
             return Err(format!("{}: {why}. {IF_PREVIOUS}", self.entry.id));
         }
@@ -85,7 +88,8 @@ impl Replica {
         Ok(())
     }
 
-    /// The same for a snapshot, which replaces whatever could not be read before.
+    /// Like `reads`, for a snapshot. A readable snapshot replaces any state that was unreadable
+    /// before.
     pub(super) fn restores(
         &mut self,
         result: Result<(), Damaged>,
@@ -97,7 +101,7 @@ impl Replica {
         self.reads(result, cx, inner)
     }
 
-    /// Notes whether the state has a surplus now.
+    /// Records whether the state currently has a surplus, and logs changes.
     pub(super) fn note_surplus(
         &mut self,
         service: &dyn Service,
@@ -123,7 +127,7 @@ impl Replica {
         self.tell_whether_it_may_lead(inner);
     }
 
-    /// Ends the reading of what was stored before the start.
+    /// Completes the loading of the data stored before this start.
     pub(super) fn has_begun(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
         if let Some(surplus) = &self.versions.fit.surplus
             && !cx.has_run
@@ -136,7 +140,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Whether it has read what was stored here, and for the directory also applied all of it.
+    /// Whether the replica has loaded its stored data. The directory must also have applied all of
+    /// it.
     pub(in crate::kernel) fn has_read_its_data(&self) -> bool {
         let is_directory = self.entry.id == crate::identity::ServerId::DIRECTORY;
         !self.versions.fit.is_reading && (!is_directory || self.versions.reviews_at.is_none())
@@ -146,14 +151,15 @@ impl Replica {
         let (id, class) = (self.entry.id, &self.entry.class);
         cx.effects.extend(self.versions.fit.reason().map(|why| {
             Effect::Note(format!(
-                "{id} ({class}): another program has changed its state so that this one cannot read it \
-                 ({why}). This host only stores it. Start that program here, or go back to this one on \
-                 all hosts with `kernel rollback`"
+                "{id} ({class}): another program has changed the state so that this program cannot \
+                 read it ({why}). This host still stores the data, but cannot execute calls. Start \
+                 that program on this host, or roll all hosts back to this program with `kernel \
+                 rollback`"
             ))
         }));
     }
 
-    /// Answers a request that must not reach the protocol; returns whether it has.
+    /// Responds to a request that must not reach the protocol. Returns whether it did.
     pub(super) fn turns_away(
         &mut self,
         client: ClientId,
@@ -192,7 +198,7 @@ impl Replica {
         Ok(true)
     }
 
-    /// The reason why this program cannot go on with the server, for `status`.
+    /// Returns the reason why this program cannot run the server, for `status`.
     pub(super) fn unreadable(&self) -> Option<Unreadable> {
         let (fit, status) = (&self.versions.fit, self.machine.status());
         let (reason, surplus) = match (&fit.unfit, &fit.surplus) {

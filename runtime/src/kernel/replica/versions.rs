@@ -1,10 +1,10 @@
-//! Which replica leads while hosts run different texts of the program.
+//! Leader eligibility while hosts run different versions of the program.
 //!
-//! Hosts are started again one by one, with a text whose classes may be others. Every replica votes
-//! and stores all the time. A program that is new to a server executes its methods only once a
-//! majority of the server's hosts run it. So the first host with a new text does not write what the
-//! others cannot read, and the last one with the former text does not need to read it. Until then
-//! the *incumbent* goes on: the program that changed the state last.
+//! In a rolling upgrade, hosts restart one by one with a version whose classes may differ. Every
+//! replica keeps voting and storing commands throughout. A version that is new to a server executes
+//! its methods only once a majority of the server's hosts run it. So the first upgraded host writes
+//! nothing that the others cannot read, and the last host with the old version does not need to
+//! read the new data. Until then the *incumbent* executes: the program that last changed the state.
 
 use super::unreadable::Fit;
 use super::{HostContext, Inner, Replica};
@@ -15,21 +15,22 @@ use crate::protocol::MayLead;
 use crate::status::Running;
 use std::collections::VecDeque;
 
-/// What a replica knows of its program and those of the others.
+/// The facts that determine whether a replica may lead.
 #[derive(Debug, Default)]
 pub(super) struct Versions {
     /// The share of the server's hosts that run this program.
     share: Share,
-    /// The state was last changed by this program, as far as it says.
+    /// Whether the state records this program as the last one to change it.
     is_incumbent: bool,
-    /// The log has said that a call of release 0.2.0 is replayed.
+    /// Whether the replay of calls from release 0.2.0 has been logged.
     has_noted_assumption: bool,
     pub(super) fit: Fit,
-    /// After that command a method waits to be ended that this program has no more as it was.
+    /// The log index after which an interrupted method is waiting to be finished, and that method.
+    /// This program cannot finish it, because its code has changed.
     waits_after: Option<(u64, Option<Running>)>,
-    /// This host is about to stop.
+    /// Whether this host is about to stop.
     hands_over: bool,
-    /// Its writes wait for room on the disk.
+    /// Whether the replica's writes are waiting for free disk space.
     is_disk_full: bool,
     /// The last command that was stored when the replica started. The state is reviewed once that
     /// is applied, because an earlier state may lack the very repair that the program needs.
@@ -38,17 +39,17 @@ pub(super) struct Versions {
 }
 
 impl Versions {
-    /// Whether this program cannot read the state, or not all of it.
+    /// Whether this program cannot read part or all of the state.
     pub(super) fn is_outdated(&self) -> bool {
         self.fit.is_outdated()
     }
 
-    /// The command after which an interrupted method waited for another program.
+    /// Returns the log index after which an interrupted method was waiting for another program.
     pub(super) fn waits_after(&self) -> Option<u64> {
         self.waits_after.as_ref().map(|(committed, _)| *committed)
     }
 
-    /// That method.
+    /// Returns the interrupted method that was waiting for another program.
     pub(super) fn interrupted(&self) -> Option<&Running> {
         self.waits_after.as_ref()?.1.as_ref()
     }
@@ -77,7 +78,7 @@ impl Versions {
 }
 
 impl Replica {
-    /// This share of the server's hosts runs the program of this one.
+    /// Sets the share of the server's hosts that run this host's program.
     pub(in crate::kernel) fn set_share(
         &mut self,
         share: Share,
@@ -89,8 +90,8 @@ impl Replica {
         self.drain(inner, cx)
     }
 
-    /// Notes whether this program has changed the state last. A state of an earlier release does
-    /// not record that, and then its classes decide.
+    /// Records whether this program was the last to change the state. States from earlier releases
+    /// do not store that, so for them the classes are compared instead.
     pub(super) fn note_incumbent(
         &mut self,
         service: &dyn Service,
@@ -105,8 +106,8 @@ impl Replica {
         self.tell_whether_it_may_lead(inner);
     }
 
-    /// Steps down in place of a new execution if this program must not execute yet; returns whether
-    /// it has. A replica that was behind learns that only when it leads.
+    /// Steps down instead of starting an execution if this program must not execute yet. Returns
+    /// whether it did. A lagging replica may detect this only after it has become leader.
     pub(super) fn yields(&mut self, inner: &mut VecDeque<Inner>) -> bool {
         let is_excluded = self.versions.fit.excludes() && self.entry.group.is_none();
         let yields = self.versions.is_too_new() || is_excluded;
@@ -122,12 +123,13 @@ impl Replica {
     pub(super) fn note_assumption(&mut self, cx: &mut HostContext<'_>) {
         if !std::mem::replace(&mut self.versions.has_noted_assumption, true) {
             cx.effects.push(Effect::Note(format!(
-        "{} ({}): replays calls that release 0.2.0 stored, and assumes that the program text is unchanged",
+        "{} ({}): replaying calls that release 0.2.0 stored, assuming that the source code is \
+         unchanged",
         self.entry.id, self.entry.class)));
         }
     }
 
-    /// Lets it lead again although an interrupted method waits: that is to be abandoned.
+    /// Lets the replica lead despite an interrupted method, so that the method can be abandoned.
     pub(super) fn retry_interrupted(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
         self.versions.waits_after = None;
         let mut inner = VecDeque::new();
@@ -135,7 +137,7 @@ impl Replica {
         self.drain(inner, cx)
     }
 
-    /// This host is about to stop: another replica is to lead.
+    /// Transfers leadership to another replica, because this host is about to stop.
     pub(in crate::kernel) fn hand_over(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
         self.versions.hands_over = true;
         let mut inner = VecDeque::new();
@@ -143,7 +145,7 @@ impl Replica {
         self.drain(inner, cx)
     }
 
-    /// Stops leading while the disk is full, and may lead again afterwards.
+    /// Steps down while the disk is full, and becomes eligible to lead again afterwards.
     pub(in crate::kernel) fn watch_disk(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
         let mut inner = VecDeque::new();
         self.note_disk(cx, &mut inner);
@@ -151,13 +153,14 @@ impl Replica {
     }
 
     pub(super) fn note_disk(&mut self, cx: &HostContext<'_>, inner: &mut VecDeque<Inner>) {
-        // Under `protocol logical`, the other members exclude one whose writes take too long.
+        // Under `protocol logical`, the other members exclude a replica whose writes take too long.
         self.versions.is_disk_full =
             cx.is_disk_full && !self.volatile && self.entry.group.is_none();
         self.tell_whether_it_may_lead(inner);
     }
 
-    /// Checks that a state which another program may have written means the same in this one.
+    /// Checks that a state that another program may have written has the same meaning in this
+    /// program.
     pub(super) fn review(
         &mut self,
         cx: &mut HostContext<'_>,
@@ -175,7 +178,7 @@ impl Replica {
         self.reads(result, cx, inner)
     }
 
-    /// Reviews the state if that is due since the start, and logs the warnings of the service.
+    /// Runs the startup review of the state if it is due, and logs the service's warnings.
     pub(super) fn after_work(
         &mut self,
         cx: &mut HostContext<'_>,
@@ -196,8 +199,8 @@ impl Replica {
         cx.effects.extend(notes);
     }
 
-    /// A method was interrupted after it had called other servers, and this program has it no more
-    /// as it was.
+    /// Steps down because a method was interrupted after calling other servers, and its code
+    /// differs in this program.
     pub(super) fn cannot_end_a_method(
         &mut self,
         method: Option<Running>,
@@ -205,9 +208,10 @@ impl Replica {
     ) -> Result<(), String> {
         self.versions.waits_after = Some((self.committed, method));
         cx.effects.push(Effect::Note(format!(
-            "{} ({}): a method was interrupted after it had called other servers, and this program has \
-             it no more as it was. Start a host with the former program: that ends the method, and \
-             then the server goes on. Or give the method up with `kernel abandon`",
+            "{} ({}): a method was interrupted after it had called other servers, and this program \
+             cannot finish it because its code has changed. Start one host with the former \
+             program, which finishes the method so that the server resumes, or give the method up \
+             with `kernel abandon`",
             self.entry.id, self.entry.class
         )));
         let mut inner = VecDeque::new();
@@ -215,7 +219,7 @@ impl Replica {
         self.drain(inner, cx)
     }
 
-    /// Tells the protocol, if that is news.
+    /// Passes the replica's eligibility to lead to the protocol if it has changed.
     pub(super) fn tell_whether_it_may_lead(&mut self, inner: &mut VecDeque<Inner>) {
         let may_lead = self.versions.may_lead(self.committed);
         if std::mem::replace(&mut self.versions.told, may_lead) != may_lead {

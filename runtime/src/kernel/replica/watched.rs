@@ -1,5 +1,5 @@
-//! What somebody who looks at a replica wants to know of its work: which method runs and since
-//! when, and what waits for the disk.
+//! Monitoring data of a replica: the running method and its start time, and the writes that are
+//! waiting for the disk.
 
 use super::{HostContext, Replica};
 use crate::call::Call;
@@ -12,12 +12,12 @@ use crate::status::{ReplicaStatus, Running};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// The work that is under way.
+/// The work in progress.
 #[derive(Debug, Default)]
 pub(super) struct Watched {
-    /// The method that runs, who called it, and since when.
+    /// The running method's id, request and start time.
     running: Option<(u64, RequestId, Time)>,
-    /// The servers that it has called last.
+    /// The servers that the running method called most recently.
     calls: Vec<ServerId>,
     /// Writes that are not durable yet, with their start times and sizes.
     writes: VecDeque<(WriteSequence, Time, usize)>,
@@ -26,13 +26,13 @@ pub(super) struct Watched {
 }
 
 impl Watched {
-    /// The method is over.
+    /// Records that the method has finished.
     pub(super) fn ends(&mut self) {
         self.running = None;
         self.calls.clear();
     }
 
-    /// The method that runs calls these servers now.
+    /// Records the servers that the running method calls in `step`.
     pub(super) fn calls(&mut self, step: &Step) {
         let calls = step
             .calls
@@ -43,13 +43,13 @@ impl Watched {
         self.calls.dedup();
     }
 
-    /// Something is on its way to the disk.
+    /// Records the start of a write.
     pub(super) fn writes(&mut self, write_sequence: WriteSequence, bytes: usize, now: Time) {
         self.writes.push_back((write_sequence, now, bytes));
         self.write_bytes += bytes;
     }
 
-    /// That is durable, and what was written before.
+    /// Records that all writes up to and including `durable` are durable.
     pub(super) fn is_durable(&mut self, durable: WriteSequence, cx: &mut HostContext<'_>) {
         while let Some((_, since, bytes)) = self.writes.pop_front_if(|write| write.0 <= durable) {
             self.write_bytes -= bytes;
@@ -60,7 +60,7 @@ impl Watched {
 }
 
 impl Replica {
-    /// How long the oldest write has been under way.
+    /// Returns the age of the oldest write that is not durable yet.
     pub(in crate::kernel) fn waits_for_disk(&self, now: Time) -> Duration {
         let oldest = self.watched.writes.front();
         oldest.map_or(Duration::ZERO, |(_, since, _)| now.since(*since))
@@ -71,7 +71,7 @@ impl Replica {
         self.watched.write_bytes
     }
 
-    /// What it is at this moment; with the hash of its state, if that was computed before.
+    /// Returns the replica's current status. It includes the state hash only if that is cached.
     pub(in crate::kernel) fn join_state(&self, now: Time) -> ReplicaStatus {
         let status = self.machine.status();
         ReplicaStatus {
@@ -102,7 +102,8 @@ impl Replica {
         }
     }
 
-    /// A line about a call, if each has some. It is named as its client does.
+    /// Logs a line about a call if call logging is enabled. The line uses the same request id as
+    /// the client.
     pub(super) fn log_call(
         &self,
         id: RequestId,
@@ -115,13 +116,13 @@ impl Replica {
         }
     }
 
-    /// A method begins.
+    /// Records the start of a method.
     pub(super) fn watch(&mut self, call: &Bytes, id: RequestId, cx: &mut HostContext<'_>) {
         let method = Call::decode(call).map_or(0, |call| call.method());
         self.watched.running = Some((method, id, cx.now));
         self.log_call(id, cx, |server| {
             let (name, committed) = (self.name_of(method), self.committed);
-            format!("{server} runs {name} after command {committed}")
+            format!("{server} runs {name} after log index {committed}")
         });
     }
 

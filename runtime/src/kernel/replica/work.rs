@@ -1,4 +1,4 @@
-//! What concerns the service: performed in order, one method at a time.
+//! The queue of operations on the service. They run in order, one method at a time.
 
 use super::{HostContext, Inner, Replica};
 use crate::call::Call;
@@ -16,12 +16,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Methods that have run for so long are worth a snapshot: of a large state, one second for so many
-/// of its bytes.
+/// Total execution time that triggers a snapshot. For a large state the threshold is higher: one
+/// second per [`SNAPSHOT_BYTES_A_SECOND`] bytes.
 const REPLAY_MAX: Duration = Duration::from_secs(5);
 const SNAPSHOT_BYTES_A_SECOND: u64 = 8 << 20;
 
-/// What is still to be done on the service.
+/// A queued operation on the service.
 pub(super) enum Work {
     Execute(Execute),
     Apply(Bytes),
@@ -43,7 +43,7 @@ pub(super) struct Execute {
 }
 
 impl Execute {
-    /// Whether an earlier leader has begun it.
+    /// Whether an earlier leader has already started this execution.
     fn is_open(&self) -> bool {
         self.journaled
             .as_ref()
@@ -52,7 +52,8 @@ impl Execute {
 }
 
 impl Work {
-    /// What the protocol asks of the service; none if this output is for somebody else.
+    /// Converts a protocol output into work. Returns `None` if the output does not involve the
+    /// service.
     pub(super) fn of(output: Output) -> Option<Work> {
         Some(match output {
             Output::Execute {
@@ -93,7 +94,7 @@ impl Work {
     }
 }
 
-/// An execution that did not take place.
+/// Returns the placeholder result of a skipped execution.
 fn nothing() -> Execution {
     Execution {
         delta: Bytes::default(),
@@ -103,7 +104,7 @@ fn nothing() -> Execution {
 }
 
 impl Replica {
-    /// Performs queued work for as long as the service is here.
+    /// Performs queued work until the queue is empty or the service is in use on another thread.
     pub(super) fn perform(
         &mut self,
         cx: &mut HostContext<'_>,
@@ -123,7 +124,7 @@ impl Replica {
             };
             match work {
                 Work::Execute(Execute { ticket, .. }) if self.versions.fit.is_unfit() => {
-                    // It has stopped leading, and nothing is done with this.
+                    // The replica has stepped down, so the protocol discards this result.
                     inner.push_back(Inner::Executed(ticket, nothing()));
                 }
                 Work::TakeSnapshot(_) if self.versions.is_outdated() => {
@@ -165,7 +166,7 @@ impl Replica {
         self.after_work(cx, inner)
     }
 
-    /// Does what must precede the next piece of work.
+    /// Prepares for the operation at the front of the queue.
     fn prepare(
         &mut self,
         cx: &mut HostContext<'_>,
@@ -182,7 +183,7 @@ impl Replica {
         }
     }
 
-    /// Begins an execution. The service comes back when it has ended.
+    /// Starts an execution. The job owns the service until it finishes.
     fn execute(
         &mut self,
         execute: Execute,
@@ -193,7 +194,8 @@ impl Replica {
         let Execute { ticket, id, .. } = execute;
         self.note_incumbent(service.as_ref(), cx.program, inner);
         if !execute.is_open() && self.yields(inner) {
-            // An empty delta fits every state, and pushes the record that is undone next.
+            // An empty delta is valid for every state. Applying it pushes the undo record that the
+            // following `Undo` pops.
             let _ = service.apply(&[]);
             self.service = Some(service);
             return inner.push_back(Inner::Executed(ticket, nothing()));
@@ -273,7 +275,8 @@ impl Replica {
         }
     }
 
-    /// Makes an execution repeatable, if anything could repeat it.
+    /// Sets up the job's environment and journal so that another replica, or a restart, can repeat
+    /// the execution. No journal is needed if nothing could repeat it.
     fn make_repeatable(
         &mut self,
         job: &mut Job,
@@ -300,7 +303,8 @@ impl Replica {
         });
     }
 
-    /// Where a restart executes methods again, their time makes a snapshot due.
+    /// Requests a snapshot once methods have run for long enough. This bounds recovery time under
+    /// `protocol logical`, where a restart executes the logged methods again.
     pub(super) fn bound_replay(
         &mut self,
         took: Duration,
@@ -323,7 +327,7 @@ impl Replica {
         self.step(Input::WantSnapshot, cx)
     }
 
-    /// A draw counts, for a method that runs or is about to.
+    /// Delivers an agreed recorded value to a method that is running or about to start.
     pub(super) fn drawn(&mut self, ticket: Ticket, step: Step) {
         match self.gate_of(ticket) {
             Some(gate) => gate.push(step),
