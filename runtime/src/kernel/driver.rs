@@ -1,12 +1,15 @@
-//! A running kernel: sockets, disk, threads and clock around the core.
+//! The production driver: connects the core to sockets, the disk, threads and the clock.
 //!
-//! Whoever brings an event (a connection's thread, the timer, the commit thread, a finished method)
-//! locks the core, lets it handle the event and performs the effects itself, under the lock, so
-//! that their order is the core's; or leaves the event to the thread that has the core. None of
-//! them waits. Methods run after the lock is released: on the same thread if they have proved
-//! quick and the host can do without that thread, else on another.
+//! A thread with an event (a connection, the timer, the commit thread, a finished method) locks the
+//! core, lets it handle the event, and performs the effects under the lock, which preserves their
+//! order. If another thread is already serving the core, the event is queued for that thread
+//! instead. No effect blocks.
 //!
-//! A panic on any of its threads ends it: a replica that stops is a fault the others tolerate.
+//! Methods run after the lock is released. A method that has been quick runs on the same thread if
+//! the host can spare that thread. Any other method runs on a separate thread.
+//!
+//! A panic on any of the kernel's threads stops the kernel, because a stopped replica is a fault
+//! that the other replicas tolerate.
 
 mod announce;
 mod carriers;
@@ -61,42 +64,43 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use turns::Turns;
 
-/// Everything of a running kernel.
+/// The shared state of a running kernel.
 pub(super) struct Driver {
     core: Mutex<Core>,
-    /// What connections brought while another was being handled.
+    /// Events that arrived while another thread was serving the core.
     event_queue: EventQueue,
     clock: WallClock,
     /// Connects to the other hosts.
     dialer: OnceLock<Dialer>,
-    /// The hosts, for clients in this process: they may outlive the kernel.
+    /// The list of hosts, shared with clients in this process, which may outlive the kernel.
     known: Arc<Mutex<Vec<Known>>>,
     me: HostId,
-    /// Who may connect.
+    /// The access rules for connections.
     access: Arc<Access>,
     logger: Logger,
     ending: Arc<Ending>,
-    /// Before the folder: it must have written all when the lock of that is given back.
+    /// Declared before `folder`, so that it finishes its writes before the folder's lock is
+    /// released.
     commit: OnceLock<GroupCommit>,
     folder: Option<Folder>,
-    /// The cluster that was founded since this process began.
+    /// The cluster id, if the bootstrap completed after this process started.
     bootstrapped: Arc<OnceLock<u128>>,
-    /// Done when the log that all replicas share is open.
+    /// Completed once the log shared by all replicas is open.
     shared_log: Once,
-    /// Told when the core wants a tick earlier than the timer knows.
+    /// Notified when the core needs a tick earlier than the timer has scheduled.
     timer: Condvar,
-    /// Whether a worker of `runtime` runs methods that should be quick.
+    /// Whether a worker thread of `runtime` is currently running quick methods.
     worker_runs_methods: AtomicBool,
     runtime: Handle,
     /// The memory and time limits of one call.
     limits: CallLimits,
-    /// The reserve of free disk space, unless it is the default.
+    /// The configured reserve of free disk space, in bytes. `None` selects the default.
     disk_reserve: Option<u64>,
-    /// Methods that run on threads of their own.
+    /// Scheduler for methods that run on separate threads.
     turns: Arc<Turns<Job>>,
     /// Threads for methods that have exceeded their memory limit.
     greedy: Greedy,
-    /// Number of writes to the files of the data folder that have not finished, logs excepted.
+    /// Number of unfinished writes to the data folder, not counting logs.
     folder_writes: AtomicUsize,
 }
 
@@ -108,18 +112,19 @@ struct Core {
     clients: BTreeMap<ClientId, Connection>,
     replies: Replies,
     stores: BTreeMap<ServerId, StoreId>,
-    /// Servers whose stores are being closed, to be opened again perhaps.
+    /// Servers whose stores are being closed. Reopening a store waits for that.
     closing: BTreeSet<ServerId>,
-    /// The sizes of the snapshots that lacked room, since their server's last compaction began.
+    /// Per server, the size of a snapshot that did not fit on the disk since its last compaction
+    /// began.
     without_room: BTreeMap<ServerId, u64>,
-    /// Size of the records that were handed to the disk since its space was measured after a
+    /// Bytes of records submitted to the disk since the last space measurement that followed a
     /// commit.
     unmeasured_bytes: usize,
-    /// Hosts under whose name a second process was turned away since the first connected.
+    /// Hosts for which a rejected connection has been logged since their last accepted one.
     turned_away: BTreeSet<HostId>,
-    /// Methods that may run on the thread which finds them.
+    /// Quick methods, which may run on the thread that picks them up.
     ready: Vec<Job>,
-    /// When the timer will wake up.
+    /// The time at which the timer thread will wake up.
     scheduled: Time,
 }
 
@@ -143,16 +148,17 @@ impl Core {
     }
 }
 
-/// How many of the methods that block run at the same time at most.
+/// Maximum number of threads for blocking methods and other blocking work.
 const BLOCKING_THREADS_MAX: usize = 4096;
 
 impl Driver {
     fn core(&self) -> MutexGuard<'_, Core> {
-        // A panic under the lock has ended the kernel.
+        // Poisoning can be ignored: a panic under the lock has already stopped the kernel.
         self.core.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// One round under the lock; gives the quick method that is to run next.
+    /// Runs one round: handles events and performs their effects under the lock. Returns the next
+    /// quick method to run.
     fn handle(
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>),
@@ -181,7 +187,8 @@ impl Driver {
         next
     }
 
-    /// Ticks the core, on a thread of its own: a method that hangs delays no heartbeat.
+    /// Delivers ticks to the core. Runs on a dedicated thread, so that a hung method cannot delay
+    /// heartbeats.
     fn keep_time(self: &Arc<Self>) {
         loop {
             let mut core = self.core();
@@ -193,7 +200,7 @@ impl Driver {
             if now < wake {
                 core.scheduled = wake;
                 let pause = wake.since(now);
-                // Spurious or not, what is due is looked up again.
+                // The loop recomputes the deadline, so spurious wakeups are harmless.
                 drop(self.timer.wait_timeout(core, pause));
                 continue;
             }
@@ -201,14 +208,14 @@ impl Driver {
             let ready = self.handle(|host, now, effects| host.handle(Event::Tick, now, effects));
             self.run_in_background(ready);
             if self.worker_runs_methods.load(Ordering::Relaxed) {
-                // A thread that runs a method may be the one which waits for the network on behalf
-                // of all: something to do wakes another, which then takes over.
+                // The worker that runs a method may be the one that was polling the network for all
+                // tasks. Spawning a task wakes another worker, which takes over the polling.
                 self.runtime.spawn(std::future::ready(()));
             }
         }
     }
 
-    /// Does something that may wait on another thread, unless the kernel has ended by then.
+    /// Runs blocking work on another thread, unless the kernel has stopped by then.
     fn in_background(&self, work: impl FnOnce() + Send + 'static) {
         let ending = Arc::clone(&self.ending);
         self.runtime.spawn_blocking(move || {
@@ -219,7 +226,7 @@ impl Driver {
         });
     }
 
-    /// Runs a method on a thread of its own when its turn has come.
+    /// Schedules a method to run on a separate thread, in priority order.
     fn run_elsewhere(self: &Arc<Self>, job: Job) {
         let Some(job) = self.greedy.offer(job) else {
             return;
@@ -234,7 +241,7 @@ impl Driver {
         });
     }
 
-    /// Runs a method that may block, on this thread.
+    /// Runs a method that may block on the current thread.
     fn run_blocking(self: &Arc<Self>, job: Job) {
         let (finished, took) = self.execute_blocking(job);
         if crate::limits::take_exhaustion() {
@@ -272,18 +279,18 @@ impl Driver {
         (finished, start.elapsed())
     }
 
-    /// Ends the kernel: what it would do from here on cannot be trusted.
+    /// Logs a fatal error and stops the kernel, whose further actions could not be trusted.
     fn fail(&self, why: &str) {
         self.logger.failure(system_time(), why);
         self.ending.fail(why);
     }
 
-    /// One line for the log of this process, for somebody to look at.
+    /// Logs a line at warning level.
     fn note(&self, line: impl fmt::Display) {
         self.say(Level::Warning, line);
     }
 
-    /// Writes a line to the log. It never blocks.
+    /// Logs a line. Never blocks.
     fn say(&self, level: Level, line: impl fmt::Display) {
         self.logger.line(system_time(), level, line);
     }

@@ -1,4 +1,4 @@
-//! A host tells the directory that it is there.
+//! Announcing a host's address and key to the directory.
 
 use super::Driver;
 use crate::client::{CallError, Connector};
@@ -12,10 +12,10 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// Before the others are told again where this host listens.
+/// Retry interval for the announcement.
 const ANNOUNCE_AGAIN: Duration = Duration::from_secs(1);
 
-/// The keys that count, as far as is known without the directory.
+/// Returns the keys to accept before the directory has been read.
 pub(super) fn listed(options: &KernelOptions) -> Listed {
     let peers = options.peers.values();
     let plain = peers.clone().filter(|peer| peer.key.is_none());
@@ -27,13 +27,13 @@ pub(super) fn listed(options: &KernelOptions) -> Listed {
     }
 }
 
-/// An address as it was said, and the one that it stands for now.
+/// Returns an address both as configured and as currently resolved.
 fn both_names(at: &str) -> impl Iterator<Item = String> {
     let found = address(at).ok().map(|found| found.to_string());
     std::iter::once(at.to_owned()).chain(found)
 }
 
-/// Says where this host listens, until the directory has heard it.
+/// Announces this host's address, retrying until the directory accepts it or rejects it for good.
 pub(super) fn announce(
     driver: &Weak<Driver>,
     peers: &BTreeMap<HostId, Peer>,
@@ -49,7 +49,8 @@ pub(super) fn announce(
     loop {
         let found = peers.iter().filter(|(host, _)| **host != options.me);
         let found = found.filter_map(|(_, peer)| address(&peer.at).ok());
-        // This host last: it may know nothing yet. One that joins knows nothing.
+        // Try this host last, because it may not have the directory yet. A joining host certainly
+        // does not, so it is skipped.
         let here = address(&own.at).ok().filter(|_| !joins);
         let addresses: Vec<SocketAddr> = found.chain(here).collect();
         let (own_key, invitation) = (options.key.clone(), options.invitation.clone());
@@ -62,16 +63,19 @@ pub(super) fn announce(
         };
         match joined {
             Ok(()) if joins => {
-                let line = "has joined. From now on `kernel run` starts this host";
+                let line = "has joined the cluster. From now on, start this host with `kernel run`";
                 return driver.note(line);
             }
             Ok(()) => return,
             Err(CallError::Invalid(why)) => return driver.fail(&why),
-            // All have said so for some time.
+            // All hosts have been rejecting the invitation for some time, so retrying is pointless.
             Err(CallError::ServerFailed(why)) if why.contains(NOT_INVITED) => {
                 return driver.fail(&why);
             }
-            Err(why) => driver.note(format_args!("cannot tell the others of this host: {why}")),
+            Err(why) => driver.note(format_args!(
+                "cannot announce this host to the cluster, will \
+                                                  retry: {why}"
+            )),
         }
         drop(driver);
         std::thread::sleep(ANNOUNCE_AGAIN);

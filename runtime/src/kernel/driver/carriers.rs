@@ -1,8 +1,9 @@
-//! Sending the packets of servers to several hosts, each by the best carrier that reaches it.
+//! Sending replication packets to several hosts, each over the best *carrier* that reaches it: IP
+//! multicast, UDP or TCP.
 //!
-//! No socket, key or thread exists until this host sends such packets or is told the key of one
-//! that does. Whatever goes wrong here costs speed alone: the connections carry what datagrams do
-//! not.
+//! No socket, key or thread is created until this host sends such packets or receives the key of a
+//! host that does. A failure here only costs performance, because the TCP connections carry
+//! everything that datagrams cannot.
 
 mod ports;
 mod receive;
@@ -20,26 +21,26 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// Between two probes of a carrier.
+/// Interval between probes of a carrier.
 const ROUND: Duration = Duration::from_millis(200);
 
-/// What a host sends packets with.
+/// The sending state for datagrams.
 pub(super) struct Carriers {
     allowed: Vec<Carrier>,
-    /// Where the host accepts connections, until the ports are opened beside it.
+    /// The host's TCP listening address. Taken when the UDP ports are opened at the same address.
     unopened: Option<SocketAddr>,
     ports: Option<Arc<Ports>>,
     sealer: Option<Sealer>,
     chooser: Chooser,
-    /// The choices that the log knows of.
+    /// The most recently logged carrier of each host.
     logged: Vec<(HostId, Carrier)>,
 }
 
 impl Carriers {
-    /// Of a host that listens there.
+    /// Creates the state for a host that listens at `listens`.
     ///
     /// # Errors
-    /// If the environment names a carrier that there is not.
+    /// Fails if `CMSL_CARRIERS` names an unknown carrier.
     pub(super) fn new(listens: &str) -> Result<Self, String> {
         Ok(Self {
             allowed: ports::allowed()?,
@@ -51,12 +52,13 @@ impl Carriers {
         })
     }
 
-    /// The hosts that packets are sent to, and how.
+    /// Returns the hosts that packets are sent to, each with its carrier.
     pub(super) fn chosen(&self) -> Vec<(HostId, Carrier)> {
         self.chooser.chosen().collect()
     }
 
-    /// The connection to a host has ended: the next may be to a process that knows no key.
+    /// Forgets a host whose connection has closed. The next connection may be to a new process,
+    /// which does not have our key.
     pub(super) fn lost(&mut self, host: HostId) {
         self.chooser.retain(|other| other != host);
         if let Some(ports) = &self.ports {
@@ -66,7 +68,7 @@ impl Carriers {
 }
 
 impl Core {
-    /// Seals with another key from now on, which hosts that have left do not get.
+    /// Switches to a new sealing key, which hosts that have left the cluster do not receive.
     pub(super) fn renew_key(&mut self) {
         let Some(ports) = &self.carriers.ports else {
             return;
@@ -92,12 +94,12 @@ impl Core {
             notice.write(to);
         });
         if let (Some(connection), Ok(frame)) = (self.peers.get(&host), frame) {
-            // The next round makes up for one that is lost.
+            // If the notice is lost, the next round repeats it.
             let _ = connection.send(&frame);
         }
     }
 
-    /// Begins a round: repeats the key, and sends a probe by each carrier.
+    /// Starts a probing round: resends the key, and sends a probe over each carrier.
     fn probe(&mut self) {
         if self.carriers.sealer.as_ref().is_none_or(Sealer::is_worn) {
             self.renew_key();
@@ -131,7 +133,8 @@ impl Core {
 }
 
 impl Driver {
-    /// Sends packets as datagrams, and gives the hosts that need them over their connections.
+    /// Sends packets as datagrams where possible. Returns the hosts that must receive them over TCP
+    /// instead.
     pub(super) fn send_datagrams(
         self: &Arc<Self>,
         core: &mut Core,
@@ -168,7 +171,7 @@ impl Driver {
         unsent.map(|(host, _)| host).collect()
     }
 
-    /// Another kernel says something about its datagrams, or about ours.
+    /// Handles a notice from another kernel: its datagram key, or an acknowledgement of our probe.
     pub(super) fn take_notice(self: &Arc<Self>, connection: &Connection, bytes: &[u8]) {
         let Ok((Sender { cluster, host }, notice)) = Wire::from_bytes(bytes) else {
             return self.drop_connection(Some(connection));
@@ -190,7 +193,7 @@ impl Driver {
         }
     }
 
-    /// Opens the ports, unless that was tried before.
+    /// Opens the UDP ports. Only the first call makes an attempt.
     fn open_ports(self: &Arc<Self>, core: &mut Core) {
         let Some(listens) = core.carriers.unopened.take() else {
             return;
@@ -206,7 +209,10 @@ impl Driver {
         };
         let (driver, shared, cluster) = (Arc::clone(self), Arc::clone(&ports), core.host.cluster());
         if let Err(error) = thread::spawn("datagrams", move || driver.receive(shared, cluster)) {
-            return self.note(format_args!("uses TCP alone: no thread for UDP: {error}"));
+            return self.note(format_args!(
+                "using TCP only: cannot start the thread for UDP: \
+                                           {error}"
+            ));
         }
         core.carriers.ports = Some(ports);
         self.runtime.spawn(keep_probing(Arc::downgrade(self)));
@@ -220,7 +226,10 @@ impl Driver {
                 && let Some(peer) = core.host.peers().get(host)
             {
                 let (name, carrier) = (&peer.name, carrier.name());
-                self.say(Level::Info, format_args!("reaches {name} by {carrier}"));
+                self.say(
+                    Level::Info,
+                    format_args!("sending packets to host {name} by {carrier}"),
+                );
             }
         }
         core.carriers.logged = chosen;

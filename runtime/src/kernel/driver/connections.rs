@@ -1,4 +1,4 @@
-//! What connections bring to the core.
+//! Translates connection callbacks into events for the core.
 
 use super::Driver;
 use crate::identity::HostId;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// The handler of all connections of a kernel.
 pub(super) struct Connections(pub Arc<Driver>);
 
-/// Who is at the other end of a connection.
+/// The remote end of a connection.
 #[derive(Clone, Copy)]
 enum Other {
     Peer(HostId),
@@ -21,7 +21,7 @@ enum Other {
 }
 
 impl Connections {
-    /// Brings messages to the core, in one go.
+    /// Passes a batch of messages to the core in one round.
     fn handle(&self, from: Other, frames: Vec<Frame>) {
         let sizes = frames.iter().map(|frame| frame.payload.len());
         self.0.wait_for_room(sizes.sum());
@@ -68,7 +68,7 @@ impl Connections {
     }
 }
 
-/// What a process is told that is turned away.
+/// Encodes the message that explains a rejection to the remote process.
 fn told(host: &Host, why: ToPeer<'_>) -> Vec<u8> {
     let mut bytes = Writer::new();
     host.sender().write(&mut bytes);
@@ -91,15 +91,16 @@ impl Handler for Connections {
                     if stranger != Stranger::New && core.turned_away.insert(host) {
                         let address = &connection.peer().address;
                         self.note(&format!(
-                            "turned {address} away: {name} is not among the peers"
+                            "rejected a connection from {address}: host {name} is not among the \
+                             peers"
                         ));
                     }
                     return;
                 }
                 let known = core.peers.get(&host);
                 if known.is_some() && core.host.hears(host) {
-                    // It may be the same process, whose former connection has not ended yet: it
-                    // tries again.
+                    // This may be the same process, whose previous connection has not closed yet.
+                    // It will retry.
                     super::effects::send_peer(connection, &told(&core.host, ToPeer::NameTaken));
                     connection.close();
                     if core.turned_away.insert(host) {
@@ -108,7 +109,8 @@ impl Handler for Connections {
                         } = connection.peer();
                         let name = &identity.host;
                         self.note(&format!(
-                            "turned {address} away: {name} is connected, and heard, from elsewhere"
+                            "rejected a connection from {address}: host {name} already has a live \
+                             connection; check whether it was started twice"
                         ));
                     }
                     return;
@@ -126,13 +128,15 @@ impl Handler for Connections {
                     identity, address, ..
                 } = connection.peer();
                 let name = &identity.host;
-                let why =
-                    format!("{name} comes with the number of this host: is it this host itself?");
+                let why = format!(
+                    "host {name} has the same number as this host; check whether a peer \
+                             address points to this host itself"
+                );
                 self.refused(address, &why);
                 connection.close();
             }
         }
-        // It came too late to be closed with the others.
+        // A connection that arrives after shutdown missed being closed with the others.
         if self.0.ending.is_over() {
             connection.close();
         }
@@ -152,7 +156,7 @@ impl Handler for Connections {
         }
         if frames.iter().any(|frame| frame.kind != expected) {
             self.note(&format!(
-                "closed a connection from {}: garbage",
+                "closed the connection from {}: malformed message",
                 connection.peer().address
             ));
             connection.close();
@@ -165,7 +169,7 @@ impl Handler for Connections {
             let Some(place) = frames.iter().position(much) else {
                 break;
             };
-            // Each answer leaves before the next one is made.
+            // Send each large response before producing the next one.
             let rest = frames.split_off(place + 1);
             self.handle(other, std::mem::replace(&mut frames, rest));
         }

@@ -1,5 +1,5 @@
-//! Connections to the other hosts, which may become others, and their names, which may come to
-//! stand for other addresses.
+//! Outgoing connections to the other hosts. Tracks changes to the set of hosts and to the addresses
+//! that their DNS names resolve to.
 
 use super::Driver;
 use super::connections::Connections;
@@ -13,24 +13,25 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-/// Between two looks at what names stand for.
+/// Interval between DNS lookups.
 const LOOK_UP_PAUSE: Duration = Duration::from_secs(5);
 
-/// What keeps the connections of a host.
+/// Maintains a host's outgoing connections.
 pub(super) struct Dialer {
     tcp: Tcp,
     identity: Introduction,
     me: HostId,
     state: Mutex<State>,
-    /// Held while the latest hosts are followed, so that they are.
+    /// Held while the current set of hosts is read and applied, so that an older set cannot
+    /// overwrite a newer one.
     following: Mutex<()>,
 }
 
 #[derive(Default)]
 struct State {
-    /// Whom it dials, with the address.
+    /// The hosts being dialled, each with its address.
     dialing: BTreeMap<HostId, (String, Dialing)>,
-    /// Hosts whose addresses are names.
+    /// The hosts whose addresses are DNS names.
     named: BTreeMap<HostId, String>,
     looks_up: bool,
 }
@@ -50,7 +51,8 @@ impl Dialer {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Connects to these hosts from now on. Of each two, the one with the smaller number dials.
+    /// Replaces the set of hosts to connect to. In each pair of hosts, the one with the lower id
+    /// dials.
     pub(super) fn follow(&self, driver: &Arc<Driver>, peers: &BTreeMap<HostId, Peer>) {
         let mut state = self.state();
         let stays = |host: &HostId, at: &str| peers.get(host).is_some_and(|peer| peer.at == at);
@@ -68,14 +70,15 @@ impl Dialer {
         state.named = named.map(|(host, peer)| (*host, peer.at.clone())).collect();
         if !state.named.is_empty() && !state.looks_up {
             let driver = Arc::downgrade(driver);
-            // Without a thread the others are still found by their names, and only clients are not.
+            // If the thread cannot start, hosts still connect by name. Only clients lack the
+            // resolved addresses.
             let started = thread::spawn("names", move || look_up(&driver));
             state.looks_up = started.is_ok();
         }
     }
 }
 
-/// Looks up, again and again, what the names of hosts stand for.
+/// Periodically resolves the DNS names of the hosts.
 fn look_up(driver: &Weak<Driver>) {
     let mut missing = BTreeSet::new();
     while let Some(driver) = driver.upgrade() {
@@ -93,7 +96,7 @@ fn look_up(driver: &Weak<Driver>) {
                     });
                 }
                 None if missing.insert(host) => {
-                    driver.note(format_args!("{at} stands for no address yet; tries again"));
+                    driver.note(format_args!("cannot resolve the address {at}, will retry"));
                 }
                 None => {}
             }
@@ -104,10 +107,11 @@ fn look_up(driver: &Weak<Driver>) {
 }
 
 impl Driver {
-    /// The hosts have become others.
+    /// Updates the dialer and the data folder after the set of hosts has changed.
     pub(super) fn follow_peers(self: &Arc<Self>) {
         let driver = Arc::clone(self);
-        // Connections end within, and tell the core.
+        // Use another thread: the update closes connections, and their callbacks call into the
+        // core.
         self.in_background(move || {
             let Some(dialer) = driver.dialer.get() else {
                 return;
@@ -129,7 +133,7 @@ impl Driver {
     }
 }
 
-/// The hosts as the data folder lists them.
+/// Converts the hosts to the form in which the data folder lists them.
 pub(super) fn known(peers: &BTreeMap<HostId, Peer>) -> Vec<Known> {
     let known = |(id, peer): (&HostId, &Peer)| Known {
         number: id.0,

@@ -1,4 +1,4 @@
-//! Performing what the core asks for. Nothing here waits.
+//! Performs the core's effects. No effect blocks: slow work moves to other threads.
 
 use super::dialer::known;
 use super::{Core, Driver};
@@ -18,15 +18,15 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-/// The free space is measured after this much was written, besides at regular intervals.
+/// Free space is measured after this many bytes have been written, and also at regular intervals.
 const UNMEASURED_BYTES_MAX: usize = 128 << 10;
-/// Between two looks whether a store is closed.
+/// Polling interval while waiting for a store to close.
 const CLOSING: Duration = Duration::from_millis(5);
 
-/// Sends to another kernel; what is lost is sent again by the protocols.
+/// Sends a message to another kernel. The protocols retransmit lost messages.
 pub(super) fn send_peer(connection: &Connection, message: &[u8]) {
     if let Ok(bytes) = frame_with(BETWEEN_KERNELS, |to| to.raw(message)) {
-        // A full queue loses the message, as the network may.
+        // A full queue drops the message, just as the network might.
         let _ = connection.send(&bytes);
     }
 }
@@ -37,7 +37,7 @@ fn send_all(core: &Core, message: &[u8]) {
     }
 }
 
-/// The folder of a replica's log.
+/// Returns the name of the folder that holds a replica's log.
 pub(super) fn log_name(server: ServerId) -> String {
     storage::log_name(u128::from(server.0))
 }
@@ -165,7 +165,7 @@ impl Driver {
         self.in_background(move || driver.open(server, in_memory));
     }
 
-    /// The hosts are these from now on.
+    /// Applies a new set of hosts.
     fn follow(self: &Arc<Self>, core: &mut Core, peers: &BTreeMap<HostId, Peer>) {
         for (host, connection) in &core.peers {
             if !peers.contains_key(host) {
@@ -177,7 +177,7 @@ impl Driver {
         self.follow_peers();
     }
 
-    /// These keys count from now on: whoever has another one goes.
+    /// Applies a new set of accepted keys, and closes connections that use any other key.
     fn list(&self, core: &mut Core, listed: Listed) {
         self.access.list(listed);
         for connection in core.clients.values().chain(core.peers.values()) {
@@ -201,7 +201,7 @@ impl Driver {
         self.store(move |folder| folder.votes(&log_name(server), again));
     }
 
-    /// Does what takes long on a thread of its own.
+    /// Runs a background task on a separate thread.
     fn run_task(self: &Arc<Self>, background: BackgroundTask) {
         let driver = Arc::clone(self);
         self.in_background(move || {
@@ -217,13 +217,13 @@ impl Driver {
         });
     }
 
-    /// Makes it durable how far this host has come in belonging to a cluster.
+    /// Stores this host's join state durably, and then notifies the core.
     fn found(self: &Arc<Self>, join_state: JoinState) {
         let driver = Arc::clone(self);
         self.store(move |folder| {
             folder.store(join_state)?;
             if let JoinState::Member(cluster) = join_state {
-                // Once: a member belongs to its cluster for ever.
+                // This happens only once, because a member never changes its cluster.
                 let _ = driver.bootstrapped.set(cluster);
             }
             driver.dispatch(|host, now, effects| host.handle(Event::Bootstrapped, now, effects));
@@ -231,7 +231,7 @@ impl Driver {
         });
     }
 
-    /// Writes something to the data folder, on another thread.
+    /// Runs a write to the data folder on another thread. A failure stops the kernel.
     fn store(
         self: &Arc<Self>,
         write: impl FnOnce(&Folder) -> Result<(), StorageError> + Send + 'static,
@@ -248,7 +248,7 @@ impl Driver {
         });
     }
 
-    /// Where a server's records go, if it has a store.
+    /// Returns the commit thread and store id for a server's records, if the server has a store.
     pub(super) fn store_of(
         &self,
         core: &Core,
@@ -260,11 +260,14 @@ impl Driver {
     pub(super) fn drop_connection(&self, connection: Option<&Connection>) {
         let Some(connection) = connection else { return };
         let address = &connection.peer().address;
-        self.note(format_args!("closed a connection from {address}: garbage"));
+        self.note(format_args!(
+            "closed the connection from {address}: malformed or forbidden \
+                                message"
+        ));
         connection.close();
     }
 
-    /// Opens a replica's store and tells the core what was in it.
+    /// Opens a replica's store and passes its contents to the core.
     pub(super) fn open(self: &Arc<Self>, server: ServerId, in_memory: bool) {
         while self.core().closing.contains(&server) && !self.ending.is_over() {
             std::thread::sleep(CLOSING);
@@ -300,7 +303,7 @@ impl Driver {
         });
     }
 
-    /// Opens what several replicas write to, before the first of their logs.
+    /// Opens the shared log. This must happen before any replica's log is opened.
     fn open_shared_log(&self, folder: &Folder, cluster: u128) {
         self.shared_log
             .call_once(|| match folder.open_shared_log(cluster) {
@@ -313,7 +316,7 @@ impl Driver {
             });
     }
 
-    /// Removes what was left of servers that were deleted when this host last ended.
+    /// Removes the leftover logs of servers that had been deleted when this host last stopped.
     pub(super) fn clean(&self) {
         let Some(folder) = self.folder.as_ref().filter(|_| !self.ending.is_over()) else {
             return;
@@ -331,7 +334,8 @@ impl Driver {
         }
     }
 
-    /// Closes a replica's store. What is in it stays: the replica may come back.
+    /// Closes a replica's store but keeps its contents, because the replica may return to this
+    /// host.
     fn close(self: &Arc<Self>, core: &mut Core, server: ServerId) {
         if let Some((commit, store)) = self.store_of(core, server) {
             core.stores.remove(&server);
@@ -364,7 +368,7 @@ impl Driver {
         });
     }
 
-    /// The commit thread finished a round.
+    /// Handles a completed round of the commit thread.
     pub(super) fn committed(self: &Arc<Self>, completed: Completed) {
         if let Some((_, error)) = completed.failed.first() {
             return self.fail(&error.to_string());
@@ -387,7 +391,7 @@ impl Driver {
                 });
             (durable.collect(), is_due)
         };
-        // Before the replies leave, so that the next calls meet the new measurement.
+        // Measure before the replies are sent, so that the clients' next calls see the new value.
         if is_measurement_due {
             self.measure_disk();
         }
@@ -406,11 +410,11 @@ impl Driver {
     }
 }
 
-/// The message to a server's replicas that was written down last, with its frame.
+/// The most recently encoded replication message, with its server and frame.
 type Framed = (ServerId, Bytes, Vec<u8>);
 
-/// Sends a message of a server's replicas to another of them. What goes to several is written down
-/// once.
+/// Sends a replication message to another host. `last` caches the frame, so that a message for
+/// several hosts is encoded only once.
 fn send_to_group(
     connection: &Connection,
     (sender, server): (Sender, ServerId),
@@ -429,7 +433,7 @@ fn send_to_group(
         *last = frame.ok().map(|frame| (server, message, frame));
     }
     if let Some((_, _, frame)) = last {
-        // A full queue loses the message, as the network may.
+        // A full queue drops the message, just as the network might.
         let _ = connection.send(frame);
     }
 }

@@ -1,5 +1,7 @@
-//! A kernel within another program. It leaves the process alone: no signal handler, no panic hook,
-//! no exit. One thread supervises it, and gives back its port, threads and data folder at its end.
+//! A kernel embedded in another program.
+//!
+//! It installs no signal handler or panic hook, and never exits the process. A supervisor thread
+//! releases the kernel's port, threads and data folder when it stops.
 
 use super::ending::Ending;
 use super::start::{Running, launch};
@@ -18,17 +20,18 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
-/// Methods that run get so long to end: before the host stops, and once more before it says so.
+/// Timeout for each shutdown phase. Running methods get this long to finish before the host stops,
+/// and as long again before the shutdown is reported as incomplete.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
 pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
-/// Before that, methods that call other servers get this long to finish.
+/// Timeout for the first shutdown phase, in which methods that call other servers finish.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How a kernel has ended; none while it runs.
+/// The result of a stopped kernel, or `None` while it runs.
 type Outcome = Option<Result<(), String>>;
 
-/// A kernel that runs. It stops when this is dropped.
+/// Handle to a running kernel. Dropping it stops the kernel.
 pub(crate) struct Embedded {
     known: Arc<Mutex<Vec<Known>>>,
     supervisor: Thread,
@@ -37,8 +40,8 @@ pub(crate) struct Embedded {
 }
 
 impl Embedded {
-    /// Runs a kernel under the supervision of this thread, and returns at its end. `started` gets
-    /// it as soon as it listens.
+    /// Runs a kernel with the current thread as its supervisor, and returns when it has stopped.
+    /// `started` receives the handle as soon as the kernel is listening.
     pub(crate) fn run(
         program: &'static Program,
         options: &KernelOptions,
@@ -76,29 +79,30 @@ impl Embedded {
         });
     }
 
-    /// Gives the hosts of the cluster, as this one knows them then or knew them last.
+    /// Returns a function that lists the cluster's hosts. After the kernel has stopped, the
+    /// function returns the last known list.
     pub(crate) fn hosts(&self) -> impl Fn() -> Vec<Known> + use<> {
         let known = Arc::clone(&self.known);
         move || known.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Begins to stop it.
+    /// Starts the shutdown without waiting for it.
     pub(crate) fn stop(&self) {
         self.is_to_stop.store(true, Ordering::Release);
         self.supervisor.unpark();
     }
 
-    /// Why it has failed, if it has.
+    /// Returns the error if the kernel has failed.
     pub(crate) fn failure(&self) -> Option<String> {
         self.outcome.borrow().clone()?.err()
     }
 
-    /// Waits for its end.
+    /// Waits until the kernel has stopped.
     pub(crate) async fn ended(&self) -> Result<(), String> {
         let mut outcome = self.outcome.clone();
         let outcome = outcome.wait_for(Option::is_some).await;
         let outcome = outcome.ok().and_then(|outcome| outcome.clone());
-        outcome.unwrap_or_else(|| Err("its supervisor panicked".to_owned()))
+        outcome.unwrap_or_else(|| Err("the kernel's supervisor thread panicked".to_owned()))
     }
 }
 
@@ -108,7 +112,8 @@ impl Drop for Embedded {
     }
 }
 
-/// Returns when the methods that call other servers have finished, on all hosts that stop.
+/// Blocks until the methods that call other servers have finished on all stopping hosts, or until
+/// [`DRAIN_TIMEOUT`].
 pub(super) fn drain(driver: &Arc<Driver>) {
     let deadline = Instant::now() + DRAIN_TIMEOUT;
     loop {
@@ -119,14 +124,17 @@ pub(super) fn drain(driver: &Arc<Driver>) {
             return;
         }
         if Instant::now() > deadline {
-            return driver.note("stops although a method that calls other servers still runs; only the same program text can finish it");
+            return driver.note(
+                "stopping although a method that calls other servers is still \
+                                running; only the same version of the program can finish it",
+            );
         }
         std::thread::sleep(LOOK_AGAIN);
     }
 }
 
-/// Waits for the writes to the data folder. One may record that this program has run here, which
-/// lets it start again after a later one.
+/// Waits for pending writes to the data folder. One of them may record that this program has run
+/// here, which allows it to start again after a later version.
 pub(super) fn finish_folder_writes(driver: &Driver) {
     let deadline = Instant::now() + PATIENCE;
     while driver.folder_writes.load(Ordering::Acquire) > 0
@@ -137,13 +145,14 @@ pub(super) fn finish_folder_writes(driver: &Driver) {
     }
 }
 
-/// Returns when other hosts lead all that this one did.
+/// Drains the host, and blocks until other hosts have taken over all of its leaderships or the
+/// timeout expires.
 fn hand_over(driver: &Arc<Driver>) {
-    driver.say(Level::Info, "stops");
+    driver.say(Level::Info, "stopping");
     drain(driver);
     let deadline = Instant::now() + PATIENCE;
     while !driver.ending.is_over() && Instant::now() < deadline {
-        // Again and again, for replicas that begin meanwhile.
+        // Repeat the event, because more replicas may have started since the last one.
         let ready = driver.handle(|host, now, effects| host.handle(Event::HandOver, now, effects));
         ready.into_iter().for_each(|job| driver.run_elsewhere(job));
         if !driver.core().host.leads_any() {
@@ -153,8 +162,8 @@ fn hand_over(driver: &Arc<Driver>) {
     }
 }
 
-/// Takes a kernel apart that has ended, and tells `done` of it. The data folder stays locked for as
-/// long as any thread could write there.
+/// Releases the resources of a stopped kernel, and reports the result to `done`. The data folder
+/// stays locked while any thread could still write to it.
 fn clear_up(runtime: Runtime, running: Running, done: impl FnOnce(Result<(), String>)) {
     let Running {
         mut driver,
@@ -183,8 +192,8 @@ fn clear_up(runtime: Runtime, running: Running, done: impl FnOnce(Result<(), Str
     while let Err(shared) = Arc::try_unwrap(driver) {
         driver = shared;
         if let Some(done) = done.take_if(|_| Instant::now() > deadline) {
-            let why = "it has stopped, but a method still runs: its data folder stays locked until \
-                       that or the process ends";
+            let why = "the host has stopped, but a method is still running: the data folder stays \
+                       locked until the method returns or the process exits";
             done(Err(why.to_owned()));
         }
         std::thread::sleep(LOOK_AGAIN);

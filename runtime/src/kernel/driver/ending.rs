@@ -1,13 +1,15 @@
-//! How a kernel ends: with its process, or by itself where it is a part of another program.
+//! Kernel termination. A standalone kernel exits its process, and an embedded kernel wakes its
+//! supervisor thread.
 
 use super::process::FAILED;
 use crate::thread::Owner;
 use std::sync::OnceLock;
 use std::thread::Thread;
 
-/// Whether a kernel has ended, and why. From then on it handles no event and sends nothing.
+/// Records whether a kernel has stopped, and why. A stopped kernel handles no events and sends
+/// nothing.
 pub(super) struct Ending {
-    /// The thread that clears up behind it; none if the process ends instead.
+    /// The thread that cleans up after the kernel, or `None` if the process exits instead.
     supervisor: Option<Thread>,
     outcome: OnceLock<Result<(), String>>,
 }
@@ -20,7 +22,7 @@ impl Ending {
         }
     }
 
-    /// Of a kernel whose failure unparks this thread.
+    /// Creates the state for an embedded kernel. A failure unparks the current thread.
     pub(super) fn supervised_here() -> Self {
         Self {
             supervisor: Some(std::thread::current()),
@@ -36,18 +38,18 @@ impl Ending {
         self.outcome.get().is_some()
     }
 
-    /// The kernel cannot go on.
+    /// Stops the kernel with an error.
     pub(super) fn fail(&self, why: &str) {
         let Some(supervisor) = &self.supervisor else {
             super::logger::flush();
             std::process::exit(FAILED);
         };
-        // The first reason counts.
+        // Keep the first error.
         let _ = self.outcome.set(Err(why.to_owned()));
         supervisor.unpark();
     }
 
-    /// The kernel ends now, unless it has failed before.
+    /// Marks the kernel as stopped. Returns the error if it had already failed.
     pub(super) fn end(&self) -> Result<(), String> {
         self.outcome.get_or_init(|| Ok(())).clone()
     }
@@ -55,7 +57,7 @@ impl Ending {
 
 impl Owner for Ending {
     fn panicked(&self) {
-        self.fail("one of its threads panicked, which is a bug in CMSL: start the host again");
+        self.fail("a thread of the kernel panicked, which is a bug in CMSL; restart the host");
     }
 }
 
@@ -66,7 +68,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn a_panic_ends_the_kernel_whose_thread_it_was() {
+    fn panic_stops_only_the_kernel_that_owns_the_thread() {
         let ending = Arc::new(Ending::supervised_here());
         thread::work_for(Arc::clone(&ending) as _);
         let foreign = thread::spawn_for_others("extern", || panic!("on purpose"));

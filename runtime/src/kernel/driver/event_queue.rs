@@ -1,8 +1,8 @@
-//! One thread at a time brings events to the core.
+//! The queue through which one thread at a time delivers events to the core.
 //!
-//! Replies of several hosts tend to come at the same moment. A thread that waited for the core's
-//! lock would sleep and be woken for each; instead it leaves its events to the thread that has the
-//! core and goes back to its connection.
+//! Replies from several hosts tend to arrive at the same moment. A thread that waited for the
+//! core's lock would sleep and wake for each of them. Instead, it queues its events for the thread
+//! that is serving the core, and returns to its connection.
 
 use super::Driver;
 use crate::clock::Time;
@@ -12,27 +12,28 @@ use crate::kernel::replica::ClientId;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Beyond so many, who brings more waits for the core.
+/// Queue capacity. Producers block while the queue is full.
 const WAITING_MAX: usize = 64;
-/// Maximum size of the waiting messages. Smaller ones than [`LARGE_BYTES`] are not counted.
+/// Maximum total size of the queued messages. Batches smaller than [`LARGE_BYTES`] are not counted.
 const WAITING_BYTES_MAX: usize = 16 << 20;
 const LARGE_BYTES: usize = 64 << 10;
-/// After so many rounds for others, methods that became ready are run by other threads.
+/// After a thread has served this many rounds for other threads, it passes ready methods to other
+/// threads instead of keeping them for itself.
 const ROUNDS_MAX: usize = 8;
 
-/// What is to be handled in one go.
+/// A batch of events that is handled in one round.
 type Events = Box<dyn FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send>;
 
 #[derive(Default)]
 struct State {
-    /// A thread has the core and will handle what waits.
+    /// Whether a thread is serving the core. That thread will handle the queued events.
     is_taken: bool,
     waiting: Vec<Events>,
     /// Size of the large messages announced since the last round.
     bytes: usize,
 }
 
-/// Events that wait for the thread which has the core.
+/// Events queued for the thread that is serving the core.
 #[derive(Default)]
 pub(super) struct EventQueue(Mutex<State>);
 
@@ -42,7 +43,7 @@ impl EventQueue {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What has come meanwhile; nothing ends the turn of the thread that asks.
+    /// Takes the queued events. If there are none, the calling thread stops serving the core.
     fn next_round(&self) -> Vec<Events> {
         let mut state = self.state();
         if state.waiting.is_empty() {
@@ -63,14 +64,15 @@ impl Driver {
                 return;
             }
             drop(state);
-            // Until a round is over.
+            // Block until the current round is over.
             drop(self.core());
             std::thread::yield_now();
         }
     }
 
-    /// Lets the core handle events, now or in a moment, and performs what follows. What one thread
-    /// brings stays in order. No method runs on this thread: even a quick one may hang some day.
+    /// Delivers events to the core, immediately or through the queue, and performs their effects.
+    /// Events from one thread stay in order. No method runs on the calling thread, because even a
+    /// quick method might hang.
     pub(super) fn dispatch(
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
@@ -78,7 +80,8 @@ impl Driver {
         self.run_in_background(self.bring(events));
     }
 
-    /// The same on a thread that the host can do without: it runs quick methods itself.
+    /// Like `dispatch`, but runs quick methods on the calling thread. The host must be able to
+    /// spare that thread.
     pub(super) fn dispatch_and_run(
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
@@ -86,8 +89,8 @@ impl Driver {
         self.run_all(self.bring(events), None);
     }
 
-    /// The same for the connection of a client, which has a thread of its own or is a task. Only
-    /// one of the workers that all tasks share runs methods at a time.
+    /// Like `dispatch_and_run`, for a client connection, which is either a dedicated thread or a
+    /// Tokio task. At most one of the shared Tokio workers runs methods at a time.
     pub(super) fn dispatch_for_client(
         self: &Arc<Self>,
         client: ClientId,
@@ -104,7 +107,7 @@ impl Driver {
         }
     }
 
-    /// Runs quick methods, each on another thread, without waiting for a turn.
+    /// Runs each quick method on another thread, bypassing the priority scheduler.
     pub(super) fn run_in_background(self: &Arc<Self>, ready: impl IntoIterator<Item = Job>) {
         for job in ready {
             let driver = Arc::clone(self);
@@ -112,8 +115,8 @@ impl Driver {
         }
     }
 
-    /// Runs a quick method, and those that become ready by that. The connection of a client runs
-    /// only its own calls, so that those of others cannot hold it up.
+    /// Runs a quick method, and then those that become ready as a result. A client's connection
+    /// runs only that client's calls, so that other clients cannot block it.
     fn run_all(self: &Arc<Self>, mut ready: Vec<Job>, client: Option<ClientId>) {
         while let Some(job) = ready.pop() {
             self.run_in_background(ready);
@@ -131,7 +134,7 @@ impl Driver {
         })
     }
 
-    /// Gives the methods that are ready to run on this thread.
+    /// Handles or queues `events`. Returns the methods that are ready to run on the calling thread.
     fn bring(
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
@@ -147,11 +150,11 @@ impl Driver {
                 return Vec::new();
             }
             drop(state);
-            // The thread that had the core may have panicked.
+            // The thread that was serving the core may have panicked.
             if self.ending.is_over() {
                 return Vec::new();
             }
-            // Until a round is over.
+            // Block until the current round is over.
             drop(self.core());
             std::thread::yield_now();
         }

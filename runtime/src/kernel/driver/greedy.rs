@@ -1,8 +1,8 @@
 //! Threads for methods that have exceeded their memory limit before.
 //!
-//! The allocator keeps freed memory in a pool of the thread that allocated it. If each repetition
-//! of a refused call ran on another thread, the process would grow by the limit each time. So a
-//! thread on which a call was refused stays, and later calls of that method run on it when it is
+//! The allocator keeps freed memory in a pool of the thread that allocated it. If each retry of a
+//! rejected call ran on a different thread, the process would grow by the limit each time. So a
+//! thread on which a call was rejected is kept, and later calls of that method run on it when it is
 //! idle.
 
 use super::Driver;
@@ -14,7 +14,7 @@ use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// The methods, and their idle threads.
+/// The methods that have exceeded the limit, and the idle threads kept for them.
 #[derive(Default)]
 pub(super) struct Greedy(Mutex<State>);
 
@@ -31,7 +31,8 @@ impl Greedy {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Hands the job to an idle thread if its method is one of these. Otherwise returns it.
+    /// Sends the job to an idle thread if its method has exceeded the limit before. Otherwise
+    /// returns the job.
     pub(super) fn offer(&self, job: Job) -> Option<Job> {
         let mut state = self.state();
         let is_greedy = !state.idle.is_empty()
@@ -42,7 +43,7 @@ impl Greedy {
         }
     }
 
-    /// Lets the threads end, because the host stops.
+    /// Lets the threads exit, because the host is stopping.
     pub(super) fn release_threads(&self) {
         let mut state = self.state();
         state.is_released = true;
@@ -51,18 +52,20 @@ impl Greedy {
 }
 
 impl Driver {
-    /// Reports a call that was refused for its memory on this thread, and then runs such methods
+    /// Reports a call that exceeded its memory limit on this thread, and then runs such methods
     /// until the host stops.
     pub(super) fn serve_greedy(self: &Arc<Self>, mut finished: Finished, mut took: Duration) {
         self.greedy.state().methods.insert(finished.method);
         loop {
-            // The thread must be idle before the reply leaves, for the caller may repeat at once.
+            // The thread must be marked idle before the reply is sent, because the caller may retry
+            // immediately.
             let (sender, jobs) = channel();
             let mut state = self.greedy.state();
             let sender = Some(sender).filter(|_| !state.is_released);
             state.idle.extend(sender);
             drop(state);
-            // A thread that dispatches may serve the core for long, and an offered job would wait.
+            // Dispatch from another thread: a dispatching thread may serve the core for a long
+            // time, which would delay an offered job.
             let driver = Arc::clone(self);
             self.in_background(move || {
                 driver.dispatch(move |host, now, effects| {

@@ -1,6 +1,6 @@
-//! A handler that is there before the driver it hands over to.
+//! A connection handler that is created before the driver to which it forwards.
 //!
-//! The listener must be bound first, because only then the own address is known.
+//! The listener must be bound first, because the driver needs the host's own address.
 
 use super::connections::Connections;
 use crate::transport::{Closed, Connection, Handler};
@@ -13,7 +13,7 @@ pub(super) struct Late(OnceLock<Arc<Connections>>);
 
 impl Late {
     pub(super) fn set(&self, connections: Arc<Connections>) {
-        // It was empty until now.
+        // This is called only once, so it cannot fail.
         let _ = self.0.set(connections);
     }
 }
@@ -22,7 +22,7 @@ impl Handler for Late {
     fn connected(&self, connection: &Connection) {
         match self.0.get() {
             Some(connections) => connections.connected(connection),
-            // Too early: it comes again.
+            // The driver does not exist yet. The remote end will reconnect.
             None => connection.close(),
         }
     }

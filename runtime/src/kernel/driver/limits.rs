@@ -4,9 +4,9 @@ use crate::limits::CallLimits;
 use std::env;
 use std::time::Duration;
 
-/// How many MiB of memory one call may take.
+/// Environment variable with the memory limit of one call, in MiB.
 const MEMORY_VARIABLE: &str = "CMSL_CALL_MIB";
-/// How many seconds one call may run.
+/// Environment variable with the time limit of one call, in seconds.
 const TIME_VARIABLE: &str = "CMSL_CALL_SECONDS";
 
 /// Limits that an embedding service has set. They take precedence over the environment.
@@ -17,10 +17,10 @@ pub(crate) struct LimitSettings {
 }
 
 impl LimitSettings {
-    /// The limits of calls.
+    /// Combines these settings with the environment and the defaults.
     ///
     /// # Errors
-    /// Names the setting or variable whose value is invalid.
+    /// Returns a message that names the invalid setting or variable.
     pub(super) fn of_calls(self) -> Result<CallLimits, String> {
         if self.memory_bytes == Some(0) || self.time == Some(Duration::ZERO) {
             return Err(".call_memory_mib() and .call_time() must be above 0".to_owned());
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_are_as_the_environment_says() {
+    fn limits_are_parsed_from_the_environment() {
         let given = limits("64", "0.5").unwrap();
         assert_eq!(given.memory_bytes, 64 << 20);
         assert_eq!(given.time, Some(Duration::from_millis(500)));
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_limit_is_refused_by_name() {
+    fn invalid_limit_is_rejected_with_the_variable_name() {
         for text in ["0", "-1", "64M", "99999999999999999999"] {
             assert!(limits(text, "").unwrap_err().starts_with(MEMORY_VARIABLE));
         }

@@ -24,7 +24,10 @@ impl Logger {
         ];
         for (count, what) in dropped {
             if let Some(count) = count {
-                let report = format_args!("dropped {count} {what} because nobody read them");
+                let report = format_args!(
+                    "dropped {count} {what} because the reader did not keep \
+                                           up"
+                );
                 self.write(now, Level::Warning, report);
             }
         }
@@ -45,7 +48,7 @@ impl Logger {
         }
     }
 
-    /// Writes the reason why the host ends. For a host process this is the last line.
+    /// Writes the error that stops the host. For a host process this is the last line.
     pub(super) fn failure(&self, now: Time, why: &str) {
         #[cfg(feature = "tracing")]
         if self.is_embedded && subscriber::is_set() {
@@ -70,7 +73,7 @@ pub(super) fn dropped_lines() -> u64 {
     dropped.iter().sum()
 }
 
-/// Gives the readers a moment to take the queued output. Called when a host ends.
+/// Waits briefly for the queued output to be consumed. Called when a host stops.
 pub(super) fn flush() {
     #[cfg(feature = "tracing")]
     subscriber::EVENTS.flush();

@@ -1,4 +1,4 @@
-//! A kernel that is a process of its own: it ends with a signal, and the process with it.
+//! A kernel that runs as a standalone process, and exits on a signal.
 
 use super::embedded::{LOOK_AGAIN, PATIENCE, drain, finish_folder_writes};
 use super::ending::Ending;
@@ -16,13 +16,13 @@ use std::time::Instant;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
 
-/// The exit status of a kernel that could not start or go on.
+/// Exit status of a kernel that failed to start or hit a fatal error.
 pub const FAILED: i32 = 125;
 
-/// Runs the kernel of a host until it is told to end.
+/// Runs the kernel of a host until it is asked to stop.
 ///
 /// # Errors
-/// If it cannot start; nothing has changed on disk or network then.
+/// Fails if the kernel cannot start. Nothing has changed on disk or on the network in that case.
 pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), StartError> {
     thread::is_needed();
     end_at_panic();
@@ -36,13 +36,13 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     rest(&running.driver);
     finish_folder_writes(&running.driver);
     drop(running);
-    // Methods that never return must not keep the process.
+    // A method that never returns must not keep the process alive.
     runtime.shutdown_background();
     logger::flush();
     Ok(())
 }
 
-/// Returns when the replicas that need an orderly end have had it.
+/// Blocks until the `protocol logical` replicas have shut down cleanly, or until the timeout.
 fn rest(driver: &Arc<Driver>) {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -54,25 +54,26 @@ fn rest(driver: &Arc<Driver>) {
         }
         if Instant::now() > deadline {
             return driver.note(
-                "ends before its servers of protocol logical have saved their snapshots: only this \
-                 program text can go on with their logs",
+                "this process ends before its servers of protocol logical have saved their \
+                 snapshots: only this version of the program can recover from their logs",
             );
         }
         std::thread::sleep(LOOK_AGAIN);
     }
 }
 
-/// Each log and each connection is an open file: this process may have as many as the system allows
-/// it.
+/// Raises the limit on open files to the hard limit, because every log and connection needs a file
+/// descriptor.
 fn raise_open_files() {
     let maximum = getrlimit(Resource::Nofile).maximum;
     let current = maximum;
-    // Where that is refused, the limit stays, and fewer connections are taken.
+    // If this fails, the old limit applies and the host accepts fewer connections.
     let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
 }
 
-/// A panic ends the process if the runtime needs its thread. One of Rust code behind `extern`
-/// becomes an exception, or ends a thread that this code started.
+/// Installs a panic hook that exits the process if a thread of the runtime panics. A panic in Rust
+/// code behind `extern` becomes an exception instead, or terminates only a thread that this code
+/// spawned.
 fn end_at_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
@@ -88,8 +89,8 @@ fn end_at_panic() {
     }));
 }
 
-/// Returns at SIGTERM, SIGINT unless it was to be ignored, or the end of standard input if a parent
-/// holds its other end.
+/// Waits for SIGTERM, for SIGINT unless the process was started with it ignored, or for the end of
+/// standard input if a parent holds its other end.
 async fn told_to_end(with_parent: bool) {
     let told = Arc::new(Notify::new());
     if with_parent {
@@ -107,7 +108,8 @@ async fn told_to_end(with_parent: bool) {
     for kind in kinds {
         let told = Arc::clone(&told);
         tokio::spawn(async move {
-            // Without the handler the signal ends the process by itself.
+            // If the handler cannot be installed, the signal's default action terminates the
+            // process.
             if let Ok(mut signal) = signal(kind) {
                 signal.recv().await;
                 told.notify_one();

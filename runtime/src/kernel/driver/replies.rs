@@ -1,7 +1,7 @@
-//! Replies to one client that follow each other closely leave in one write.
+//! Batches consecutive replies to one client into a single write.
 //!
-//! A reply waits only for a quick method that the same client has called. If that method hangs, the
-//! reply leaves after the core's next event: a heartbeat at the latest.
+//! A reply is delayed only for a quick method that the same client has called. If that method
+//! hangs, the reply is sent after the core's next event, which is a heartbeat at the latest.
 
 use crate::clock::Time;
 use crate::kernel::replica::ClientId;
@@ -10,12 +10,12 @@ use crate::transport::Connection;
 use crate::wire::{Wire, frame_with};
 use std::time::Duration;
 
-/// A reply that has waited for so long waits for no further method.
+/// A reply that has been delayed for this long is not delayed for another method.
 const WAIT_MAX: Duration = Duration::from_micros(200);
-/// So many bytes leave at once.
+/// Batch size at which the replies are flushed.
 const BYTES_MAX: usize = 16 << 10;
 
-/// The replies that wait.
+/// The current batch of delayed replies.
 #[derive(Default)]
 pub(super) struct Replies {
     to: Option<(ClientId, Connection)>,
@@ -24,7 +24,8 @@ pub(super) struct Replies {
 }
 
 impl Replies {
-    /// Takes a message for a client. Only a small reply waits, and nothing overtakes it.
+    /// Sends or buffers a message for a client. Only small replies are buffered, and the order of
+    /// messages is preserved.
     pub(super) fn send(&mut self, client: ClientId, connection: &Connection, message: &ToClient) {
         let is_small = matches!(message, ToClient::Reply { reply, .. } if reply.len() < BYTES_MAX);
         let frame = is_small.then(|| frame_with(TO_CLIENT, |to| message.write(to)));
@@ -39,7 +40,8 @@ impl Replies {
         self.frames.extend_from_slice(&frame);
     }
 
-    /// The core has handled its events; `next` is the caller of the quick method that runs now.
+    /// Flushes the batch at the end of a round, unless it can wait for the next quick method.
+    /// `next` is the caller of that method.
     pub(super) fn end_round(&mut self, next: Option<ClientId>, now: Time) {
         let may_wait = next.is_some() && next == self.client();
         if !may_wait || now.since(*self.since.get_or_insert(now)) >= WAIT_MAX {
@@ -60,7 +62,7 @@ impl Replies {
     }
 }
 
-/// Sends a message at once.
+/// Sends a message without batching.
 pub(super) fn send_client(connection: &Connection, message: &ToClient) {
     match frame_with(TO_CLIENT, |to| message.write(to)) {
         Ok(frame) => send_frames(connection, &frame),
@@ -70,7 +72,8 @@ pub(super) fn send_client(connection: &Connection, message: &ToClient) {
 
 fn send_frames(connection: &Connection, frames: &[u8]) {
     if connection.send(frames).is_err() {
-        // It would wait for ever for what was lost: it asks again on a new connection.
+        // The client would wait forever for the lost frames. Closing makes it retry on a new
+        // connection.
         connection.close();
     }
 }
@@ -105,7 +108,8 @@ mod tests {
         fn close(&self) {}
     }
 
-    /// A round is a client, the size of its reply or 0, the next caller, and the microsecond.
+    /// Returns the writes for these rounds. Each round is (client, reply size or 0 for none, next
+    /// caller, time in microseconds).
     fn writes(rounds: &[(u64, usize, Option<u64>, u64)]) -> Vec<Vec<usize>> {
         let peer = Peer {
             identity: Identity::outside(Role::Client, "a"),
@@ -146,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_is_bounded_in_time_and_size_and_keeps_its_order() {
+    fn batches_are_bounded_in_time_and_size_and_keep_their_order() {
         let own = |bytes, time| (1, bytes, Some(1), time);
         let in_time = [own(1, 0), own(2, 199), own(3, 200), own(4, 399)];
         assert_eq!(writes(&in_time), [[1, 2, 3]]);

@@ -1,5 +1,5 @@
-//! The program's `main` as a service: it runs on the host that leads the directory, and so on one
-//! at a time. When that host fails, the next leader starts it.
+//! Runs the program's `main` as a service. It runs on the host that leads the directory, and
+//! therefore on one host at a time. If that host fails, the next leader starts it.
 
 use super::Driver;
 use crate::identity::HostId;
@@ -11,18 +11,18 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-/// Between two looks at who leads, and whether `main` has ended.
+/// Polling interval for leadership and for the exit of `main`.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// A `main` that has ended is started again after this. If it ends at once again and again, the
-/// pause becomes longer: other hosts may still be about to join.
+/// Delay before `main` is restarted. The delay doubles after every [`PATIENT_STARTS`] consecutive
+/// runs shorter than [`AT_ONCE`]. It grows slowly because other hosts may still be about to join.
 const START_AGAIN: Duration = Duration::from_secs(1);
 const PATIENT_STARTS: u32 = 8;
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 const AT_ONCE: Duration = Duration::from_secs(10);
-/// One that does not end when it is told to is ended after this.
+/// Time between SIGTERM and SIGKILL when `main` is stopped.
 const FAREWELL: Duration = Duration::from_secs(5);
 
-/// Runs `main` with these arguments whenever it is for this host to do so.
+/// Starts a thread that runs `main` with `arguments` whenever this host leads the directory.
 pub(super) fn keep_main(driver: &Arc<Driver>, arguments: Vec<String>) -> io::Result<()> {
     let driver = Arc::downgrade(driver);
     thread::spawn("main", move || look_after(&driver, &arguments))?;
@@ -45,21 +45,24 @@ fn look_after(driver: &Weak<Driver>, arguments: &[String]) {
             pause = START_AGAIN.saturating_mul(doubled).min(PAUSE_MAX);
             let seconds = pause.as_secs();
             driver.note(format_args!(
-                "main has ended ({status}), and begins again in {seconds} s"
+                "main exited ({status}); restarting it in {seconds} s"
             ));
             (running, started) = (None, Instant::now());
         }
         let is_here = driver.core().host.leads_all();
         match &mut running {
             Some((main, _)) if !is_here => {
-                driver.note("main ends: another host leads the directory, and runs it");
+                driver.note(
+                    "stopping main: this host no longer leads the directory, and main runs \
+                             on the leader",
+                );
                 end(main);
                 running = None;
             }
             None if is_here && started.elapsed() >= pause => {
                 match start(&driver, arguments) {
                     Ok(main) => {
-                        driver.note("main runs here");
+                        driver.note("started main on this host");
                         running = Some(main);
                     }
                     Err(why) => {
@@ -76,13 +79,13 @@ fn look_after(driver: &Weak<Driver>, arguments: &[String]) {
     }
 }
 
-/// Starts `main`, and gives what it holds on to: its connection waits there, and ends with this
-/// process; then `main` ends, too.
+/// Starts `main`, and returns it with its lifeline. `main` keeps a connection to that listener, and
+/// exits when the connection closes, which happens when this process exits.
 fn start(driver: &Driver, arguments: &[String]) -> io::Result<(Child, TcpListener)> {
     let lifeline = TcpListener::bind("127.0.0.1:0")?;
     let cluster = {
         let core = driver.core();
-        // This host first: it is the nearest.
+        // List this host first, because it is the nearest.
         let mut peers: Vec<_> = core.host.peers().iter().collect();
         peers.sort_by_key(|(host, _): &(&HostId, _)| (**host != driver.me, **host));
         let addresses: Vec<&str> = peers.iter().map(|(_, peer)| peer.at.as_str()).collect();
@@ -101,14 +104,14 @@ fn start(driver: &Driver, arguments: &[String]) -> io::Result<(Child, TcpListene
     Ok((main, lifeline))
 }
 
-/// Ends `main`, in order if it does so soon.
+/// Stops `main` with SIGTERM, and kills it if it has not exited after [`FAREWELL`].
 fn end(main: &mut Child) {
     let deadline = Instant::now() + FAREWELL;
     let _ = kill_process(Pid::from_child(main), Signal::TERM);
     while matches!(main.try_wait(), Ok(None)) && Instant::now() < deadline {
         std::thread::sleep(LOOK_AGAIN);
     }
-    // One that has ended is no error.
+    // The process may already have exited, so errors are ignored.
     let _ = main.kill();
     let _ = main.wait();
 }

@@ -1,4 +1,4 @@
-//! The disk space of a host: measuring it, and giving it back after a compaction.
+//! Measuring a host's disk space, and reclaiming it through compaction.
 
 use super::replies::send_client;
 use super::{Core, Driver};
@@ -15,18 +15,19 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Sets the free space, in MiB, below which calls that change data are refused.
+/// Environment variable with the free space, in MiB, below which calls that change data are
+/// rejected.
 const RESERVE_VARIABLE: &str = "CMSL_DISK_RESERVE_MIB";
-/// The default reserve. It is at most [`RESERVE_SHARE`] of the file system.
+/// The default reserve. It is capped at 1/[`RESERVE_SHARE`] of the file system.
 const RESERVE_BYTES: u64 = 64 << 20;
 const RESERVE_SHARE: u64 = 8;
 /// Pause between measurements of the free space.
 const MEASUREMENT_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The reserve that the environment sets, in bytes.
+/// Returns the reserve that the environment sets, in bytes.
 ///
 /// # Errors
-/// If its value is no number.
+/// Fails if the value is not a number.
 pub(super) fn configured_reserve() -> Result<Option<u64>, String> {
     let Some(text) = std::env::var_os(RESERVE_VARIABLE) else {
         return Ok(None);
@@ -38,7 +39,8 @@ pub(super) fn configured_reserve() -> Result<Option<u64>, String> {
 }
 
 impl Driver {
-    /// Space on the file system of the data folder; none without a folder, or on an error.
+    /// Measures the file system of the data folder. Returns `None` if there is no folder, or on an
+    /// error.
     pub(super) fn disk_space(&self) -> Option<DiskSpace> {
         let folder = self.folder.as_ref()?;
         // Some file systems report no sizes. Then the reserve is 0, and only a full disk is
@@ -54,7 +56,8 @@ impl Driver {
         })
     }
 
-    /// Keeps the core informed of the free space. From now on, writes wait while the disk is full.
+    /// Starts reporting the free space to the core periodically. From now on, writes wait while the
+    /// disk is full.
     pub(super) fn watch_disk(self: &Arc<Self>) {
         let Some(folder) = &self.folder else { return };
         folder.room().begin_waiting();
@@ -65,7 +68,7 @@ impl Driver {
                 let Some(driver) = driver.upgrade() else {
                     return;
                 };
-                // A file system that hangs must not take a further thread at each measurement.
+                // Await each measurement, so that a hung file system blocks only one thread.
                 let _ = tokio::task::spawn_blocking(move || driver.measure_disk()).await;
             }
         });
@@ -78,7 +81,8 @@ impl Driver {
         }
     }
 
-    /// Logs that the snapshots of these stores lack room, and remembers it for a compaction.
+    /// Logs that these snapshots did not fit on the disk, and records that for the compaction
+    /// report.
     pub(super) fn lacks_room(&self, snapshots: &[(StoreId, u64)]) {
         let mut core = self.core();
         for (store, bytes) in snapshots {
@@ -88,7 +92,7 @@ impl Driver {
             core.without_room.insert(server, *bytes);
             let size = size_text(*bytes);
             self.note(format_args!(
-                "{server}: the disk has no room for a snapshot of {size}"
+                "{server}: not enough disk space for a snapshot of {size}; free some space"
             ));
         }
     }
@@ -149,7 +153,8 @@ impl Driver {
     }
 }
 
-/// How many bytes the files in a folder have; what vanishes meanwhile has none.
+/// Returns the total size of the files under `folder`. Files that are deleted during the scan count
+/// as empty.
 fn bytes_below(folder: &Path) -> u64 {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let sizes = entries.map(|entry| match entry.metadata() {

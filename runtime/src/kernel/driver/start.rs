@@ -1,4 +1,4 @@
-//! Starting a kernel: its data folder, its threads, its connections.
+//! Starting a kernel: opens its data folder, and starts its threads and connections.
 
 use super::announce::{announce, listed};
 use super::carriers::Carriers;
@@ -40,25 +40,26 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 
-/// A server without a name ends when its program has been gone for so long.
+/// Default time after which an unnamed server is deleted once its program has disconnected.
 const ORPHAN_AFTER: Duration = Duration::from_secs(60);
-/// Between two looks at what the name of this host stands for.
+/// Retry interval for resolving this host's own DNS name.
 const LOOK_UP_AGAIN: Duration = Duration::from_secs(5);
-/// Few, because all of them share one lock; more than one, so that a slow method stops nothing.
+/// Number of Tokio workers. It is small because they all share one lock, and above one so that a
+/// slow method does not stall the host.
 const WORKERS: usize = 2;
 
-/// Why a kernel did not start.
+/// An error that prevents a kernel from starting.
 #[derive(Debug)]
 pub enum StartError {
-    /// Its address cannot be listened on.
+    /// The address cannot be bound.
     Listen(ListenError),
-    /// Its data folder cannot be used.
+    /// The data folder cannot be used.
     Storage(StorageError),
-    /// What the user named as the schema of another program is none.
+    /// The schema given with `--written-by` cannot be read.
     Schema(String),
-    /// An environment variable has no value that it can have.
+    /// A setting or an environment variable has an invalid value.
     Setting(String),
-    /// The operating system gives no threads or events.
+    /// The operating system cannot provide threads or an event queue.
     System(io::Error),
 }
 
@@ -76,7 +77,7 @@ impl fmt::Display for StartError {
 
 impl std::error::Error for StartError {}
 
-/// Starts a kernel on threads of its own.
+/// Starts a kernel on its own threads.
 pub(super) fn launch(
     program: &'static Program,
     options: &KernelOptions,
@@ -124,7 +125,7 @@ pub(super) fn launch(
     ) {
         Ok(running) => Ok((runtime, running)),
         Err(error) => {
-            // Whoever tries again at once finds the port free.
+            // Shut down before returning, so that an immediate retry finds the port free.
             let _ = ending.end();
             runtime.shutdown_timeout(Duration::from_secs(1));
             Err(error)
@@ -132,13 +133,13 @@ pub(super) fn launch(
     }
 }
 
-/// What lives as long as the kernel.
+/// The resources that live as long as the kernel.
 pub(super) struct Running {
     pub driver: Arc<Driver>,
     pub listening: Listening,
 }
 
-/// How a host introduces itself.
+/// Returns the identity that this host presents in handshakes.
 fn identity(program: &Program, options: &KernelOptions, join_state: JoinState) -> Identity {
     let names: Vec<&[u8]> = options
         .initial_hosts
@@ -157,8 +158,8 @@ fn identity(program: &Program, options: &KernelOptions, join_state: JoinState) -
     }
 }
 
-/// Lets programs on this machine name the host as others do, as soon as its name stands for an
-/// address.
+/// Also listens locally under the host's advertised address, once its DNS name resolves, so that
+/// programs on this machine can use the same address as remote ones.
 fn offer_here(
     tcp: &Tcp,
     options: &KernelOptions,
@@ -176,7 +177,7 @@ fn offer_here(
             let at = at.clone();
             if let Ok(Ok(found)) = tokio::task::spawn_blocking(move || address(&at)).await {
                 let _listening = tcp.listen_here(&found.to_string(), identity, late);
-                // For as long as the kernel runs.
+                // Keep the listener for as long as the kernel runs.
                 return std::future::pending::<()>().await;
             }
             tokio::time::sleep(LOOK_UP_AGAIN).await;
@@ -209,7 +210,7 @@ fn start(
     }
     offer_here(&tcp, options, &identity, &late, runtime);
     let mut peers = options.peers.clone();
-    // Port 0 was replaced by a real one.
+    // For port 0, use the port that the operating system assigned.
     if let Some(own) = peers.get_mut(&options.me)
         && own.at.ends_with(":0")
     {
@@ -222,7 +223,7 @@ fn start(
     let carriers = Carriers::new(listening.address()).map_err(StartError::Setting)?;
     let network = (&peers, access, carriers);
     let driver = driver(program, options, network, data, runtime, (ending, limits))?;
-    // It was empty until now.
+    // This is the only initialisation, so it cannot fail.
     let _ = driver.dialer.set(Dialer::new(tcp, identity, options.me));
     driver.introduce(program, options)?;
     driver.measure_disk();
@@ -248,7 +249,7 @@ fn start(
     Ok(Running { driver, listening })
 }
 
-/// The core of the kernel.
+/// Creates the core of the kernel.
 fn host(
     program: &'static Program,
     options: &KernelOptions,
@@ -339,13 +340,13 @@ fn driver(
         }
     })
     .map_err(StartError::System)?;
-    // It was empty until now.
+    // This is the only initialisation, so it cannot fail.
     let _ = driver.commit.set(commit);
     Ok(driver)
 }
 
 impl Driver {
-    /// Says what begins here, and shows its figures.
+    /// Logs the startup line, and starts the metrics endpoint if one is configured.
     fn introduce(
         self: &Arc<Self>,
         program: &Program,
@@ -354,20 +355,20 @@ impl Driver {
         let version = env!("CARGO_PKG_VERSION");
         let data = match &options.data {
             Some(folder) => format!("data in {}", folder.display()),
-            None => "keeps nothing on disk".to_owned(),
+            None => "data in memory only".to_owned(),
         };
         self.say(
             Level::Info,
             format_args!(
-                "starts: program {} ({}), CMSL {version}, {data}",
+                "starting: program {} ({}), CMSL {version}, {data}",
                 program.name, program.fingerprint
             ),
         );
         let is_reached = address(&options.listen).is_ok_and(|at| !at.ip().is_loopback());
         if is_reached && !self.access.is_encrypted() {
             self.note(
-                "connections are not encrypted, and whoever reaches this port can change the data; \
-                 `kernel run`, without --peers, gives this host a key",
+                "connections are not encrypted, so anyone who can reach this port can change the \
+                 data; start with `kernel run`, without --peers, to give this host a key",
             );
         }
         let Some(address) = options.watching.metrics else {
@@ -382,7 +383,7 @@ impl Driver {
     }
 }
 
-/// The classes of what the first release left, if there is a data folder.
+/// Returns the classes of the data that release 0.1.0 left in the data folder, if any.
 fn first_classes(folder: Option<&Folder>) -> Result<Vec<String>, StartError> {
     let classes = folder.map_or(Ok(Vec::new()), Folder::first_classes);
     classes.map_err(StartError::Storage)
@@ -398,7 +399,7 @@ fn is_set(variable: &str) -> bool {
     std::env::var_os(variable).is_some_and(|value| value == "1")
 }
 
-/// `CMSL_ORPHAN_SECONDS`, or the usual time.
+/// Returns `CMSL_ORPHAN_SECONDS`, or the default.
 fn orphan_after() -> Duration {
     let seconds = std::env::var("CMSL_ORPHAN_SECONDS")
         .ok()
@@ -408,12 +409,12 @@ fn orphan_after() -> Duration {
         .unwrap_or(ORPHAN_AFTER)
 }
 
-/// The number of a cluster that does not exist yet; 0 stands for none.
+/// Generates the id of a new cluster. It is never 0, which means "no cluster".
 pub(in crate::kernel) fn new_cluster() -> u128 {
     (u128::from(random_bits()) << 64 | u128::from(random_bits())).max(1)
 }
 
-/// Whose the data folder is to be.
+/// Returns the node identity that the data folder must have.
 pub(in crate::kernel) fn node_identity(
     program: &Program,
     options: &KernelOptions,
@@ -430,7 +431,7 @@ pub(in crate::kernel) fn node_identity(
         hosts: options.initial_hosts.clone(),
         known: known(&options.peers),
         key: options.key.clone(),
-        // A host that ends before it has joined goes on with it.
+        // Stored so that a host that stops before it has joined can resume joining.
         invitation: options.invitation.clone(),
         first_format: first_format(program, options),
         is_named: schema.is_some(),
@@ -438,7 +439,8 @@ pub(in crate::kernel) fn node_identity(
     })
 }
 
-/// What the first release called a cluster: by the names of its hosts and of its program.
+/// Returns the cluster id as release 0.1.0 computed it, from the names of the program and the
+/// hosts.
 fn first_format(program: &Program, options: &KernelOptions) -> u128 {
     let mut hasher = blake3::Hasher::new();
     hasher.update(program.name.as_bytes());

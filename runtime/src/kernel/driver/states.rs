@@ -1,4 +1,4 @@
-//! Hashing states, on threads of their own.
+//! Hashing replica states on background threads.
 
 use super::Driver;
 use super::replies::send_client;
@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
-/// A status leaves after so long without the hashes that are not there: whoever asked takes a host
-/// for dead that says nothing for a second.
+/// Time after which a status is sent without the missing hashes. Clients treat a host as dead if it
+/// does not respond within a second.
 const PATIENCE: Duration = Duration::from_millis(500);
 
 impl Driver {
@@ -25,8 +25,8 @@ impl Driver {
         self.dispatch(move |host, now, effects| host.handle(Event::Hashed(hashed), now, effects));
     }
 
-    /// Sends the status with the hashes that are computed in time; the others are there when it is
-    /// asked for again.
+    /// Sends the status with the hashes that finish in time. The remaining hashes are cached for
+    /// the next request.
     pub(super) fn answer_status(
         self: &Arc<Self>,
         to: ClientId,
@@ -40,7 +40,7 @@ impl Driver {
             thread::at_leisure(move || {
                 for job in jobs {
                     let hashed = job.run();
-                    // Nobody may wait for it any more.
+                    // The receiver may have timed out.
                     let _ = sender.send(hashed.clone());
                     hashing.is_hashed(hashed);
                 }

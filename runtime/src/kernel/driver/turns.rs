@@ -1,37 +1,38 @@
-//! Methods that wait for a thread or a core begin in the order of their servers' priorities.
+//! Priority scheduling of methods: methods that wait for a thread or a CPU core start in the order
+//! of their servers' priorities.
 //!
-//! A method waits while others of higher priority use all cores; those of its own priority share
-//! the cores with it. One that waits for something else, or has run for a while, no longer keeps
-//! others waiting: a method that never ends delays nobody for long. The threads that are started
-//! for methods take whichever is next.
+//! A method waits while methods of higher priority occupy all cores. Methods of equal priority
+//! share the cores. A method's *turn* ends when it blocks or has run for [`TURN`], after which it
+//! no longer holds others back, so a method that never returns causes only a short delay. Each
+//! thread that is started for a method takes the next one in the queue, not necessarily its own.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Others wait no longer for a method that runs.
+/// Maximum time for which a running method holds others back.
 const TURN: Duration = Duration::from_millis(100);
 
-/// What waits, and what has its turn.
+/// The queue of waiting items, and the active turns.
 pub(super) struct Turns<T> {
     state: Mutex<State<T>>,
-    /// Told when a turn ends.
+    /// Notified when a turn ends.
     ended: Condvar,
 }
 
 struct State<T> {
     /// By priority, then in the order of arrival.
     waiting: BTreeMap<(Reverse<i32>, u64), T>,
-    /// The turns that have begun: their priorities, and when they end.
+    /// The active turns, each with its priority and deadline.
     turns: BTreeMap<u64, (i32, Instant)>,
     cores: usize,
     next: u64,
-    /// A thread wakes up by itself when the next turn ends.
+    /// Whether a thread is waiting with a timeout for the next deadline.
     is_watched: bool,
 }
 
-/// A turn that has begun. It ends when this is dropped, or after a while.
+/// An active turn. It ends when this guard is dropped, or after [`TURN`].
 pub(super) struct Turn<T> {
     all: Arc<Turns<T>>,
     number: u64,
@@ -56,14 +57,14 @@ impl<T> Turns<T> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Something waits. A thread must come for it with [`Turns::take`].
+    /// Queues an item. The caller must arrange for a thread to call [`Turns::take`].
     pub(super) fn push(&self, priority: i32, waiting: T) {
         let mut state = self.state();
         let place = (Reverse(priority), state.number());
         state.waiting.insert(place, waiting);
     }
 
-    /// Waits for a turn and takes what is next; none if nothing waits.
+    /// Waits for a turn and takes the next item. Returns `None` if the queue is empty.
     pub(super) fn take(self: &Arc<Self>) -> Option<(T, Turn<T>)> {
         let mut state = self.state();
         loop {
@@ -76,7 +77,7 @@ impl<T> Turns<T> {
                 let (_, next) = state.waiting.pop_first()?;
                 let number = state.number();
                 state.turns.insert(number, (priority, now + TURN));
-                // Another thread watches from here on.
+                // Wake another thread to take over waiting for the next deadline.
                 self.ended.notify_one();
                 let all = Arc::clone(self);
                 return Some((next, Turn { all, number }));
@@ -115,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_waits_for_a_core_begins_in_the_order_of_priority() {
+    fn waiting_items_start_in_priority_order() {
         let turns = Turns::new(1);
         turns.push(9, "runs");
         let (_, turn) = turns.take().unwrap();
@@ -133,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_never_ends_delays_the_others_for_a_moment_only() {
+    fn endless_item_delays_the_others_only_briefly() {
         let turns = Turns::new(1);
         let begun = Instant::now();
         turns.push(9, "endless");

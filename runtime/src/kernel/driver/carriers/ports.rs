@@ -1,4 +1,4 @@
-//! The UDP sockets of a host, as far as its environment and its system allow them.
+//! The UDP sockets of a host, as far as its configuration and the operating system allow them.
 
 use crate::kernel::host::{Host, Peer};
 use crate::kernel::log::Level;
@@ -7,19 +7,19 @@ use crate::transport::udp::{Datagrams, Port, Sources, group_of};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// The carriers that a host may use, with commas between them.
+/// Environment variable with a comma-separated list of the allowed carriers.
 const VARIABLE: &str = "CMSL_CARRIERS";
 
-/// What the sending and the receiving side share.
+/// The state shared by the sending and receiving sides.
 pub(super) struct Ports {
     own: Option<Port>,
     group: Option<(Port, SocketAddr)>,
-    /// Who has this lock does not wait for the core's.
+    /// Lock order: a thread that holds this lock must not wait for the core's lock.
     sources: Mutex<Sources>,
 }
 
 impl Ports {
-    /// Opens what can be opened, and says why the rest cannot; none if that leaves TCP alone.
+    /// Opens the allowed sockets, and logs any failures. Returns `None` if only TCP remains.
     pub(super) fn open(
         host: &Host,
         listens: SocketAddr,
@@ -30,7 +30,7 @@ impl Ports {
         let own = match own.transpose() {
             Ok(own) => own,
             Err(error) => {
-                let line = format!("uses TCP alone: cannot bind UDP {listens}: {error}");
+                let line = format!("using TCP only: cannot bind UDP address {listens}: {error}");
                 say(Level::Warning, line);
                 return None;
             }
@@ -39,7 +39,7 @@ impl Ports {
             .contains(&Carrier::Multicast)
             .then(|| join(host, listens));
         let group = group.transpose().unwrap_or_else(|why| {
-            say(Level::Info, format!("uses no multicast: {why}"));
+            say(Level::Info, format!("not using multicast: {why}"));
             None
         });
         (own.is_some() || group.is_some()).then(|| Self {
@@ -56,17 +56,17 @@ impl Ports {
     }
 
     pub(super) fn sources(&self) -> MutexGuard<'_, Sources> {
-        // A panic under the lock has ended the kernel.
+        // Poisoning can be ignored: a panic under the lock has already stopped the kernel.
         self.sources.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the system has taken the datagrams for the group.
+    /// Sends datagrams to the multicast group. Returns whether the operating system accepted them.
     pub(super) fn send_to_all(&self, datagrams: &Datagrams) -> bool {
         let group = self.group.as_ref();
         group.is_some_and(|(port, group)| port.send(*group, datagrams).is_ok())
     }
 
-    /// Whether the system has taken them for that host.
+    /// Sends datagrams to one host. Returns whether the operating system accepted them.
     pub(super) fn send_to(&self, peer: Option<&Peer>, datagrams: &Datagrams) -> bool {
         let found = peer.filter(|peer| peer.address.port() != 0);
         let both = self.own.as_ref().zip(found);
@@ -74,7 +74,7 @@ impl Ports {
     }
 }
 
-/// Joins the group of the cluster at the host's own address.
+/// Joins the cluster's multicast group on the interface with the host's own address.
 fn join(host: &Host, listens: SocketAddr) -> Result<(Port, SocketAddr), String> {
     let me = host.sender().host;
     let own = match host.peers().get(&me) {
@@ -82,16 +82,18 @@ fn join(host: &Host, listens: SocketAddr) -> Result<(Port, SocketAddr), String> 
         Some(_) | None => listens.ip(),
     };
     let IpAddr::V4(own) = own else {
-        return Err(format!("{own} is no IPv4 address"));
+        return Err(format!("{own} is not an IPv4 address"));
     };
     let group = group_of(host.cluster());
     match Port::join(group, own, me) {
         Ok(port) => Ok((port, group.into())),
-        Err(error) => Err(format!("cannot join {group} at {own}: {error}")),
+        Err(error) => Err(format!(
+            "cannot join multicast group {group} on {own}: {error}"
+        )),
     }
 }
 
-/// The carriers that the environment allows.
+/// Returns the carriers that the environment allows.
 pub(super) fn allowed() -> Result<Vec<Carrier>, String> {
     match std::env::var_os(VARIABLE) {
         Some(text) => parse(&text.to_string_lossy()),
@@ -112,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_list_of_carriers_is_refused_by_name() {
+    fn invalid_carrier_list_is_rejected_with_the_variable_name() {
         assert_eq!(parse("udp, tcp"), Ok(vec![Carrier::Udp, Carrier::Tcp]));
         for text in ["", "udp,", "quic", "udp tcp"] {
             assert!(parse(text).unwrap_err().starts_with(VARIABLE));

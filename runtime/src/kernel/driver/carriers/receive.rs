@@ -1,7 +1,8 @@
-//! The thread that brings datagrams to the core.
+//! The thread that receives datagrams and passes them to the core.
 //!
-//! What came at once from one host for one server is one message, which the core acknowledges once.
-//! Probes wait in the same buffers as packets, so a host that cannot keep up is served by TCP.
+//! Packets that arrive together from one host for one server form one message, which the core
+//! acknowledges once. Probes queue in the same buffers as packets, so senders fall back to TCP for
+//! a host that cannot keep up.
 
 use super::ports::Ports;
 use crate::identity::{HostId, ServerId};
@@ -14,17 +15,17 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Between two looks whether the kernel has ended.
+/// Poll timeout, after which the thread checks whether the kernel has stopped.
 const LOOK_AGAIN: Timespec = Timespec {
     tv_sec: 0,
     tv_nsec: 100_000_000,
 };
-/// After so many calls for one socket, the core gets what has come.
+/// Maximum number of receive calls per socket in one batch.
 const CALLS_MAX: usize = 8;
-/// More than what stands before the packets in a message.
+/// Upper bound on the size of the header that precedes the packets in a message.
 const HEAD_BYTES_MAX: usize = 40;
 
-/// What came at once.
+/// The datagrams received in one iteration.
 #[derive(Default)]
 struct Batch {
     packets: BTreeMap<(HostId, ServerId), Vec<u8>>,
@@ -52,8 +53,8 @@ impl Batch {
 }
 
 impl Driver {
-    /// Receives until the kernel ends. It lets go of the ports before the driver, so who waits for
-    /// the end of that finds them free.
+    /// Receives datagrams until the kernel stops. The ports are dropped before the driver, so they
+    /// are free once the last reference to the driver is gone.
     pub(super) fn receive(self: &Arc<Self>, ports: Arc<Ports>, cluster: u128) {
         let mut inbox = Inbox::default();
         let mut waits: Vec<_> = ports
@@ -61,7 +62,7 @@ impl Driver {
             .map(|port| PollFd::new(port, PollFlags::IN))
             .collect();
         while !self.ending.is_over() {
-            // Interrupted or not, what is there is looked up.
+            // An interrupted poll is harmless, because the ready flags are checked either way.
             let _ = poll(&mut waits, Some(&LOOK_AGAIN));
             let mut batch = Batch::default();
             for (port, wait) in ports.all().zip(&waits) {
@@ -87,7 +88,7 @@ impl Driver {
             (host, to.into_bytes())
         });
         let messages: Vec<_> = messages.collect();
-        // While a method hangs here, no probe arrives, and the others send by TCP.
+        // If a method hangs on this thread, probes go unanswered and the other hosts switch to TCP.
         self.dispatch_and_run(move |host, now, effects| {
             for (from, ref message) in messages {
                 host.handle(Event::FromPeer { from, message }, now, effects);
