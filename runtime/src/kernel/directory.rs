@@ -1,9 +1,12 @@
-//! The directory: a replicated service over all hosts that knows every running server.
+//! The directory: the replicated list of all running servers, with a replica on every host.
 //!
-//! It is a [`Service`] like any other, run by the same protocol. Where servers are placed is
-//! decided by its leader, which sees which hosts are heard; the other replicas apply the decision.
-//! Kernels act on the **settled** catalogue alone, which is the same everywhere in the end: a
-//! replica is started or stopped only when its creation or deletion is issued.
+//! It is an ordinary [`Service`] and uses the same replication protocol as other servers. Its
+//! leader places new servers based on the hosts that it can reach, and the other replicas apply
+//! that decision. Kernels act only on the **committed** catalogue, which is eventually the same on
+//! all hosts: a replica starts or stops only after its creation or deletion has committed.
+//!
+//! The messages in a `DirectoryReply` are stored in the log and in the session table, so they are
+//! part of the replicated state.
 
 mod catalogue;
 mod groups;
@@ -22,34 +25,31 @@ use crate::wire::Wire;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// No more servers than this in one `server C[n]`.
+/// Maximum number of servers in one `server C[n]`.
 pub const SERVERS_PER_CREATION_MAX: u32 = 4096;
 
-/// What the directory and the kernel around it show each other.
+/// The state shared between the directory and its kernel.
 #[derive(Debug, Default)]
 pub struct Shared {
-    /// For the directory: which hosts are heard, and in which life.
+    /// Written by the kernel: the hosts, with their reachability and incarnations.
     pub hosts: Vec<HostIncarnation>,
-    /// For the kernel: the settled catalogue.
+    /// Written by the directory: the committed catalogue.
     pub committed: Catalogue,
-    /// Grows whenever `committed` changes.
+    /// Incremented whenever `committed` changes.
     pub generation: u64,
 }
 
-/// A host and the life it is in.
+/// A host as the local kernel currently sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostIncarnation {
-    /// Which host.
     pub id: HostId,
-    /// Its name.
     pub name: String,
-    /// Where it listens, as it was said.
+    /// The listening address as configured.
     pub address: String,
-    /// Whether it is heard.
+    /// Whether the host is reachable.
     pub alive: bool,
-    /// Drawn anew at each start of its kernel; 0 until a heartbeat has told it.
+    /// Random value chosen at each start of the host's kernel. 0 until a heartbeat has reported it.
     pub incarnation: u64,
-    /// Its key, if it has one.
     pub key: Option<PublicKey>,
 }
 
@@ -68,7 +68,7 @@ struct Record {
 }
 
 impl Directory {
-    /// An empty directory of servers of these classes.
+    /// Creates an empty directory for servers of `classes`.
     #[must_use]
     pub fn new(classes: &'static [ServerClass], shared: Arc<Mutex<Shared>>) -> Self {
         Self {
@@ -161,8 +161,9 @@ impl Directory {
     ) -> Result<Change, DirectoryReply> {
         let replicas = self.check(spec)?;
         let hosts = self.shared().hosts.clone();
-        // Such a server names the incarnation of each host. A host may be heard before that is
-        // known, and would take the server for one of an earlier life.
+        // Such a server records the incarnation of each host. A host can be reachable before its
+        // incarnation is known, and would then treat the server as belonging to an earlier
+        // incarnation.
         let alive_only = !spec.durable || spec.protocol == Replication::Logical;
         let loads: Vec<HostLoad> = hosts
             .iter()
@@ -201,7 +202,7 @@ impl Directory {
         })
     }
 
-    /// How many replicas the server needs, if it can be made at all.
+    /// Validates `spec`, and returns the number of replicas that the server needs.
     fn check(&self, spec: &ServerSpec) -> Result<u32, DirectoryReply> {
         let invalid = |why: String| Err(DirectoryReply::Invalid(why));
         let class = &spec.class;
@@ -244,7 +245,7 @@ impl Directory {
     }
 }
 
-/// The entry of a new server whose replicas are placed on `set`.
+/// Builds the entry of a new server whose replicas are placed on `set`.
 fn entry(
     id: ServerId,
     spec: &ServerSpec,
@@ -370,7 +371,7 @@ mod tests {
         first_calls: &[],
     }];
 
-    /// Where servers are placed among hosts that are heard or not, in these incarnations.
+    /// Returns the placement of `spec` on hosts given as (reachable, incarnation).
     fn placed(spec: ServerSpec, hosts: &[(bool, u64)]) -> Result<Vec<Vec<u16>>, DirectoryReply> {
         let host = |(&(alive, incarnation), id)| HostIncarnation {
             id: HostId(id),
@@ -398,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn no_server_is_bound_to_an_incarnation_that_is_not_known() {
+    fn server_is_not_bound_to_an_unknown_incarnation() {
         let hosts = [(true, 0), (true, 5), (true, 7)];
         assert_eq!(placed(ServerSpec::default(), &hosts), Ok(vec![vec![1]]));
         assert_eq!(placed(logical(2), &hosts), Ok(vec![vec![1, 2]]));
@@ -411,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn disjoint_servers_share_hosts_rather_than_begin_with_a_member_that_is_down() {
+    fn disjoint_servers_share_hosts_rather_than_use_a_host_that_is_down() {
         let mut hosts = [(true, 1); 6];
         hosts[5].0 = false;
         let spec = ServerSpec {

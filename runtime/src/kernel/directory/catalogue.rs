@@ -1,4 +1,4 @@
-//! The directory's state: which servers run, where, and under which names.
+//! The directory's state: the running servers, their hosts and their names.
 
 use super::members::{Members, Moves};
 use crate::identity::{HostId, Replication, ServerId};
@@ -10,36 +10,33 @@ use std::sync::Arc;
 /// A running server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Its identity.
     pub id: ServerId,
-    /// Its class.
     pub class: String,
-    /// The constructor call, its first command.
+    /// The encoded constructor call, which becomes the server's first command.
     pub args: Vec<u8>,
-    /// Its name in the directory.
+    /// The name under which programs can look the server up.
     pub name: Option<String>,
-    /// The session with which it ends, if it does.
+    /// The owning session, if any. The server is deleted after that session has disconnected.
     pub owner: Option<u128>,
     /// The declared tolerance.
     pub tolerance: u32,
-    /// Higher runs first on a host.
+    /// Scheduling priority on a host. Higher values run first.
     pub priority: i32,
-    /// Whether its state survives the restart of its hosts.
+    /// Whether the state survives a restart of the server's hosts.
     pub durable: bool,
-    /// Where its replicas are, preferred ones first.
+    /// The hosts of the replicas, preferred hosts first.
     pub hosts: Vec<HostId>,
-    /// For a server that is not durable, the life of each host that holds its state.
+    /// For a server that is not durable, the incarnation of each host in `hosts`.
     pub incarnations: Vec<u64>,
-    /// Its members, under the protocol `logical`. Then `hosts` are those that are to be members.
+    /// The current membership, under `protocol logical`. `hosts` is then the target membership.
     pub group: Option<Group>,
 }
 
-/// The bits of the byte that says how a server is kept.
+/// Flags in the encoded form of an [`Entry`].
 const DURABLE: u8 = 1;
 const HAS_GROUP: u8 = 2;
 
 impl Entry {
-    /// How its replicas are kept in step.
     #[must_use]
     pub fn protocol(&self) -> Replication {
         match self.group {
@@ -48,7 +45,7 @@ impl Entry {
         }
     }
 
-    /// Its hosts, and those of members that are about to go.
+    /// Returns `hosts`, plus the hosts of members that are about to leave.
     #[must_use]
     pub fn all_hosts(&self) -> Vec<HostId> {
         let mut hosts = self.hosts.clone();
@@ -61,21 +58,20 @@ impl Entry {
     }
 }
 
-/// One change of the catalogue: the delta of a directory command.
+/// One change to the catalogue: the delta of a directory command.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Change {
-    /// Servers that begin.
+    /// Servers to add.
     pub begin: Vec<Arc<Entry>>,
-    /// Servers that end. One that begins as well is changed.
+    /// Servers to remove. A server that is also in `begin` is updated.
     pub end: Vec<ServerId>,
-    /// What becomes of the moves of these servers.
+    /// New move records of servers. `None` removes the record.
     pub moves: Vec<(ServerId, Option<Moves>)>,
-    /// The hosts from now on.
+    /// The new set of hosts, if it changes.
     pub members: Option<Members>,
 }
 
 impl Change {
-    /// Whether nothing changes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         let servers = self.begin.len() + self.end.len() + self.moves.len();
@@ -89,7 +85,7 @@ pub struct Catalogue {
     pub(super) next: u64,
     entries: BTreeMap<ServerId, Arc<Entry>>,
     names: BTreeMap<(String, String), ServerId>,
-    /// Of the servers whose replicas have gone to other hosts, or are to.
+    /// Records of the servers whose replicas have moved or are about to move.
     moves: BTreeMap<ServerId, Moves>,
     members: Members,
 }
@@ -107,25 +103,24 @@ impl Default for Catalogue {
 }
 
 impl Catalogue {
-    /// The number that the next server gets.
+    /// Returns the id that the next server will get.
     #[must_use]
     pub fn next(&self) -> u64 {
         self.next
     }
 
-    /// The server, if it runs.
     #[must_use]
     pub fn entry(&self, id: ServerId) -> Option<&Arc<Entry>> {
         self.entries.get(&id)
     }
 
-    /// Whether the server once ran and does not any more.
+    /// Whether the server existed and has been deleted.
     #[must_use]
     pub fn is_gone(&self, id: ServerId) -> bool {
         id != ServerId::DIRECTORY && id.0 < self.next && !self.entries.contains_key(&id)
     }
 
-    /// The server of that class and name.
+    /// Looks a server up by class and name.
     #[must_use]
     pub fn named(&self, class: &str, name: &str) -> Option<ServerId> {
         self.names
@@ -133,29 +128,28 @@ impl Catalogue {
             .copied()
     }
 
-    /// The moves of a server's replicas, if there were any.
+    /// Returns the server's move record, if it has one.
     #[must_use]
     pub fn moves(&self, id: ServerId) -> Option<&Moves> {
         self.moves.get(&id)
     }
 
-    /// The servers whose replicas have gone to other hosts, or are to.
+    /// Returns the servers whose replicas have moved or are about to move.
     pub fn moving(&self) -> impl Iterator<Item = ServerId> + '_ {
         self.moves.keys().copied()
     }
 
-    /// The hosts.
     #[must_use]
     pub fn members(&self) -> &Members {
         &self.members
     }
 
-    /// All running servers, in order.
+    /// Returns all running servers, ordered by id.
     pub fn entries(&self) -> impl Iterator<Item = &Arc<Entry>> {
         self.entries.values()
     }
 
-    /// How many replicas a host carries.
+    /// Returns the number of replicas on `host`.
     #[must_use]
     pub fn load(&self, host: HostId) -> usize {
         self.entries
@@ -164,7 +158,7 @@ impl Catalogue {
             .count()
     }
 
-    /// Makes a change and gives the one that takes it back.
+    /// Applies a change and returns its inverse.
     pub fn apply(&mut self, change: &Change) -> Change {
         let mut inverse = Change::default();
         for id in &change.end {
@@ -201,7 +195,8 @@ impl Catalogue {
         inverse
     }
 
-    /// Takes a change back: numbers handed out by it are free again.
+    /// Undoes a change, given its inverse and the previous value of `next`. The ids that the change
+    /// allocated become free again.
     pub fn undo(&mut self, inverse: &Change, next: u64) {
         self.apply(inverse);
         self.next = next;
@@ -227,9 +222,9 @@ impl Wire for Entry {
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let id: ServerId = from.value()?;
-        // There is a next number behind each.
+        // The directory has no entry, and every id must have a successor.
         if id == ServerId::DIRECTORY || id.0 == u64::MAX {
-            return Err(WireError::BadValue("number of a server"));
+            return Err(WireError::BadValue("a server id"));
         }
         let kept;
         Ok(Self {
@@ -249,7 +244,7 @@ impl Wire for Entry {
             group: match kept & !DURABLE {
                 0 => None,
                 HAS_GROUP => Some(from.value()?),
-                _ => return Err(WireError::BadValue("how a server is kept")),
+                _ => return Err(WireError::BadValue("a server's flags")),
             },
         })
     }
@@ -260,7 +255,7 @@ impl Wire for Change {
     fn write(&self, to: &mut Writer) {
         to.sequence(&self.begin, |to, entry| entry.write(to));
         self.end.write(to);
-        // The first release ends here.
+        // The format of release 0.1.0 ends here.
         if self.members.is_some() || !self.moves.is_empty() {
             to.sequence(&self.moves, |to, (id, moves)| {
                 id.write(to);
@@ -291,7 +286,7 @@ impl Wire for Catalogue {
     fn write(&self, to: &mut Writer) {
         to.u64(self.next);
         to.sequence(self.entries.values(), |to, entry| entry.write(to));
-        // The first release ends here.
+        // The format of release 0.1.0 ends here.
         if !self.members.has_initial_members() || !self.moves.is_empty() {
             to.sequence(&self.moves, |to, (id, moves)| {
                 id.write(to);
@@ -311,10 +306,12 @@ impl Wire for Catalogue {
             ..Change::default()
         });
         if catalogue.next > next {
-            return Err(WireError::BadValue("number of a server"));
+            return Err(WireError::BadValue("a server id"));
         }
         if catalogue.entries.len() < count || catalogue.names.len() < named {
-            return Err(WireError::BadValue("a server that is there twice"));
+            return Err(WireError::BadValue(
+                "the server list (duplicate id or name)",
+            ));
         }
         catalogue.next = next;
         if from.remaining() > 0 {

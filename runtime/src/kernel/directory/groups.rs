@@ -1,5 +1,5 @@
-//! What the directory decides for servers of the protocol `logical`: who their members are, and
-//! where they are to be.
+//! Directory operations for servers of `protocol logical`: their current members and their target
+//! hosts.
 
 use super::{Change, Directory, Entry};
 use crate::call::directory::{DirectoryReply, ServerSpec};
@@ -11,7 +11,7 @@ use crate::protocol::multicast::{Group, Member, Proposal};
 use crate::wire::Wire;
 use std::sync::Arc;
 
-/// The group of a new server on these hosts, in these incarnations.
+/// Returns the initial group of a new server on `hosts`, with the given incarnations.
 pub(super) fn first_group(hosts: &[HostId], incarnations: &[u64]) -> Group {
     let member = |(host, incarnation): (&HostId, &u64)| Member {
         replica_id: ReplicaId(host.0),
@@ -21,7 +21,7 @@ pub(super) fn first_group(hosts: &[HostId], incarnations: &[u64]) -> Group {
 }
 
 impl Change {
-    /// The same server, as this entry says.
+    /// Returns the change that replaces a server's entry.
     pub(super) fn of_entry(entry: Entry) -> Self {
         Self {
             end: vec![entry.id],
@@ -32,7 +32,7 @@ impl Change {
 }
 
 impl Directory {
-    /// How many replicas such a server needs, if it can be made.
+    /// Validates a `protocol logical` server, and returns the number of replicas that it needs.
     pub(super) fn logical_replicas(
         &self,
         spec: &ServerSpec,
@@ -51,7 +51,7 @@ impl Directory {
             )));
         }
         let replicas = spec.replicas.max(tolerance + 1);
-        // One more is a member while a replica moves.
+        // Stay below the maximum, because a move temporarily adds one member.
         if (REPLICAS_MAX..=hosts).contains(&(replicas as usize)) {
             return Err(DirectoryReply::Invalid(format!(
                 "server {class}: protocol logical has fewer than {REPLICAS_MAX} replicas"
@@ -60,7 +60,7 @@ impl Directory {
         Ok(replicas)
     }
 
-    /// A replica makes a proposal about its group.
+    /// Applies a replica's proposal to its group. Returns `None` if nothing changes.
     pub(super) fn regroup(&self, server: ServerId, proposal: &[u8]) -> Option<Change> {
         let entry = self.live.entry(server)?;
         let group = entry
@@ -73,7 +73,8 @@ impl Directory {
         }))
     }
 
-    /// The members are to be on these hosts. Until they are, the others keep their replicas.
+    /// Sets the target hosts of a group. Current members keep their replicas until the move is
+    /// complete.
     pub(super) fn place_group(&self, server: ServerId, hosts: &[HostId]) -> Option<Change> {
         let entry = self
             .live

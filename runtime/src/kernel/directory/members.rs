@@ -1,10 +1,12 @@
-//! The hosts of the cluster, and replicas that go to others.
+//! The directory's record of the cluster's hosts, and of replicas that move between them.
 //!
-//! As long as nobody was invited the hosts are those that founded the cluster, and nothing is said
-//! of them here. Numbers of hosts count up and are never given twice: a host that lost its data
-//! comes back as another. A server's replica goes to another host in two steps, of which the first
-//! names that host and the second follows what the replicas themselves have decided. Servers that
-//! were restored on one host get their other replicas in the same way.
+//! Until the set of hosts first changes, the cluster consists of the hosts that bootstrapped it,
+//! and the record is empty. Host ids count up and are never reused, so a host that lost its data
+//! returns under a new id.
+//!
+//! A replica moves in two steps. The first records the target host. The second records the
+//! membership that the replicas themselves have committed. Servers that were restored on a single
+//! host gain their other replicas in the same way.
 
 mod layout;
 
@@ -14,86 +16,84 @@ use crate::identity::{HostId, PublicKey, ServerId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// No name of a host is longer.
+/// Maximum length of the name of a host or program.
 const NAME_BYTES_MAX: usize = 200;
 
 /// A host of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Its name.
     pub name: String,
-    /// Where it listens, HOST:PORT; empty until it has joined.
+    /// The listening address, as HOST:PORT. Empty until the host has joined.
     pub address: String,
-    /// Which data folder joined with the invitation.
+    /// Identifies the data folder that used the invitation.
     pub folder: u64,
-    /// The host that is gone when this one has joined.
+    /// The host to remove once this one has joined.
     pub replaces: Option<HostId>,
-    /// Its replicas go to others, and then it goes.
+    /// Whether the host is leaving. It is removed once its replicas have moved to other hosts.
     pub leaves: bool,
-    /// Its key; none if it speaks plainly.
+    /// The host's key, or `None` if it uses plaintext connections.
     pub key: Option<PublicKey>,
-    /// What admits it until it has joined.
+    /// The pending invitation. Cleared when the host joins.
     pub admission: Option<Admission>,
 }
 
-/// All hosts, if they are others than at first.
+/// The hosts of the cluster. Empty while they are still the initial hosts.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Members {
-    /// The number that the next host gets.
+    /// The id that the next host will get.
     next: u16,
     hosts: BTreeMap<HostId, Member>,
-    /// The keys of programs on other machines, by their names.
+    /// The keys of programs on other machines, by name.
     programs: BTreeMap<String, PublicKey>,
-    /// Whoever has no key may connect, as when the hosts had none.
+    /// Whether connections without a key are accepted, as they were before the hosts had keys.
     open: bool,
 }
 
-/// Where the replicas of a server were at first, and what is to become of them.
+/// The move record of a server: its initial hosts and the pending change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Moves {
-    /// The hosts with which it began.
+    /// The hosts on which the server was created.
     pub first: Vec<HostId>,
-    /// So many replicas it is to have, when there are as many hosts.
+    /// The target number of replicas, given enough hosts.
     pub replicas: u16,
-    /// The next step.
     pub coming: Option<Coming>,
 }
 
-/// Replicas that are to come to other hosts.
+/// A pending move or addition of replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Coming {
-    /// Those hosts.
+    /// The hosts that will receive a replica.
     pub hosts: Vec<HostId>,
-    /// Where a replica has been that goes; none if there are to be more.
+    /// The host that gives up its replica, or `None` if replicas are only added.
     pub instead_of: Option<HostId>,
 }
 
 impl Members {
-    /// Whether the hosts are those that founded the cluster.
+    /// Whether the hosts are still those that bootstrapped the cluster.
     #[must_use]
     pub fn has_initial_members(&self) -> bool {
         self.hosts.is_empty()
     }
 
-    /// Whether a host once had this number.
+    /// Whether this id has ever been assigned to a host.
     #[must_use]
     pub fn was_given(&self, host: HostId) -> bool {
         host.0 < self.next
     }
 
-    /// Those that have joined.
+    /// Returns the hosts that have joined, as opposed to those that are only invited.
     pub fn joined(&self) -> impl Iterator<Item = (HostId, &Member)> {
         let hosts = self.hosts.iter().map(|(id, member)| (*id, member));
         hosts.filter(|(_, member)| !member.address.is_empty())
     }
 
-    /// A host that is there or was invited.
+    /// Returns a host that has joined or is invited.
     #[must_use]
     pub fn get(&self, host: HostId) -> Option<&Member> {
         self.hosts.get(&host)
     }
 
-    /// Whether whoever has no key may connect.
+    /// Whether connections without a key are accepted.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.open
@@ -104,7 +104,7 @@ impl Members {
         self.programs.values().copied()
     }
 
-    /// The hosts that were invited and are still to join, and what admits them.
+    /// Returns the invited hosts that have not joined yet, with their invitations.
     pub fn invited(&self) -> impl Iterator<Item = (HostId, Admission)> {
         let hosts = self.hosts.iter();
         hosts.filter_map(|(id, member)| Some((*id, member.admission?)))
@@ -123,7 +123,7 @@ fn invalid<T>(why: String) -> Result<T, DirectoryReply> {
     Err(DirectoryReply::Invalid(why))
 }
 
-/// Whether a host or a program may be called so, as far as programs are concerned.
+/// Checks that `name` is valid for a host or a program, and that no program already has it.
 fn check_name(name: &str, members: &Members) -> Result<(), DirectoryReply> {
     let is_odd = |c: char| c.is_control() || c.is_whitespace() || "=,".contains(c);
     if name.is_empty() || name.len() > NAME_BYTES_MAX || name.contains(is_odd) {
@@ -138,7 +138,8 @@ fn check_name(name: &str, members: &Members) -> Result<(), DirectoryReply> {
 }
 
 impl Directory {
-    /// The hosts as they are, also if that was not written down yet.
+    /// Returns the current hosts. While the record is empty, it is built from the kernel's initial
+    /// hosts.
     fn members(&self) -> Members {
         if !self.live.members().has_initial_members() {
             return self.live.members().clone();
@@ -186,7 +187,7 @@ impl Directory {
         hosts.iter().any(|known| known.id == host && known.alive)
     }
 
-    /// Makes a place for another host.
+    /// Invites a new host, optionally to replace an unreachable one.
     pub(super) fn invite(
         &self,
         name: &str,
@@ -207,7 +208,7 @@ impl Directory {
                 Some(id) => Some(id),
             },
         };
-        // A former invitation does not count any more.
+        // A new invitation revokes an earlier one for the same name.
         let hosts = &mut members.hosts;
         hosts.retain(|_, member| member.name != name || !member.address.is_empty());
         if members.named(name).is_some_and(|id| Some(id) != replaces) {
@@ -233,7 +234,7 @@ impl Directory {
         Ok((DirectoryReply::Invited(id), members))
     }
 
-    /// Lets in a program on another machine.
+    /// Admits the key of a program on another machine.
     pub(super) fn admit(&self, name: &str, key: PublicKey) -> Decided {
         let mut members = self.members();
         check_name(name, &members)?;
@@ -244,7 +245,7 @@ impl Directory {
         Ok((DirectoryReply::Done, members))
     }
 
-    /// Lets nobody in any more who has no key.
+    /// Stops accepting connections without a key.
     pub(super) fn require_keys(&self) -> Decided {
         let mut members = self.members();
         if let Some((_, plain)) = members.joined().find(|(_, member)| member.key.is_none()) {
@@ -257,7 +258,8 @@ impl Directory {
         Ok((DirectoryReply::Done, members))
     }
 
-    /// A host that was invited is there, or one that is known has another address, or a key now.
+    /// Records that an invited host has joined, or that a known host has a new address or its first
+    /// key.
     pub(super) fn join(
         &self,
         host: HostId,
@@ -273,7 +275,7 @@ impl Directory {
         };
         let is_same = member.address == address && (key.is_none() || member.key == key);
         if self.live.members().has_initial_members() && is_same {
-            // Nothing is to be written down as long as nothing has changed.
+            // Keep the record empty while nothing has changed.
             return Ok((DirectoryReply::Done, Members::default()));
         }
         let has_other_key = member.key.is_some() && key.is_some() && member.key != key;
@@ -293,7 +295,8 @@ impl Directory {
         Ok((DirectoryReply::Done, members))
     }
 
-    /// Lets a host go, if others can take its replicas, or a program.
+    /// Revokes the key of a program, or marks a host as leaving if other hosts can take its
+    /// replicas.
     pub(super) fn remove_host(&self, name: &str) -> Decided {
         let mut members = self.members();
         if members.programs.remove(name).is_some() {
@@ -326,7 +329,7 @@ impl Directory {
         Ok((DirectoryReply::Done, members))
     }
 
-    /// A host that was let go has no replicas any more.
+    /// Removes a leaving host once it has no replicas left.
     pub(super) fn left(&self, host: HostId) -> Decided {
         let mut members = self.members();
         let has_replicas = self
@@ -339,7 +342,7 @@ impl Directory {
         Ok((DirectoryReply::Done, members))
     }
 
-    /// Replicas of a server are to come to other hosts.
+    /// Records a pending move of a server's replicas.
     pub(super) fn move_replicas(&self, server: ServerId, coming: Coming) -> Change {
         let Some(entry) = self.live.entry(server) else {
             return Change::default();
@@ -361,7 +364,7 @@ impl Directory {
         }
     }
 
-    /// The replicas of a server are on these hosts, as they have decided themselves.
+    /// Records the membership that a server's replicas have committed.
     pub(super) fn moved(&self, server: ServerId, hosts: &[HostId]) -> Change {
         let (Some(entry), Some(moves)) = (self.live.entry(server), self.live.moves(server)) else {
             return Change::default();
@@ -388,7 +391,7 @@ impl Directory {
 }
 
 impl Moves {
-    /// Those of a server that has been on these hosts alone.
+    /// Creates the record of a server that has only ever run on `first`.
     fn begin(first: Vec<HostId>) -> Self {
         Self {
             replicas: u16::try_from(first.len()).unwrap_or(u16::MAX),
@@ -399,7 +402,8 @@ impl Moves {
 }
 
 impl Catalogue {
-    /// The catalogue of a new cluster of one host, with these servers: one replica each at first.
+    /// Returns the catalogue of a new single-host cluster with `servers`. Each server starts with
+    /// one replica and keeps its target number of replicas.
     #[must_use]
     pub fn alone(&self, host: HostId, servers: &[ServerId]) -> Self {
         let mut change = Change::default();
@@ -425,7 +429,7 @@ impl Catalogue {
         alone
     }
 
-    /// How many replicas a server is to have, when there are as many hosts.
+    /// Returns the target number of replicas of a server, given enough hosts.
     #[must_use]
     pub fn replicas(&self, entry: &Entry) -> u16 {
         let moves = self.moves(entry.id);
@@ -433,14 +437,14 @@ impl Catalogue {
         moves.map_or(now, |moves| moves.replicas.max(now))
     }
 
-    /// The hosts with which a server began.
+    /// Returns the hosts on which a server was created.
     #[must_use]
     pub fn first_hosts(&self, entry: &Entry) -> Vec<HostId> {
         let moves = self.moves(entry.id);
         moves.map_or_else(|| entry.hosts.clone(), |moves| moves.first.clone())
     }
 
-    /// The replicas of a server that are to come to other hosts.
+    /// Returns the pending move of a server's replicas, if any.
     #[must_use]
     pub fn coming(&self, server: ServerId) -> Option<&Coming> {
         self.moves(server)?.coming.as_ref()
@@ -453,7 +457,7 @@ mod tests {
     use crate::kernel::directory::{HostIncarnation, Shared};
     use std::sync::Mutex;
 
-    /// A directory of so many hosts, of which the last is not heard.
+    /// Returns a directory with `hosts` hosts, the last of which is unreachable.
     fn directory(hosts: u16) -> Directory {
         let host = |id: u16| HostIncarnation {
             id: HostId(id),
@@ -470,7 +474,7 @@ mod tests {
         Directory::new(&[], Arc::new(Mutex::new(shared)))
     }
 
-    /// Decides and keeps what changes.
+    /// Applies a decision and returns its reply.
     fn decide(directory: &mut Directory, decided: Decided) -> DirectoryReply {
         let (reply, change) = directory.change_members(decided);
         directory.push(change);
@@ -485,10 +489,10 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_host_is_gone_when_another_has_joined_and_its_number_is_not_given_again() {
+    fn replaced_host_is_removed_on_join_and_its_id_is_not_reused() {
         let mut directory = directory(3);
         for number in [3, 4] {
-            // The first invitation does not count any more after the second.
+            // The second invitation revokes the first.
             let invited = directory.invite("h2", Some("h2"), None);
             let reply = decide(&mut directory, invited);
             assert_eq!(reply, DirectoryReply::Invited(HostId(number)));
@@ -514,7 +518,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_there_is_not_replaced_and_names_are_told_apart() {
+    fn invite_rejects_replacing_a_live_host_and_duplicate_or_invalid_names() {
         let directory = directory(3);
         let refused = |name: &str, replaces: Option<&str>, why: &str| {
             let (reply, change) = directory.change_members(directory.invite(name, replaces, None));
@@ -529,7 +533,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_of_a_cluster_that_begins_again_are_to_have_as_many_replicas() {
+    fn restored_servers_keep_their_target_number_of_replicas() {
         let entry = |id: u64, hosts: &[u16]| {
             Arc::new(Entry {
                 id: ServerId(id),
@@ -551,7 +555,7 @@ mod tests {
             ..Change::default()
         });
         let alone = before.alone(HostId(0), &[ServerId(1), ServerId(2)]);
-        // Also if it never had more hosts than that one.
+        // The target also survives a second restore before any host was added.
         let again = alone.alone(HostId(0), &[ServerId(1), ServerId(2)]);
         for catalogue in [alone, again] {
             let replicas = |entry: &Arc<Entry>| (entry.hosts.clone(), catalogue.replicas(entry));
@@ -563,7 +567,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_at_the_same_address_changes_nothing() {
+    fn restart_at_the_same_address_changes_nothing() {
         let directory = directory(3);
         let (reply, change) =
             directory.change_members(directory.join(HostId(1), 5, ("h1:4000", None)));

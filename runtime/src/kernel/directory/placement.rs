@@ -1,51 +1,50 @@
-//! Which hosts get the replicas of new servers.
+//! Placement of the replicas of new servers on hosts.
 //!
-//! A pure function of what is asked for and of the hosts. Hosts that are heard come first,
-//! preferred ones in their order before the others, the others by how many replicas they carry. A
-//! host that is not heard is taken only to complete a group that already has a quorum of hosts that
-//! are.
+//! Placement is a pure function of the request and the hosts. Reachable hosts come first. Among
+//! them, preferred hosts come first, in the given order, and the others follow by ascending number
+//! of replicas. An unreachable host is used only to complete a group that already has a quorum of
+//! reachable hosts.
 
 use crate::identity::HostId;
 
 /// A host as the directory's leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HostLoad {
-    /// Which host.
     pub id: HostId,
-    /// Whether it is heard.
+    /// Whether the host is reachable.
     pub alive: bool,
-    /// How many replicas it carries.
+    /// Number of replicas on the host.
     pub replicas: usize,
 }
 
-/// What is to be placed.
+/// A placement request.
 #[derive(Clone, Copy, Debug)]
 pub struct Wanted<'a> {
-    /// How many servers.
+    /// Number of servers.
     pub servers: usize,
-    /// How many replicas each has, on as many hosts.
+    /// Number of replicas per server, each on a different host.
     pub replicas: usize,
-    /// Preferred hosts, earlier first.
+    /// Preferred hosts, in order of preference.
     pub preferred: &'a [HostId],
-    /// Servers on different hosts, else on the same or disjoint sets of hosts.
+    /// Whether to spread the servers over disjoint sets of hosts, which are reused in turn if there
+    /// are too few. Otherwise all servers use the same hosts.
     pub disjoint: bool,
-    /// Hosts that are not heard may not be taken: their state would be lost unnoticed.
+    /// Whether to use only reachable hosts, because the loss of state on an unreachable host would
+    /// go unnoticed.
     pub alive_only: bool,
 }
 
-/// There are too few hosts.
+/// The error for a placement with too few hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TooFew {
-    /// How many hosts are needed.
     pub needed: usize,
-    /// How many there are.
     pub available: usize,
 }
 
-/// The hosts of each server.
+/// Returns the hosts for each server.
 ///
 /// # Errors
-/// If there are fewer hosts than replicas, or fewer hosts that are heard than a quorum of them.
+/// Fails if there are fewer hosts than replicas, or if the reachable hosts cannot form a quorum.
 pub fn place(wanted: Wanted<'_>, hosts: &[HostLoad]) -> Result<Vec<Vec<HostId>>, TooFew> {
     let needed = wanted.replicas.max(1);
     let alive = hosts.iter().filter(|host| host.alive).count();
@@ -166,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn too_few_hosts_are_counted() {
+    fn too_few_hosts_are_reported_with_counts() {
         let few = TooFew {
             needed: 3,
             available: 2,

@@ -1,4 +1,4 @@
-//! How the hosts of the cluster, and replicas that move, are written down.
+//! The encoding of the cluster's hosts and of move records.
 
 use super::{Coming, Member, Members, Moves};
 use crate::identity::{HostId, PublicKey};
@@ -47,9 +47,10 @@ impl Wire for Members {
         let hosts = from.sequence(2 + Member::BYTES_MIN, |from| {
             Ok((HostId::read(from)?, Member::read(from)?))
         })?;
-        // As long as no number was given there is no list, and the last host never goes.
+        // Every id is below `next`. The list is empty only before the first id is assigned, because
+        // the last host is never removed.
         if hosts.iter().any(|(id, _)| id.0 >= next) || hosts.is_empty() && next > 0 {
-            return Err(WireError::BadValue("number of a host"));
+            return Err(WireError::BadValue("a host id"));
         }
         let programs = from.sequence(1 + PublicKey::BYTES_MIN, |from| {
             Ok((String::read(from)?, PublicKey::read(from)?))
@@ -61,7 +62,7 @@ impl Wire for Members {
             open: from.bool()?,
         };
         if members.has_initial_members() && members != Self::default() {
-            return Err(WireError::BadValue("list of hosts"));
+            return Err(WireError::BadValue("the host list"));
         }
         Ok(members)
     }
