@@ -1,4 +1,8 @@
-//! Host administration: one kernel process a host does all coordination there.
+//! The kernel: the process that runs a host's replicas and coordinates with the other hosts.
+//!
+//! `host` is the deterministic core, and `driver` connects it to sockets, disks and threads.
+//! `replica` runs one replica of a server. `directory` is the replicated list of servers and their
+//! hosts. `commands` holds the operator commands (`BIN kernel ...`).
 
 pub mod backup;
 pub mod bootstrap;

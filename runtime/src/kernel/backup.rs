@@ -1,8 +1,10 @@
-//! `BIN kernel backup` and `BIN kernel restore`: one file with all that servers hold.
+//! `BIN kernel backup` and `BIN kernel restore`: saves the state of the servers to one file, and
+//! restores it.
 //!
-//! A copy of each server is taken while the cluster runs: a snapshot of what was issued when it was
-//! asked for. So each server's part is consistent in itself, and holds all that was answered before
-//! the backup began. From the file a new cluster begins on one host.
+//! A backup is taken while the cluster runs. For each server it holds a snapshot of everything that
+//! was committed when that snapshot was requested. So each server's part is consistent in itself,
+//! and includes every call that was acknowledged before the backup began. A restore creates a new
+//! cluster with one host.
 
 mod fetch;
 mod file;
@@ -14,7 +16,7 @@ pub use restore::restore;
 use super::driver::StartError;
 use std::fmt;
 
-/// Why there is no backup, or no cluster.
+/// The error of a failed backup or restore.
 #[derive(Debug)]
 pub struct Failed(String);
 
@@ -38,7 +40,7 @@ impl From<StartError> for Failed {
     }
 }
 
-/// `1 server`, `2 servers`
+/// Formats a count as `1 server` or `2 servers`.
 fn counted(servers: usize) -> String {
     format!("{servers} server{}", if servers == 1 { "" } else { "s" })
 }

@@ -1,38 +1,44 @@
-//! How hosts with empty data folders found a cluster, and why one that lost its data founds none.
+//! Bootstrapping a cluster from hosts with empty data folders, such that a host that lost its data
+//! cannot bootstrap or vote again.
 //!
-//! Hosts tell each other what they have *stored*. The first host draws the cluster's number once it
-//! hears all others and none of them belongs to a cluster; the others store the same number; and
-//! only when the first host has heard that from each of them is it a member, and after it whoever
-//! hears a member. A host votes as a member only, so nobody has voted before all have stored the
-//! number. One whose folder is empty while another is a member must have lost its data: it may have
-//! voted before, and takes no part.
+//! Hosts report only the join state that they have *stored*. The steps are:
+//!
+//! 1. The first host generates the cluster id once all others are reachable and none of them is a
+//!    member of a cluster.
+//! 2. The other hosts store the same id.
+//! 3. The first host becomes a member once every other host has reported that id.
+//! 4. Any other host becomes a member when it receives a heartbeat from a member.
+//!
+//! Only members vote, so no vote is cast before all hosts have stored the id. A host whose folder
+//! is empty while another host is a member must therefore have lost its data. It may have voted
+//! before, so it is excluded.
 
 use crate::identity::{HostId, JoinState};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The host that draws the number.
+/// The host that generates the cluster id.
 const FIRST: HostId = HostId(0);
 
-/// One host's part in it.
+/// One host's bootstrap state machine.
 #[derive(Clone, Debug)]
 pub struct Bootstrap {
     me: HostId,
     hosts: usize,
     join_state: JoinState,
-    /// What is on its way to the disk.
+    /// The join state that is being written to disk.
     storing: Option<JoinState>,
-    /// What the hosts that are heard have stored.
+    /// The stored join state of each reachable host.
     heard: BTreeMap<HostId, JoinState>,
     excluded: Option<Excluded>,
 }
 
-/// Why a host takes no part in the cluster that the others form.
+/// The reason why a host is excluded from the cluster of its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Excluded {
-    /// It has no data, and the cluster exists.
+    /// The host has no data, but the cluster already exists.
     LostData,
-    /// It has begun to found another one.
+    /// The host has stored the id of a different cluster.
     OtherCluster,
 }
 
@@ -40,18 +46,19 @@ impl fmt::Display for Excluded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::LostData => {
-                "its data folder is empty, but its cluster exists: the data is lost, or its disk is \
-                 not mounted"
+                "its data folder is empty, but the cluster already exists, so the data is lost or \
+                 the disk is not mounted"
             }
             Self::OtherCluster => {
-                "its data folder is from the founding of another cluster than that of the others"
+                "its data folder belongs to a different cluster than the other hosts"
             }
         })
     }
 }
 
 impl Bootstrap {
-    /// A host among so many, with what its data folder says.
+    /// Creates the state machine for one of `hosts` initial hosts, from the join state in its data
+    /// folder.
     #[must_use]
     pub fn new(me: HostId, hosts: usize, join_state: JoinState) -> Self {
         Self {
@@ -64,13 +71,13 @@ impl Bootstrap {
         }
     }
 
-    /// What this host has stored.
+    /// Returns the durable join state of this host.
     #[must_use]
     pub fn join_state(&self) -> JoinState {
         self.join_state
     }
 
-    /// The cluster, if this host is a member.
+    /// Returns the cluster id if this host is a member.
     #[must_use]
     pub fn cluster(&self) -> Option<u128> {
         match self.join_state {
@@ -79,13 +86,13 @@ impl Bootstrap {
         }
     }
 
-    /// Why this host takes no part, if that is so.
     #[must_use]
     pub fn excluded(&self) -> Option<Excluded> {
         self.excluded
     }
 
-    /// The hosts that must be heard before the cluster begins; none for a member.
+    /// Returns the unreachable hosts that the bootstrap is waiting for. Empty for a member or an
+    /// excluded host.
     #[must_use]
     pub fn missing(&self) -> Vec<HostId> {
         if self.cluster().is_some() || self.excluded.is_some() {
@@ -98,18 +105,18 @@ impl Bootstrap {
             .collect()
     }
 
-    /// Another host says what it has stored.
+    /// Records the join state that another host reports as stored.
     pub fn heard(&mut self, from: HostId, join_state: JoinState) {
         self.heard.insert(from, join_state);
     }
 
-    /// That host is not heard any more.
+    /// Forgets a host that has become unreachable.
     pub fn lost(&mut self, host: HostId) {
         self.heard.remove(&host);
     }
 
-    /// What this host is to store now, if anything; then [`Bootstrap::stored`]. `generate` gives the
-    /// number of a new cluster.
+    /// Returns the next join state to store, if any. Call [`Bootstrap::stored`] once it is durable.
+    /// `generate` returns the id for a new cluster.
     pub fn store(&mut self, generate: impl FnOnce() -> u128) -> Option<JoinState> {
         if self.storing.is_some() || self.excluded.is_some() {
             return None;
@@ -118,12 +125,12 @@ impl Bootstrap {
         self.storing
     }
 
-    /// What was to be stored is durable.
+    /// Completes the write that [`Bootstrap::store`] requested.
     pub fn stored(&mut self) {
         if let Some(join_state) = self.storing.take() {
             assert!(
                 self.cluster().is_none(),
-                "a member belongs to its cluster for ever"
+                "a member never changes its join state"
             );
             self.join_state = join_state;
         }
@@ -160,7 +167,7 @@ impl Bootstrap {
                 let agreed = self.heard.values().all(|other| *other == self.join_state);
                 agreed.then_some(JoinState::Member(cluster))
             }
-            // 0 stands for no cluster.
+            // Id 0 is reserved for "no cluster".
             JoinState::New | JoinState::Member(_) => Some(JoinState::Bootstrap(generate().max(1))),
         }
     }

@@ -1,37 +1,37 @@
 //! The system clocks of all hosts, as offsets from this host's monotonic time.
 //!
-//! Each heartbeat carries the clock of its sender. A server's time never goes back, so one call at
-//! a host whose clock is far ahead would stop that time for long. Such a host uses the time of the
-//! others instead.
+//! Each heartbeat carries the clock of its sender. A server's time never goes back, so a single
+//! call on a host whose clock is far ahead would freeze that time for a long while. Such a host
+//! uses the time of the other hosts instead.
 
 use crate::clock::Time;
 use crate::identity::HostId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A clock that is further ahead of most others is not used, in nanoseconds.
+/// A clock that is more than this far ahead of the median is not used. In nanoseconds.
 const AHEAD_MAX: i64 = 5_000_000_000;
-/// Smaller changes of an offset are noise of its measurement, in nanoseconds.
+/// Changes of an offset up to this size are ignored as measurement noise. In nanoseconds.
 const NOISE: u64 = 1_000_000;
-/// The clock of a silent host counts for this long.
+/// Time for which the clock of an unreachable host is still taken into account.
 const MEMORY: Duration = Duration::from_secs(60);
-/// A host that starts waits this long at most for the clocks of the others.
+/// Maximum time that a starting host waits for the clocks of the other hosts.
 const START: Duration = Duration::from_millis(500);
 
-/// The offsets, in nanoseconds.
+/// The clock offsets, in nanoseconds.
 #[derive(Debug, Default)]
 pub struct Clocks {
     own: i64,
-    /// Those of the other hosts, and when each was measured.
+    /// The offset of each other host, and when it was measured.
     others: BTreeMap<HostId, (i64, Time)>,
-    /// The one that methods use.
+    /// The offset that methods use.
     used: i64,
     are_known: bool,
 }
 
 impl Clocks {
-    /// The system clock is `system` at the monotonic time `now`. Returns whether the offset for
-    /// methods has changed.
+    /// Records that the system clock reads `system` at the monotonic time `now`. Returns whether
+    /// the offset for methods has changed.
     pub fn set_own(&mut self, system: Time, now: Time) -> bool {
         let offset = system.nanos().saturating_sub(now.nanos());
         if offset.abs_diff(self.own) <= NOISE {
@@ -41,15 +41,15 @@ impl Clocks {
         self.choose()
     }
 
-    /// Another host has sent its clock. Returns whether the offset for methods has changed.
+    /// Records the clock of another host. Returns whether the offset for methods has changed.
     pub fn heard(&mut self, host: HostId, clock: Time, now: Time) -> bool {
         let offset = clock.nanos().saturating_sub(now.nanos());
         self.others.insert(host, (offset, now));
         self.choose()
     }
 
-    /// Forgets silent hosts, in a cluster of this size and after this uptime. Returns whether the
-    /// offset for methods has changed.
+    /// Expires old clocks, and updates `are_known` from the cluster size and this host's uptime.
+    /// Returns whether the offset for methods has changed.
     pub fn tick(&mut self, hosts: usize, uptime: Duration, now: Time) -> bool {
         self.others
             .retain(|_, (_, heard)| now.since(*heard) < MEMORY);
@@ -57,8 +57,8 @@ impl Clocks {
         self.choose()
     }
 
-    /// The median of all offsets. In a tie the earlier clock counts, because only a later one does
-    /// lasting harm.
+    /// Returns the median of all offsets. A tie goes to the earlier clock, because only a clock
+    /// that is ahead does lasting harm.
     fn median(&self) -> i64 {
         let others = self.others.values().map(|(offset, _)| *offset);
         let mut all: Vec<i64> = others.chain([self.own]).collect();
@@ -77,7 +77,8 @@ impl Clocks {
         has_changed
     }
 
-    /// Whether it has heard enough clocks since it started, or has waited for them.
+    /// Whether a majority of the clocks has been known since startup, or the wait for them has
+    /// timed out.
     #[must_use]
     pub fn are_known(&self) -> bool {
         self.are_known
@@ -122,7 +123,7 @@ mod tests {
         Time::from_nanos(seconds * 1_000_000_000)
     }
 
-    /// The time for methods at a host with the first of these clocks.
+    /// Returns the time that methods use on the host that has the first of these clocks.
     fn used(seconds: &[i64]) -> Time {
         let mut clocks = Clocks::default();
         clocks.set_own(at(seconds[0]), at(0));
@@ -142,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_of_the_system_clock_counts_at_once() {
+    fn system_clock_step_takes_effect_immediately() {
         let mut clocks = Clocks::default();
         assert!(clocks.set_own(at(3600), at(1)));
         assert!(!clocks.set_own(at(3601), at(2)));

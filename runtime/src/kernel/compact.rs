@@ -1,4 +1,4 @@
-//! `BIN kernel compact`: every host replaces the logs of its replicas by snapshots.
+//! `BIN kernel compact`: every host replaces the logs of its replicas with snapshots.
 //!
 //! Hosts compact one after the other, so that only one disk is busy at a time.
 
@@ -16,10 +16,11 @@ const NAME: &str = "compact";
 /// Timeout for the compaction of one host.
 const TIMEOUT: Duration = Duration::from_secs(60 * 60);
 
-/// Compacts the data folders of all hosts. Returns a line for each host.
+/// Compacts the data folders of all hosts. Returns one line per host.
 ///
 /// # Errors
-/// The same lines, if a host or a replica was left out. The others are compacted nevertheless.
+/// Returns the same lines as an error if a host or a replica was skipped. The others are still
+/// compacted.
 pub fn compact(cluster: &Contact) -> Result<String, String> {
     let access = cluster.access();
     let (_, _, hosts) = Link::first(&cluster.addresses, &access, NAME)?;
@@ -29,7 +30,7 @@ pub fn compact(cluster: &Contact) -> Result<String, String> {
     for host in &hosts {
         let disk = status.answer(host.id).and_then(|answer| answer.disk);
         let outcome = match disk.is_some_and(|disk| disk.is_full) {
-            true => Err("its disk is full; make some room first".to_owned()),
+            true => Err("the disk is full; free some space first".to_owned()),
             false => compact_host(host, &access),
         };
         is_complete &= outcome.is_ok();
@@ -56,7 +57,7 @@ fn compact_host(host: &HostInfo, access: &Access) -> Result<String, String> {
         })
     });
     let (data_bytes, skipped, without_room) =
-        answer.map_err(|why| format!("does not answer ({why})"))?;
+        answer.map_err(|why| format!("does not respond ({why})"))?;
     let mut line = format!("compacted to {}", size_text(data_bytes));
     if skipped.is_empty() && without_room.is_empty() {
         return Ok(line);

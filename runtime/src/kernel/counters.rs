@@ -1,32 +1,33 @@
-//! How long things take: classes for `/metrics`, and what `status` shows of the last ones.
+//! Latency statistics: histograms for `/metrics`, and the recent values that `status` shows.
 
 use crate::clock::Time;
 use std::time::Duration;
 
-/// The longest time of each class, in microseconds; what takes longer has a class of its own.
+/// Inclusive upper bounds of the histogram buckets, in microseconds. One more bucket holds longer
+/// durations.
 pub const CLASSES: [u64; 11] = [
     100, 300, 1_000, 3_000, 10_000, 30_000, 100_000, 300_000, 1_000_000, 3_000_000, 10_000_000,
 ];
-/// Slow ones are remembered for one to two of these.
+/// Length of a window. The maximum covers the current and the previous window.
 const SPAN: Duration = Duration::from_secs(60);
-/// How much the last one counts in the mean.
+/// The newest sample has a weight of 1/`WEIGHT` in the moving average.
 const WEIGHT: u32 = 8;
 
-/// How long one kind of work took.
+/// Latency statistics for one kind of operation.
 #[derive(Clone, Debug, Default)]
 pub struct Times {
-    /// How many fell into each class; the last one has no bound.
+    /// Number of samples in each bucket. The last bucket has no upper bound.
     pub classes: [u64; CLASSES.len() + 1],
-    /// All of them together.
+    /// Sum of all samples.
     pub total: Duration,
     usual: Duration,
-    /// The slowest of this span, and of the one before.
+    /// The maximum of the current window, and of the previous one.
     slowest: [Duration; 2],
     began: Time,
 }
 
 impl Times {
-    /// One took so long, and is over now.
+    /// Records an operation that took `took` and finished at `now`.
     pub fn note(&mut self, took: Duration, now: Time) {
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         let class = CLASSES.partition_point(|longest| *longest < micros);
@@ -46,19 +47,19 @@ impl Times {
         self.slowest[0] = self.slowest[0].max(took);
     }
 
-    /// How many there were.
+    /// Returns the number of samples.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.classes.iter().sum()
     }
 
-    /// A mean in which the last ones count most.
+    /// Returns the exponentially weighted moving average.
     #[must_use]
     pub fn usual(&self) -> Duration {
         self.usual
     }
 
-    /// The slowest of the last one to two minutes.
+    /// Returns the maximum over the last one to two minutes.
     #[must_use]
     pub fn slowest(&self, now: Time) -> Duration {
         let [this, before] = self.slowest_by(now);
@@ -74,14 +75,14 @@ impl Times {
     }
 }
 
-/// What a host has counted since it started.
+/// A host's latency statistics since it started.
 #[derive(Clone, Debug, Default)]
 pub struct Counters {
-    /// From a write to the moment when it is durable.
+    /// Time from submitting a write until it is durable.
     pub writes: Times,
-    /// Methods, as long as they ran here.
+    /// Execution time of methods on this host.
     pub methods: Times,
-    /// Calls, from the request's arrival here to its answer.
+    /// Time from the arrival of a request at this host until its response.
     pub calls: Times,
 }
 
@@ -90,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_falls_into_the_first_class_that_holds_it() {
+    fn sample_falls_into_the_first_bucket_that_holds_it() {
         let mut times = Times::default();
         for micros in [1, 100, 101, 11_000_000] {
             times.note(Duration::from_micros(micros), Time::ZERO);
@@ -101,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_one_is_remembered_for_a_minute_or_two() {
+    fn maximum_is_kept_for_one_to_two_minutes() {
         let mut times = Times::default();
         let at = |seconds| Time::ZERO + Duration::from_secs(seconds);
         times.note(Duration::from_secs(3), at(50));

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 /// Timeout for connecting.
 const CONNECT: Duration = Duration::from_secs(2);
-/// Timeout for an answer that the host can give at once.
+/// Timeout for a response that the host can produce immediately.
 pub(super) const ANSWER: Duration = Duration::from_secs(10);
 
 /// A connection to a host. Errors are messages for the operator.
@@ -53,7 +53,7 @@ impl Link {
         self.0.peer.identity.cluster
     }
 
-    /// Sends a question, and waits for the first message that `pick` accepts.
+    /// Sends a request, and waits for the first message that `pick` accepts.
     pub(super) fn ask<T>(
         &mut self,
         question: &ToKernel,
@@ -75,7 +75,7 @@ impl Link {
         loop {
             let frame = self.0.next(deadline).map_err(|why| why.to_string())?;
             if frame.kind != TO_CLIENT {
-                return Err("it is no kernel of ours".to_owned());
+                return Err("the remote process is not a CMSL kernel".to_owned());
             }
             let message = ToClient::from_bytes(&frame.payload).map_err(|why| why.to_string())?;
             if let Some(answer) = pick(message) {

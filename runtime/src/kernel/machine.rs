@@ -1,4 +1,4 @@
-//! Makes the protocol's state machine of one replica.
+//! Creates the protocol state machine of a replica.
 
 use super::host::{Kept, Stored};
 use crate::clock::Time;
@@ -7,24 +7,24 @@ use crate::protocol::multicast::{self, Group, Logical, Member, Storage};
 use crate::protocol::{Output, Protocol, ReplicaId};
 use std::sync::Arc;
 
-/// Changes the usual settings of a protocol.
+/// Hook that overrides the default protocol settings.
 pub type Configure = Arc<dyn Fn(&mut Config) + Send + Sync>;
 
-/// What a machine is told at its start.
+/// Startup configuration of a state machine.
 pub(super) struct MachineOptions {
     pub me: ReplicaId,
-    /// Those with which the group was made.
+    /// The initial members of the group.
     pub replica_ids: Vec<ReplicaId>,
-    /// Those that may know more if this one is not among them.
+    /// The replicas to ask for the current membership if this one is not an initial member.
     pub contacts: Vec<ReplicaId>,
     pub seed: u64,
     pub kept: Kept,
     pub configure: Configure,
-    /// None for the protocol `executive`.
+    /// `None` for `protocol executive`.
     pub logical: Option<LogicalOptions>,
 }
 
-/// What the protocol `logical` is told besides.
+/// Additional configuration for `protocol logical`.
 pub(super) struct LogicalOptions {
     pub group: Group,
     pub incarnation: u64,
@@ -33,14 +33,14 @@ pub(super) struct LogicalOptions {
     pub receive_packets: usize,
 }
 
-/// The machine, and what is to be done at once.
+/// Recovers a state machine from `stored`. Returns it with its initial outputs.
 pub(super) fn machine(
     options: MachineOptions,
     stored: Stored,
     now: Time,
 ) -> Result<(Box<dyn Protocol>, Vec<Output>), String> {
     let configuration = Configuration::new(options.replica_ids)
-        .ok_or_else(|| "a group of no or too many hosts".to_owned())?;
+        .ok_or_else(|| "the group has no hosts, or too many".to_owned())?;
     let mut config = Config::new(options.me, configuration);
     config.contacts = options.contacts;
     config.voter = options.kept == Kept::All;

@@ -1,23 +1,23 @@
-//! Which hosts are heard: failure detection by heartbeats.
+//! Failure detection by heartbeats.
 //!
-//! Every message of a host counts as a sign of life, and heartbeats make sure that there is one
-//! every [`HEARTBEAT`]. A host that was silent for [`SUSPICION`] is suspected, or later where
-//! pauses are usual, as on a slow link; a suspicion may be wrong, and nothing but speed and
-//! placement depends on it. When this process itself was stopped for a while, the others get that
-//! time on top: it was not they who were silent.
+//! Any message from a host proves that it is alive, and heartbeats guarantee a message every
+//! [`HEARTBEAT`]. A host is suspected after [`SUSPICION`] without a message, or later if it often
+//! has long pauses, as on a slow link. A suspicion may be wrong, so only performance and placement
+//! depend on it. If this process itself was paused, the length of the pause is added to the
+//! timeouts of the other hosts.
 
 use crate::clock::Time;
 use crate::identity::HostId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// How often a host says that it lives.
+/// Interval between heartbeats.
 pub const HEARTBEAT: Duration = Duration::from_millis(50);
-/// Silence after which a host is suspected.
+/// Minimum time without a message after which a host is suspected.
 pub const SUSPICION: Duration = Duration::from_millis(250);
-/// A longer silence is no usual pause.
+/// Longer gaps between messages count as outages, and do not raise the timeout.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// With each message, what is taken for a usual pause loses one part in so many.
+/// With each message, the estimate of a host's usual pause decays by 1/`FORGETTING`.
 const FORGETTING: u32 = 16;
 
 /// The share of a server's hosts that run the program of this host.
@@ -41,22 +41,22 @@ pub struct ProgramId {
     pub code: u64,
 }
 
-/// What is known of one host.
+/// The failure detector's state for one host.
 #[derive(Clone, Debug)]
 struct Peer {
     heard: Option<Time>,
     alive: bool,
     incarnation: u64,
-    /// The program that it runs, or ran last; empty if it was never heard.
+    /// The program that the host last reported. Empty before its first heartbeat.
     program: ProgramId,
-    /// Since when it is one of the hosts.
+    /// The time at which the host was added.
     known: Time,
-    /// The longest pause between its messages lately.
+    /// Decaying maximum of the gaps between the host's messages.
     pause: Duration,
 }
 
 impl Peer {
-    /// A message came. That of a host that comes back ends no pause.
+    /// Records a message. The gap of an outage does not count as a pause.
     fn speaks(&mut self, now: Time) {
         let pause = self.heard.map_or(Duration::ZERO, |heard| now.since(heard));
         let usual = self.pause - self.pause / FORGETTING;
@@ -68,14 +68,14 @@ impl Peer {
         self.heard = Some(now);
     }
 
-    /// Whether its silence is more than a usual pause.
+    /// Whether the host has been silent for longer than its timeout.
     fn is_suspect(&self, now: Time) -> bool {
         let suspicion = SUSPICION.max(self.pause * 2);
         self.heard.is_some_and(|heard| now.since(heard) > suspicion)
     }
 }
 
-/// What one host knows of all.
+/// One host's view of which hosts are reachable.
 #[derive(Debug)]
 pub struct Membership {
     me: HostId,
@@ -84,7 +84,7 @@ pub struct Membership {
 }
 
 impl Membership {
-    /// Nobody but `me` is heard yet.
+    /// Creates a view in which only `me` is reachable.
     #[must_use]
     pub fn new(
         me: HostId,
@@ -109,7 +109,7 @@ impl Membership {
         membership
     }
 
-    /// The hosts are these from now on; whether they were others.
+    /// Replaces the set of hosts. Returns whether it has changed.
     pub fn follow(&mut self, hosts: &BTreeSet<HostId>, now: Time) -> bool {
         let me = self.me;
         let before = self.peers.len();
@@ -132,7 +132,8 @@ impl Membership {
         changed
     }
 
-    /// For how long a host has not been heard.
+    /// Returns the time since the last message from an unreachable host, or zero for a reachable
+    /// one.
     #[must_use]
     pub fn silent_for(&self, host: HostId, now: Time) -> Duration {
         match self.peers.get(&host) {
@@ -141,20 +142,21 @@ impl Membership {
         }
     }
 
-    /// A message of that host arrived; whether it was not heard before.
+    /// Records a message from `host`. Returns whether the host was unreachable until now.
     pub fn heard(&mut self, host: HostId, now: Time) -> bool {
         let Some(peer) = self.peers.get_mut(&host) else {
             return false;
         };
         peer.speaks(now);
         if !peer.alive {
-            // It may have restarted: only a heartbeat tells.
+            // The host may have restarted, so its incarnation is unknown until its next heartbeat.
             peer.incarnation = 0;
         }
         !std::mem::replace(&mut peer.alive, true)
     }
 
-    /// That host says in which life it is, and which program it runs; whether that is news.
+    /// Records the incarnation and program that `host` reports. Returns whether the incarnation has
+    /// changed.
     pub fn incarnations(&mut self, host: HostId, incarnation: u64, program: ProgramId) -> bool {
         let Some(peer) = self.peers.get_mut(&host) else {
             return false;
@@ -163,14 +165,15 @@ impl Membership {
         std::mem::replace(&mut peer.incarnation, incarnation) != incarnation
     }
 
-    /// The program that a host runs, or ran last; empty if it was never heard.
+    /// Returns the fingerprint of the program that `host` last reported. Empty before its first
+    /// heartbeat.
     #[must_use]
     pub fn program(&self, host: HostId) -> &str {
         let peer = self.peers.get(&host);
         peer.map_or("", |peer| peer.program.fingerprint.as_str())
     }
 
-    /// The share of these hosts that run, or ran last, the program of `me`.
+    /// Returns the share of `hosts` whose last reported program is this host's program.
     #[must_use]
     pub fn share(&self, hosts: &[HostId]) -> Share {
         let program = |host: &HostId| self.peers.get(host).map(|peer| &peer.program);
@@ -189,7 +192,7 @@ impl Membership {
         }
     }
 
-    /// The connection to that host was closed by its end; whether it was heard before.
+    /// Records that `host` closed its connection. Returns whether it was reachable until now.
     pub fn lost(&mut self, host: HostId) -> bool {
         match self.peers.get_mut(&host) {
             Some(peer) if host != self.me => std::mem::replace(&mut peer.alive, false),
@@ -197,7 +200,8 @@ impl Membership {
         }
     }
 
-    /// Whether it is time for heartbeats; suspects who was silent, and says whether anybody was.
+    /// Marks hosts that have timed out as unreachable. Returns whether a heartbeat is due, and
+    /// whether any host became unreachable.
     pub fn tick(&mut self, now: Time) -> (bool, bool) {
         if now < self.beat_due {
             return (false, false);
@@ -220,19 +224,20 @@ impl Membership {
         (true, changed)
     }
 
-    /// When the next heartbeat is due.
+    /// Returns the time at which the next heartbeat is due.
     #[must_use]
     pub fn due(&self) -> Time {
         self.beat_due
     }
 
-    /// Whether that host is heard.
+    /// Whether `host` is reachable.
     #[must_use]
     pub fn is_alive(&self, host: HostId) -> bool {
         self.peers.get(&host).is_some_and(|peer| peer.alive)
     }
 
-    /// The life that host was last heard in; 0 before its first heartbeat since it came (back).
+    /// Returns the last reported incarnation of `host`, or 0 before its first heartbeat since it
+    /// became reachable.
     #[must_use]
     pub fn incarnation(&self, host: HostId) -> u64 {
         self.peers.get(&host).map_or(0, |peer| peer.incarnation)
@@ -265,7 +270,7 @@ mod tests {
         assert!(membership.is_alive(HostId(1)));
     }
 
-    /// On a slow link a host is suspected once at most: then its pauses are known.
+    /// A host on a slow link is suspected at most once, after which its timeout has adapted.
     #[test]
     fn usual_pauses_are_not_suspected() {
         let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
@@ -277,7 +282,7 @@ mod tests {
             suspected += u32::from(membership.tick(at(ms)).1);
         }
         assert_eq!(suspected, 1);
-        // Silence that is not usual is noticed all the same.
+        // An unusually long silence is still detected.
         assert!(
             (20_000..21_000)
                 .step_by(50)
@@ -286,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stopped_observer_does_not_suspect_the_others() {
+    fn paused_observer_does_not_suspect_the_others() {
         let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
         membership.tick(at(0));
         membership.heard(HostId(1), at(40));
@@ -304,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_comes_back_has_no_incarnation_before_it_says_one() {
+    fn returning_host_has_no_incarnation_before_its_heartbeat() {
         let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
         let other = HostId(1);
         membership.heard(other, at(0));
@@ -318,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_has_a_majority_only_among_all_hosts_of_a_server() {
+    fn program_majority_counts_all_hosts_of_the_server() {
         let hosts = [HostId(0), HostId(1), HostId(2)];
         let mut membership = Membership::new(HostId(0), hosts, (1, program(2)), at(0));
         assert_eq!(membership.share(&hosts), Share::Undecided);

@@ -1,4 +1,4 @@
-//! What a host has counted, in the text format of Prometheus.
+//! A host's metrics, in the Prometheus text format.
 
 use super::counters::{CLASSES, Counters, Times};
 use super::host::ListedReplica;
@@ -7,22 +7,21 @@ use crate::status::{DiskSpace, WriteTimes};
 use std::fmt::Write as _;
 use std::time::Duration;
 
-/// What is shown, as it was at one moment.
+/// A snapshot of the core's metrics.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     /// The program's fingerprint.
     pub program: &'static str,
-    /// What took how long.
     pub counters: Counters,
-    /// How long the disk takes.
+    /// Latency of disk writes.
     pub writes: WriteTimes,
     /// Nanoseconds by which the system clock is ahead of the median of the hosts' clocks.
     pub clock_difference: i64,
-    /// The other hosts, and whether they are heard.
+    /// The name of each other host, and whether it is reachable.
     pub hosts: Vec<(String, bool)>,
-    /// How many clients are connected.
+    /// Number of connected clients.
     pub clients: usize,
-    /// The replicas here.
+    /// The replicas on this host.
     pub replicas: Vec<ListedReplica>,
 }
 
@@ -31,14 +30,14 @@ pub struct Metrics {
 pub struct SystemMetrics {
     /// Space on the file system of the data folder, if there is one.
     pub disk: Option<DiskSpace>,
-    /// Lines of the log that were dropped because nobody read them.
+    /// Number of log lines dropped because their reader did not keep up.
     pub dropped_log_lines: u64,
-    /// Output of methods that was dropped for the same reason, in calls of `print` and `println`.
+    /// Number of `print` and `println` calls of methods that were dropped for the same reason.
     pub dropped_prints: u64,
 }
 
 impl SystemMetrics {
-    /// These metrics in the text format.
+    /// Renders these metrics in the text format.
     #[must_use]
     pub fn render(&self) -> String {
         let mut text = String::new();
@@ -51,7 +50,7 @@ impl SystemMetrics {
             metric("cmsl_disk_free_bytes", "gauge", means, disk.free_bytes);
             let means = "Size of the file system of the data folder.";
             metric("cmsl_disk_total_bytes", "gauge", means, disk.total_bytes);
-            let means = "Free space below which the host refuses calls that change data.";
+            let means = "Free space below which the host rejects calls that change data.";
             metric(
                 "cmsl_disk_reserve_bytes",
                 "gauge",
@@ -68,7 +67,7 @@ impl SystemMetrics {
     }
 }
 
-/// What is shown of each replica: the name, its kind, what it means, and the value if there is one.
+/// A per-replica metric: its name, type, help text, and a function that returns its value, if any.
 type Gauge = (
     &'static str,
     &'static str,
@@ -80,43 +79,43 @@ const GAUGES: [Gauge; 10] = [
     (
         "cmsl_commands_total",
         "counter",
-        "Commands issued since the server was made, as this replica knows it.",
+        "Commands committed since the server was created, as known to this replica.",
         |listed| Some(listed.replica.issued),
     ),
     (
         "cmsl_leader_changes_total",
         "counter",
-        "Changes of the leader that this replica saw.",
+        "Leader changes observed by this replica.",
         |listed| Some(listed.replica.leader_changes),
     ),
     (
         "cmsl_syncs_total",
         "counter",
-        "How often the log of this replica was made durable.",
+        "Syncs of this replica's log to disk.",
         |listed| Some(listed.replica.syncs),
     ),
     (
         "cmsl_leads",
         "gauge",
-        "1 if this replica leads.",
+        "1 if this replica is the leader, otherwise 0.",
         |listed| Some(u64::from(listed.replica.leads)),
     ),
     (
         "cmsl_behind_commands",
         "gauge",
-        "Commands that are known to be issued, and are missing here.",
+        "Commands known to be committed that this replica does not have yet.",
         |listed| Some(listed.behind),
     ),
     (
         "cmsl_waiting_requests",
         "gauge",
-        "Requests that wait for their execution here.",
+        "Requests waiting to be executed at this replica.",
         |listed| Some(listed.replica.waiting),
     ),
     (
         "cmsl_running_seconds",
         "gauge",
-        "How long the method has run that runs here.",
+        "Age of the method that is running at this replica, or 0 if there is none.",
         |listed| {
             let running = listed.replica.running.as_ref();
             Some(running.map_or(0, |running| running.age.as_secs()))
@@ -125,19 +124,20 @@ const GAUGES: [Gauge; 10] = [
     (
         "cmsl_time_stands_still",
         "gauge",
-        "1 while now () stands still because it is ahead of the clock.",
+        "1 while now () is frozen because it is ahead of the clock, otherwise 0.",
         |listed| Some(u64::from(listed.replica.stands_still_until.is_some())),
     ),
     (
         "cmsl_tolerance_declared",
         "gauge",
-        "How many hosts may fail by declaration.",
+        "Number of host failures that the server is declared to tolerate.",
         |listed| Some(u64::from(listed.tolerance)),
     ),
     (
         "cmsl_tolerance_now",
         "gauge",
-        "How many more hosts may fail now; shown by the leader.",
+        "Number of further host failures that the server can tolerate. Reported only by the \
+         leader.",
         |listed| {
             let quorum = match listed.protocol {
                 Replication::Executive => listed.hosts / 2 + 1,
@@ -150,12 +150,19 @@ const GAUGES: [Gauge; 10] = [
 ];
 
 impl Metrics {
-    /// All of it; `data_bytes` is what the data folder takes, if there is one.
+    /// Renders these metrics in the text format. `data_bytes` is the size of the data folder, if
+    /// there is one.
     #[must_use]
     pub fn render(&self, data_bytes: Option<u64>) -> String {
         let mut text = String::new();
         let version = env!("CARGO_PKG_VERSION");
-        head(&mut text, "cmsl_info", "gauge", "Always 1; what runs here.");
+        head(
+            &mut text,
+            "cmsl_info",
+            "gauge",
+            "CMSL version and program fingerprint of this host. \
+                                               Always 1.",
+        );
         let program = self.program;
         let _ = writeln!(
             text,
@@ -165,7 +172,7 @@ impl Metrics {
             &mut text,
             "cmsl_host_heard",
             "gauge",
-            "1 if that host is heard.",
+            "1 if the named host is reachable from this host, otherwise 0.",
         );
         for (name, heard) in &self.hosts {
             let heard = u8::from(*heard);
@@ -175,7 +182,7 @@ impl Metrics {
                 escaped(name)
             );
         }
-        let means = "Distance by which the system clock is ahead of the median of all hosts.";
+        let means = "Amount by which the system clock is ahead of the median of all hosts.";
         head(&mut text, "cmsl_clock_difference_seconds", "gauge", means);
         let _ = writeln!(
             text,
@@ -189,7 +196,7 @@ impl Metrics {
                 &mut text,
                 "cmsl_data_bytes",
                 "gauge",
-                "What the data folder takes.",
+                "Size of the data folder.",
             );
             let _ = writeln!(text, "cmsl_data_bytes {bytes}");
         }
@@ -202,11 +209,11 @@ impl Metrics {
             methods,
             calls,
         } = &self.counters;
-        let means = "From a write to the moment when it is durable.";
+        let means = "Time from submitting a write until it is durable.";
         histogram(&mut text, "cmsl_write_seconds", means, writes);
-        let means = "How long methods ran here.";
+        let means = "Execution time of methods on this host.";
         histogram(&mut text, "cmsl_method_seconds", means, methods);
-        let means = "From the arrival of a call here to its answer.";
+        let means = "Time from the arrival of a call at this host until its response.";
         histogram(&mut text, "cmsl_call_seconds", means, calls);
         for gauge in &GAUGES {
             self.servers(&mut text, gauge);
@@ -266,7 +273,7 @@ mod tests {
     use crate::status::ReplicaStatus;
 
     #[test]
-    fn figures_are_in_the_format_of_prometheus() {
+    fn metrics_are_in_the_prometheus_text_format() {
         let mut counters = Counters::default();
         counters.calls.note(Duration::from_micros(250), Time::ZERO);
         counters.calls.note(Duration::from_secs(20), Time::ZERO);

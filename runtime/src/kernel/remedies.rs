@@ -1,5 +1,5 @@
-//! `BIN kernel abandon` and `BIN kernel reset-clock`: the operator's remedies for a server that a
-//! method blocks, or whose time stands still.
+//! `BIN kernel abandon` and `BIN kernel reset-clock`: operator commands for a server that is
+//! blocked by a method, or whose `now ()` is frozen.
 
 use super::link::Link;
 use crate::call::RESET_CLOCK;
@@ -9,17 +9,17 @@ use crate::status::{self, ClusterStatus, Running, ServerView};
 use crate::transport::Access;
 use std::time::{Duration, Instant};
 
-/// The time within which an abandoned method must have ended.
+/// Timeout for an abandoned method to stop.
 const TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The time for a host to confirm a message.
+/// Timeout for a host to acknowledge a message.
 const ANSWER: Duration = Duration::from_secs(2);
 
 pub(super) fn status_of(cluster: &Contact, access: &Access) -> Result<ClusterStatus, String> {
-    status::ask_with(&cluster.addresses, access).map_err(|why| format!("no host answers: {why}"))
+    status::ask_with(&cluster.addresses, access).map_err(|why| format!("no host responds: {why}"))
 }
 
-/// The server with this name, or else with this class or number.
+/// Finds the server with this name or, failing that, with this class or id.
 fn named<'a>(status: &'a ClusterStatus, name: &str) -> Result<&'a ServerView, String> {
     let all = || status.servers.iter();
     let mut found: Vec<&ServerView> = all()
@@ -33,23 +33,26 @@ fn named<'a>(status: &'a ClusterStatus, name: &str) -> Result<&'a ServerView, St
     }
     match found[..] {
         [view] => Ok(view),
-        [] => Err(format!("there is no server {name}; `status` lists all")),
+        [] => Err(format!(
+            "there is no server {name}; `status` lists all servers"
+        )),
         _ => Err(format!(
-            "several servers are called {name}; give the number that `status` shows"
+            "several servers match {name}; use the server number that `status` shows"
         )),
     }
 }
 
-/// The methods that run at the replicas of a server, or wait there for another program.
+/// Returns the methods that are running at the replicas of a server, and the interrupted methods
+/// that wait for another version of the program.
 fn methods(view: &ServerView) -> impl Iterator<Item = &Running> {
     let replicas = view.replicas.iter().map(|(_, replica)| replica);
     replicas.flat_map(|replica| replica.interrupted.iter().chain(&replica.running))
 }
 
-/// Abandons the method that has blocked a server for longest, and waits until the server goes on.
+/// Abandons the method that has blocked a server the longest, and waits until the server resumes.
 ///
 /// # Errors
-/// If there is no such method, or it has not ended in time.
+/// Fails if there is no such method, or if it does not stop in time.
 pub fn abandon(cluster: &Contact, name: &str) -> Result<String, String> {
     let access = cluster.access();
     let status = status_of(cluster, &access)?;
@@ -57,7 +60,7 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, String> {
     let (server, title) = (view.about.server, view.title());
     let Some(method) = methods(view).max_by_key(|method| method.age) else {
         return Err(format!(
-            "no method of {title} runs or waits for another program"
+            "{title} has no running or interrupted method to abandon"
         ));
     };
     let request = ServerRequest {
@@ -65,7 +68,8 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, String> {
         id: method.request,
     };
     let deadline = Instant::now() + TIMEOUT;
-    // A replica that was not a member yet, or did not answer, needs to be told again.
+    // Resend in each round: a replica may not have been a member yet, or may have missed the
+    // message.
     while Instant::now() < deadline {
         tell_hosts(&access, &status, request)?;
         std::thread::sleep(POLL_INTERVAL);
@@ -80,20 +84,20 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, String> {
         let has_gone_on = latest.issued > view.issued || request.id.is_read();
         if has_gone_on && methods(latest).all(|other| other.request != request.id) {
             return Ok(format!(
-                "{} of {title} is abandoned, unless it has just ended by itself. What it did in other servers \
-                 stays done.",
+                "{} of {title} was abandoned, unless it had just finished. Its changes to other \
+                 servers are not undone.",
                 method.method
             ));
         }
     }
     Err(format!(
-        "{} of {title} has not ended. The server needs its quorum for that, and Rust code behind `extern` \
-         cannot be interrupted",
+        "{} of {title} did not stop. Abandoning a method needs a quorum of the server's replicas, \
+         and cannot interrupt Rust code behind `extern`",
         method.method
     ))
 }
 
-/// Tells every host that answers to abandon a request.
+/// Asks every reachable host to abandon a request.
 fn tell_hosts(
     access: &Access,
     status: &ClusterStatus,
@@ -112,17 +116,19 @@ fn tell_hosts(
             )
         });
         if answer == Ok(false) {
-            return Err("a program's key is not enough for this: do it on a host".to_owned());
+            return Err(
+                "a program's key does not permit this command; run it on a host".to_owned(),
+            );
         }
     }
     Ok(())
 }
 
-/// Lets `now ()` follow the clock again in every server where it stands still. Returns a line for
-/// each of them.
+/// Makes `now ()` follow the clock again in every server where it is frozen. Returns one line of
+/// output per server.
 ///
 /// # Errors
-/// If one of them does not answer.
+/// Fails if one of those servers does not respond.
 pub fn reset_clock(cluster: &Contact) -> Result<String, String> {
     let (status, connector) = (
         status_of(cluster, &cluster.access())?,
@@ -146,11 +152,11 @@ pub fn reset_clock(cluster: &Contact) -> Result<String, String> {
                 .join("\n")
         })?;
         lines.push(format!(
-            "{title}: now () goes back from {until} to the clock"
+            "{title}: now () was reset from {until} to the current time"
         ));
     }
     if lines.is_empty() {
-        lines.push("now () stands still in no server".to_owned());
+        lines.push("now () is not frozen in any server".to_owned());
     }
     let silent = status
         .hosts
@@ -158,7 +164,8 @@ pub fn reset_clock(cluster: &Contact) -> Result<String, String> {
         .filter(|host| status.answer(host.id).is_none());
     lines.extend(silent.map(|host| {
         format!(
-            "{} does not answer; if a server runs there alone, repeat the command when it is back",
+            "host {} does not respond; if it holds the only replica of a server, run this command \
+             again when it is back",
             host.name
         )
     }));

@@ -1,9 +1,9 @@
-//! `BIN kernel rollback`: going back to this program after a later one has added attributes and
-//! server classes.
+//! `BIN kernel rollback`: returns to this version of the program after a later version has added
+//! attributes and server classes.
 //!
-//! The replicas report which stored attributes their program lacks. The command lists those, and
-//! with `--yes` it makes one call to each such server. That call is an ordinary command in the
-//! server's log, so restarts, new replicas and backups need to know nothing else about it.
+//! The replicas report the stored attributes that their program lacks. The command lists those, and
+//! with `--yes` it makes one call to each affected server. That call is an ordinary command in the
+//! server's log, so restarts, new replicas and backups need no special handling.
 
 use super::compact::compact;
 use super::remedies::status_of;
@@ -18,23 +18,25 @@ use crate::wire::Wire;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// The time for hosts that have just started to read their data.
+/// Timeout for newly started hosts to load their data.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// The time for them to answer at all. Those that do not are taken to be down.
+/// Timeout for newly started hosts to respond at all. Hosts that do not are treated as down.
 const STARTUP: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-const REPAIR: &str = "Only additions can be dropped. Start the later program again. If it keeps objects of new \
-     classes or new enum values in attributes that this program has, replace them there. Then run `kernel \
-     compact` with all hosts up, and stop them with SIGTERM. If it has renamed, removed or widened an \
-     attribute, go back to a text that declares the attribute as the later program does.";
+const REPAIR: &str = "A rollback can drop only additions. Start the later program again. If it \
+                      keeps objects of new classes or new enum values in attributes that this \
+                      program has, replace those values. Then run `kernel compact` with all hosts \
+                      up, and stop the hosts with SIGTERM. If the later program has renamed, \
+                      removed or widened an attribute, roll back to a version that declares the \
+                      attribute as the later program does.";
 const SAVE: &str = "Start the later program again, wait until the server is available, and stop the hosts \
      with SIGTERM.";
 
-/// The operator's answer to the list of data that a rollback drops.
+/// Whether the operator has confirmed that the listed data may be dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Confirmation {
-    /// None yet: nothing is changed.
+    /// Not confirmed, so nothing is changed.
     Missing,
     /// `--yes` was given.
     Given,
@@ -44,14 +46,15 @@ pub enum Confirmation {
 enum Loss {
     /// These attributes are dropped.
     Attributes(Vec<String>),
-    /// It is deleted, because this program lacks its class.
+    /// The server is deleted, because this program lacks its class.
     Server,
 }
 
-/// Lists the data that this program cannot keep, and drops it if the operator has agreed.
+/// Lists the data that this program cannot keep, and drops it if the operator has confirmed.
 ///
 /// # Errors
-/// If the later program did more than add, which changes nothing; or if a server does not answer.
+/// Fails without changing anything if the later program made changes other than additions. Also
+/// fails if a server does not respond.
 pub fn rollback(
     program: &Program,
     cluster: &Contact,
@@ -61,13 +64,18 @@ pub fn rollback(
     let status = await_replicas(program, cluster, &access)?;
     let losses = plan(program, &status)?;
     if losses.is_empty() {
-        return Ok("nothing to drop: no replica has data that this program lacks. To go back, start the previous \
-            program on all hosts and run this command with it".to_owned());
+        return Ok(
+            "nothing to drop: no replica has data that this program lacks. To roll back, \
+                   start the previous program on all hosts and run this command with its \
+                   executable"
+                .to_owned(),
+        );
     }
     if confirmation == Confirmation::Missing {
         let lines = losses.iter().map(|(view, loss)| describe(view, loss));
         return Ok(format!(
-            "going back to this program drops:\n{}Nothing was changed. Repeat the command with --yes to drop it.",
+            "rolling back to this program drops:\n{}Nothing was changed. Repeat the command with \
+             --yes to drop this data.",
             lines.collect::<String>()
         ));
     }
@@ -77,7 +85,8 @@ pub fn rollback(
         if let Err(why) = drop_data(&connector, view.about.server, loss) {
             let so_far = if dropped.is_empty() { " nothing" } else { "\n" };
             return Err(format!(
-                "{}: {why}. Look at `kernel status`, and repeat the command. Dropped so far:{so_far}{}",
+                "{}: {why}. Check `kernel status`, and repeat the command. Dropped so \
+                 far:{so_far}{}",
                 title(view),
                 dropped.trim_end()
             ));
@@ -91,7 +100,8 @@ pub fn rollback(
     Ok(format!("dropped:\n{}{compacted}", dropped.trim_end()))
 }
 
-/// The status, once every server answers or its replicas have found that they cannot read it.
+/// Waits until every server is available or reports that its state is unreadable, and returns that
+/// status.
 fn await_replicas(
     program: &Program,
     cluster: &Contact,
@@ -113,8 +123,8 @@ fn await_replicas(
         };
         if let Some(host) = status.hosts.iter().find(|host| runs_another(host.id)) {
             return Err(format!(
-                "{} runs another program. Start the previous program on all hosts, and give this command \
-                 with its executable",
+                "host {} runs another program. Start the previous program on all hosts, and run \
+                 this command with its executable",
                 host.name
             ));
         }
@@ -123,7 +133,7 @@ fn await_replicas(
             None => return Ok(status),
             Some(view) if start.elapsed() > TIMEOUT => {
                 return Err(format!(
-                    "{} does not answer, so nothing was changed; see `kernel status`",
+                    "{} does not respond, so nothing was changed; check `kernel status`",
                     title(view)
                 ));
             }
@@ -132,7 +142,7 @@ fn await_replicas(
     }
 }
 
-/// Whether the status shows what this program makes of a server's state.
+/// Whether the status already shows if this program can read the server's state.
 fn is_known(status: &ClusterStatus, view: &ServerView) -> bool {
     let replicas = || view.replicas.iter().map(|(_, replica)| replica);
     let is_stuck = |replica: &ReplicaStatus| replica.outdated || replica.interrupted.is_some();
@@ -141,7 +151,7 @@ fn is_known(status: &ClusterStatus, view: &ServerView) -> bool {
     };
     let is_open = |host| status.answer(host).is_none() || view.replica(host).is_some();
     let is_decided = view.availability == Availability::Available || replicas().any(is_stuck);
-    // A state in memory may have ended with the restart.
+    // An in-memory server may have lost its state in the restart.
     let may_be_gone = !view.about.durable && view.about.server != ServerId::DIRECTORY;
     let mut hosts = view.about.hosts.iter().copied();
     may_be_gone
@@ -150,7 +160,8 @@ fn is_known(status: &ClusterStatus, view: &ServerView) -> bool {
             && hosts.all(|host| is_open(host) || status.absence(host).is_some()))
 }
 
-/// The losses of all servers, deletions last: a dropped attribute may refer to a deleted server.
+/// Returns the losses of all servers. Deletions come last, because a dropped attribute may refer to
+/// a deleted server.
 fn plan<'a>(
     program: &Program,
     status: &'a ClusterStatus,
@@ -181,8 +192,9 @@ fn plan<'a>(
     Ok(losses)
 }
 
-/// The reports that decide about a server. Under `protocol logical` that is the best one among the
-/// replicas with the longest history, because the others copy its state.
+/// Returns the reports that determine whether a server can be rolled back. Under `protocol logical`
+/// only the most favourable report among the replicas with the longest history counts, because the
+/// other replicas copy that state.
 fn reports(view: &ServerView) -> Vec<&Unreadable> {
     let mut replicas: Vec<&ReplicaStatus> = view.replicas.iter().map(|(_, it)| it).collect();
     if view.about.protocol == Replication::Logical {
@@ -203,7 +215,7 @@ fn title(view: &ServerView) -> String {
     format!("{} ({})", view.title(), view.about.server)
 }
 
-/// The lines of the list for one server.
+/// Formats one server's lines in the list of losses.
 fn describe(view: &ServerView, loss: &Loss) -> String {
     let title = title(view);
     match loss {
@@ -226,7 +238,7 @@ fn drop_data(connector: &Connector, server: ServerId, loss: &Loss) -> Result<(),
     match connector.with(call) {
         Ok(true) => Ok(()),
         Ok(false) => {
-            Err("its last commands have stored more attributes than were listed".to_owned())
+            Err("its latest commands stored attributes that were not in the list".to_owned())
         }
         Err(why) => Err(why.to_string()),
     }

@@ -1,4 +1,4 @@
-//! Copying servers from a running cluster, on the thread of the caller.
+//! Downloads the snapshots of servers from a running cluster, on the caller's thread.
 
 use super::file::Unfinished;
 use super::{Failed, counted};
@@ -19,16 +19,16 @@ use std::time::{Duration, Instant};
 
 /// The name under which the command connects to hosts.
 const NAME: &str = "backup";
-/// Without a piece for so long, there is no backup.
+/// The backup fails if it makes no progress for this long.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Who has no piece yet is asked again after so long.
+/// Polling interval while no chunk is available.
 const AGAIN: Duration = Duration::from_millis(50);
 
-/// Writes the servers of a cluster to a file: those with these names, or else of these classes, or
-/// all if there are none. Says how many they were.
+/// Writes the servers of a cluster to a file. Each of `names` selects servers by name or, failing
+/// that, by class. An empty list selects all servers. Returns a summary line.
 ///
 /// # Errors
-/// Says why there is no backup. An older one is as it was.
+/// Returns the reason for the failure. An existing file at the path is left unchanged.
 pub fn backup(
     program: &Program,
     (path, cluster): (&Path, &Contact),
@@ -58,12 +58,16 @@ pub fn backup(
         copied += usize::from(is_there);
     }
     file.finish()?;
-    Ok(format!("{} in {}", counted(copied), path.display()))
+    Ok(format!(
+        "backed up {} to {}",
+        counted(copied),
+        path.display()
+    ))
 }
 
-/// The servers that are wanted. Those that keep their state in memory alone have none to keep.
+/// Returns the servers that `names` selects. In-memory servers are never backed up.
 fn chosen(directory: &[u8], names: &[String]) -> Result<Vec<Arc<Entry>>, Failed> {
-    let damaged = |error| Failed::new(format_args!("the directory cannot be read: {error}"));
+    let damaged = |error| Failed::new(format_args!("cannot read the directory: {error}"));
     let directory = Backup::read(&directory.to_vec().into()).map_err(damaged)?;
     let catalogue = Catalogue::from_bytes(directory.state()).map_err(damaged)?;
     let all: Vec<&Arc<Entry>> = catalogue.entries().filter(|entry| entry.durable).collect();
@@ -78,7 +82,10 @@ fn chosen(directory: &[u8], names: &[String]) -> Result<Vec<Arc<Entry>>, Failed>
             found = all.iter().filter(|entry| entry.class == *name).collect();
         }
         if found.is_empty() {
-            return Err(Failed::new(format_args!("no server {name} runs")));
+            return Err(Failed::new(format_args!(
+                "there is no durable server with the name or class \
+                                                 {name}"
+            )));
         }
         chosen.extend(found.iter().map(|entry| (entry.id, Arc::clone(entry))));
     }
@@ -94,7 +101,7 @@ struct Hosts {
 }
 
 impl Hosts {
-    /// Those that the first one that answers knows.
+    /// Gets the list of hosts from the first address that responds.
     fn find(cluster: &[SocketAddr], access: Access) -> Result<Self, Failed> {
         let (link, me, hosts) = Link::first(cluster, &access, NAME).map_err(Failed::new)?;
         Ok(Self {
@@ -105,8 +112,8 @@ impl Hosts {
         })
     }
 
-    /// Copies what a backup keeps of a server, from the host that leads it: its length first. False
-    /// if the server is gone.
+    /// Downloads a server's snapshot from its leader. Passes the total length to `begin`, and then
+    /// each chunk to `append`. Returns true on success.
     fn copy(
         &mut self,
         server: ServerId,
@@ -119,7 +126,10 @@ impl Hosts {
         while last.elapsed() < PATIENCE {
             let Some(piece) = self.ask(server, number, offset) else {
                 if offset > 0 {
-                    let why = format_args!("the host that leads {server} has failed: try again");
+                    let why = format_args!(
+                        "the host that leads {server} failed during the backup; \
+                                            try again"
+                    );
                     return Err(Failed::new(why));
                 }
                 (number, turn) = (0, turn + 1);
@@ -128,14 +138,14 @@ impl Hosts {
             };
             number = piece.number;
             if piece.total == 0 {
-                // It is being written down.
+                // The snapshot is still being taken.
                 last = Instant::now();
                 std::thread::sleep(AGAIN);
                 continue;
             }
             if piece.offset != offset || piece.piece.is_empty() {
                 return Err(Failed::new(format_args!(
-                    "{server} has changed its leader: try again"
+                    "the leader of {server} changed during the backup; try again"
                 )));
             }
             if offset == 0 {
@@ -148,10 +158,13 @@ impl Hosts {
                 return Ok(true);
             }
         }
-        Err(Failed::new(format_args!("no host leads {server}")))
+        Err(Failed::new(format_args!(
+            "no host leads {server}; check `kernel status`"
+        )))
     }
 
-    /// A piece from the host that is connected, if it has one.
+    /// Requests a chunk from the connected host. Returns `None` if that host is not the leader or
+    /// does not respond.
     fn ask(&mut self, server: ServerId, number: u64, offset: u64) -> Option<BackupPiece> {
         let (_, link) = self.link.as_mut()?;
         let question = ToKernel::Backup {

@@ -1,8 +1,12 @@
-//! The file of a backup: magic, cluster, program; for each server its number, a length, and what
-//! [`Backup`](crate::protocol::executive::Backup) reads, the directory first; a number that no
-//! server has; and the BLAKE3 of all before.
+//! The backup file format. In order, a file contains:
 //!
-//! It is written beside, and gets its name when it is whole and durable.
+//! - the magic number, the cluster id and the program's name;
+//! - for each server, starting with the directory: its id, a length, and the bytes that
+//!   [`Backup`](crate::protocol::executive::Backup) reads;
+//! - an end marker, which is an id that no server has;
+//! - the BLAKE3 hash of everything before it.
+//!
+//! The file is written under a temporary name, and renamed once it is complete and durable.
 
 use super::Failed;
 use crate::identity::ServerId;
@@ -14,17 +18,18 @@ use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 const MAGIC: [u8; 8] = *b"CMSLbak2";
-/// That of release 0.2.0. The file is the same, and the states in it are of an earlier format.
+/// The magic number of release 0.2.0. The layout is the same, but the states have an earlier
+/// format.
 const FIRST_MAGIC: [u8; 8] = *b"CMSLbak1";
-/// Stands behind the last server.
+/// The marker that follows the last server.
 const END: ServerId = ServerId(u64::MAX);
-/// So much is read at a time, and written before it is synced.
+/// Size of the read buffer, and the number of bytes written between syncs.
 const BYTES: usize = 1 << 20;
 const HASH_BYTES: u64 = 32;
-/// The magic, the cluster, and the length of the program's name.
+/// Size of the magic number, the cluster id and the length of the program's name.
 const HEAD_BYTES: usize = 8 + 16 + 2;
 
-/// A server, where its part begins, and the length of that.
+/// A server, with the offset and length of its part.
 type Place = (ServerId, u64, u64);
 
 /// A backup that is being written.
@@ -33,9 +38,10 @@ pub(super) struct Unfinished {
     temporary: PathBuf,
     file: File,
     hasher: blake3::Hasher,
-    /// How much is written that is not synced.
+    /// Bytes written since the last sync.
     unsynced: usize,
-    /// The disk may be that of a host, whose writes go first.
+    /// Throttles the writes, because the disk may be shared with a host, whose writes take
+    /// priority.
     steps: Steps,
     is_whole: bool,
 }
@@ -45,12 +51,12 @@ fn failed<'a>(action: &'a str, path: &'a Path) -> impl Fn(io::Error) -> Failed +
 }
 
 impl Unfinished {
-    /// Begins the file.
+    /// Creates the temporary file and writes the header.
     pub(super) fn create(path: &Path, cluster: u128, program: &str) -> Result<Self, Failed> {
         let mut name = path.file_name().unwrap_or_default().to_owned();
         name.push(".new");
         let temporary = path.with_file_name(name);
-        // A file that was left there may be open to others.
+        // Do not reuse a leftover file, because other users may have access to it.
         let _ = fs::remove_file(&temporary);
         let file = private::file().create_new(true).open(&temporary);
         let file = file.map_err(failed("create", &temporary))?;
@@ -72,13 +78,12 @@ impl Unfinished {
         Ok(unfinished)
     }
 
-    /// The next server begins; so many bytes of it follow.
+    /// Starts the part of `server`, which is `bytes` long.
     pub(super) fn begin(&mut self, server: ServerId, bytes: u64) -> Result<(), Failed> {
         self.append(&server.0.to_le_bytes())?;
         self.append(&bytes.to_le_bytes())
     }
 
-    /// Some bytes of it.
     pub(super) fn append(&mut self, bytes: &[u8]) -> Result<(), Failed> {
         self.hasher.update(bytes);
         let written = self.file.write_all(bytes);
@@ -93,7 +98,7 @@ impl Unfinished {
         Ok(())
     }
 
-    /// All servers are in it.
+    /// Writes the end marker and the hash, syncs the file, and renames it.
     pub(super) fn finish(mut self) -> Result<(), Failed> {
         self.append(&END.0.to_le_bytes())?;
         let hash = *self.hasher.finalize().as_bytes();
@@ -113,28 +118,27 @@ impl Unfinished {
 impl Drop for Unfinished {
     fn drop(&mut self) {
         if !self.is_whole {
-            // Of a backup that failed nothing is left, if the disk allows it.
+            // Best effort: remove the temporary file of a failed backup.
             let _ = fs::remove_file(&self.temporary);
         }
     }
 }
 
-/// A backup that is whole.
+/// A complete backup whose hash has been verified.
 #[derive(Debug)]
 pub(super) struct Whole {
     path: PathBuf,
     file: File,
-    /// The program that it is of.
+    /// The name of the program that was backed up.
     pub(super) program: String,
-    /// Where each server's part is.
     parts: Vec<Place>,
 }
 
 impl Whole {
-    /// Opens a backup. All of it is read, to see that nothing is missing or damaged.
+    /// Opens a backup, and reads all of it to verify its hash.
     pub(super) fn open(path: &Path) -> Result<Self, Failed> {
         let shown = path.display();
-        let damaged = || Failed::new(format_args!("{shown} is damaged, or not all of a backup"));
+        let damaged = || Failed::new(format_args!("{shown} is damaged or incomplete"));
         let file = File::open(path).map_err(failed("open", path))?;
         let length = file.metadata().map_err(failed("read", path))?.len();
         let mut reader = BufReader::with_capacity(BYTES, &file);
@@ -145,10 +149,11 @@ impl Whole {
             Some([b'C', b'M', b'S', b'L', b'b', b'a', b'k', format]) if is_backup => {
                 let format = char::from(*format);
                 return Err(Failed::new(format_args!(
-                    "{shown} is of format {format}, and this program knows formats up to 2"
+                    "{shown} has backup format {format}, but this program supports only formats up \
+                     to 2"
                 )));
             }
-            _ => return Err(Failed::new(format_args!("{shown} is no backup"))),
+            _ => return Err(Failed::new(format_args!("{shown} is not a backup file"))),
         }
         let end = length.checked_sub(HASH_BYTES).ok_or_else(damaged)?;
         let hash = hash(&mut reader, end).map_err(failed("read", path))?;
@@ -170,12 +175,12 @@ impl Whole {
         })
     }
 
-    /// The servers in it, in order; the directory is the first.
+    /// Returns the servers in file order. The directory comes first.
     pub(super) fn servers(&self) -> impl Iterator<Item = ServerId> {
         self.parts.iter().map(|(server, ..)| *server)
     }
 
-    /// What it holds of a server.
+    /// Reads the part of `server`.
     pub(super) fn read(&self, server: ServerId) -> Result<Part, Failed> {
         let mut parts = self.parts.iter();
         let (_, begin, length) = parts
@@ -190,7 +195,7 @@ impl Whole {
     }
 }
 
-/// The hash of the file up to there.
+/// Hashes the first `end` bytes of the file.
 fn hash(reader: &mut BufReader<&File>, end: u64) -> io::Result<blake3::Hash> {
     reader.rewind()?;
     let mut hasher = blake3::Hasher::new();
@@ -206,7 +211,7 @@ fn hash(reader: &mut BufReader<&File>, end: u64) -> io::Result<blake3::Hash> {
     Ok(hasher.finalize())
 }
 
-/// The program, and which servers' parts are where.
+/// Reads the program's name and the location of each server's part.
 fn list(reader: &mut BufReader<&File>, end: u64) -> io::Result<(String, Vec<Place>)> {
     let wrong = |error: WireError| io::Error::other(error.to_string());
     let mut head = [0; HEAD_BYTES];
@@ -228,7 +233,12 @@ fn list(reader: &mut BufReader<&File>, end: u64) -> io::Result<(String, Vec<Plac
         reader.read_exact(&mut number)?;
         let length = u64::from_le_bytes(number);
         let next = place.checked_add(16 + length).filter(|next| *next <= end);
-        let next = next.ok_or_else(|| io::Error::other("a part that is too long"))?;
+        let next = next.ok_or_else(|| {
+            io::Error::other(
+                "a server's part extends past the end of \
+                                                        the file",
+            )
+        })?;
         parts.push((server, place + 16, length));
         reader.seek(SeekFrom::Start(next))?;
         place = next;
@@ -249,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_read_again() {
+    fn backup_round_trips() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("backup");
         write(&path);
@@ -263,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_that_is_cut_or_damaged_is_refused() {
+    fn truncated_or_damaged_backup_is_rejected() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("backup");
         write(&path);
@@ -281,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_not_finished_leaves_the_former_one() {
+    fn unfinished_backup_leaves_the_previous_file_intact() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("backup");
         write(&path);

@@ -1,8 +1,9 @@
-//! Beginning a new cluster with what a backup holds, in the data folder of its first host.
+//! Restores a backup into the data folder of the first host of a new cluster.
 //!
-//! Before anything is written, every state is read by this program, as at the start of a host: so a
-//! backup of another text of the program is taken if its data would be. The folder is a host's only
-//! when the last file, which says whose it is, is there.
+//! Before anything is written, this program loads every state, as it would when a host starts. So a
+//! backup from another version of the program is accepted exactly if that version's data folder
+//! would be. The identity file is written last, and the folder is not a valid data folder without
+//! it.
 
 use super::file::Whole;
 use super::{Failed, counted};
@@ -21,21 +22,21 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-/// Founds a cluster on this host, in its data folder. Says how many servers it has.
+/// Creates a single-host cluster from a backup, in the host's data folder. Returns a summary line.
 ///
 /// # Errors
-/// Says why there is no cluster. Nothing is left of it then.
+/// Returns the reason for the failure. Any files written until then are removed.
 pub fn restore(
     program: &'static Program,
     file: &Path,
     host: &KernelOptions,
 ) -> Result<String, Failed> {
     let data = host.data.as_deref();
-    let data = data.ok_or_else(|| Failed::new("it needs a data folder"))?;
+    let data = data.ok_or_else(|| Failed::new("restoring needs a data folder; pass --data"))?;
     let whole = Whole::open(file)?;
     if whole.program != program.name {
         return Err(Failed::new(format_args!(
-            "{} is a backup of the program {}, and this one is {}",
+            "{} is a backup of program {}, but this program is {}",
             file.display(),
             whole.program,
             program.name
@@ -50,7 +51,12 @@ pub fn restore(
         .collect();
     for server in &servers {
         let entry = catalogue.entry(*server);
-        let entry = entry.ok_or_else(|| Failed::new(format_args!("{server} has no entry")))?;
+        let entry = entry.ok_or_else(|| {
+            Failed::new(format_args!(
+                "{server} is missing from the \
+                                             directory in the backup"
+            ))
+        })?;
         let state = match entry.group {
             Some(_) => read(&whole, *server, Snapshot::read)?.state,
             None => read(&whole, *server, Backup::read)?.state().clone(),
@@ -65,23 +71,23 @@ pub fn restore(
         .and_then(|node_identity| Ok(Folder::open(data, node_identity).map_err(Failed::new)?.0))
         .and_then(|folder| write((&whole, &catalogue), directory, host.me, &folder));
     if let Err(why) = written {
-        // Of a folder that is no host's nothing is left, if the disk allows it.
+        // Best effort: remove the incomplete data folder.
         let _ = remove(data, is_new);
         return Err(why);
     }
     let (count, data, name) = (counted(servers.len()), data.display(), &host.name);
     Ok(format!(
-        "{count} in {data}, of a new cluster with the host {name}"
+        "restored {count} to {data}, as a new cluster with the host {name}"
     ))
 }
 
-/// Whether the folder does not exist; it may also be empty.
+/// Returns true if the folder does not exist, and false if it is empty. Fails otherwise.
 fn is_free(data: &Path) -> Result<bool, Failed> {
     let shown = data.display();
     match fs::read_dir(data).map(Iterator::count) {
         Ok(0) => Ok(false),
         Ok(_) => Err(Failed::new(format_args!(
-            "{shown} is not empty: name a new folder"
+            "{shown} is not empty; restore into a new or empty folder"
         ))),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
         Err(error) => Err(Failed::new(format_args!("cannot read {shown}: {error}"))),
@@ -108,11 +114,14 @@ fn read<T>(
     server: ServerId,
     decode: fn(&Part) -> Result<T, WireError>,
 ) -> Result<T, Failed> {
-    decode(&whole.read(server)?)
-        .map_err(|error| Failed::new(format_args!("{server} cannot be read: {error}")))
+    decode(&whole.read(server)?).map_err(|error| {
+        Failed::new(format_args!(
+            "cannot read {server} from the backup: {error}"
+        ))
+    })
 }
 
-/// Whether this program can go on with that state.
+/// Checks that this program can load a server's state.
 fn check(program: &Program, entry: &Entry, state: &Part) -> Result<(), Failed> {
     let (server, class) = (entry.id, &entry.class);
     let missing = || {
@@ -126,7 +135,7 @@ fn check(program: &Program, entry: &Entry, state: &Part) -> Result<(), Failed> {
     read.map_err(|why| Failed::new(format_args!("{server} ({class}): {why}")))
 }
 
-/// Writes the data folder, whose last file makes it a host's.
+/// Writes the snapshots, and then the identity file that makes the data folder valid.
 fn write(
     (whole, catalogue): (&Whole, &Catalogue),
     directory: Backup,
