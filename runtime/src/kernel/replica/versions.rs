@@ -123,9 +123,10 @@ impl Replica {
     pub(super) fn note_assumption(&mut self, cx: &mut HostContext<'_>) {
         if !std::mem::replace(&mut self.versions.has_noted_assumption, true) {
             cx.effects.push(Effect::Note(format!(
-        "{} ({}): replaying calls that release 0.2.0 stored, assuming that the source code is \
-         unchanged",
-        self.entry.id, self.entry.class)));
+                "{} ({}): replaying calls that release 0.2.0 stored, assuming that the source code is \
+                 unchanged",
+                self.entry.id, self.entry.class
+            )));
         }
     }
 
