@@ -1,32 +1,41 @@
-//! Replication protocols: sans-io state machines behind one trait.
+//! Replication protocols, as sans-io state machines behind one trait.
 //!
-//! A protocol sees the world as [`Input`]s and answers with [`Output`]s; a *driver* (the kernel, or
-//! the simulator) owns the sockets, the disk, the clock and the replicated service. No clock,
-//! randomness, thread, socket or file in here, and no dependency but `std` and the crate's own wire
-//! encoding: one seed and one sequence of inputs give one sequence of outputs.
+//! A protocol consumes [`Input`]s and produces [`Output`]s. A *driver* (the kernel or the
+//! simulator) owns the sockets, the disk, the clock and the replicated *service*, which is the
+//! object whose methods clients call. The protocols use no clock, system randomness, thread, socket
+//! or file, and depend only on `std` and the crate's own wire encoding. The same seed and the same
+//! inputs therefore always produce the same outputs.
 //!
-//! # What a driver must do
-//! 1. Call [`Protocol::step`] for every event, with a `now` that never runs backwards, and perform
-//!    the outputs **in the order given**.
+//! A *command* is a log entry, and a *delta* is the state change that one execution of a method
+//! produced. The *journal* replicates the progress of a method that calls other servers, so that
+//! another replica can repeat those calls exactly.
+//!
+//! # Obligations of a driver
+//! 1. Call [`Protocol::step`] for every event, with a `now` that never decreases, and perform the
+//!    outputs **in the order given**.
 //! 2. Perform [`Output::Install`], [`Output::Apply`], [`Output::Execute`], [`Output::Undo`],
-//!    [`Output::DiscardUndo`] and [`Output::TakeSnapshot`] on the service *strictly in order*. They may
-//!    lag behind (a method may run long): queue them, and go on handing in events meanwhile.
-//! 3. Every `Execute` and every `Apply` pushes exactly one undo record on the service. `Undo` takes
-//!    the newest back; `DiscardUndo` drops the oldest.
-//! 4. Answer every `Execute` with [`Input::Executed`] with its ticket, also when an `Undo` for it
-//!    is already queued.
-//! 5. Answer every [`Output::Persist`] and [`Output::SaveSnapshot`] with [`Input::Durable`] when it
-//!    *and all earlier ones* are on stable storage. Tokens grow; `Durable` for a token covers the
-//!    lower ones. A volatile store answers at once. Whatever must wait for stable storage is held
-//!    back inside the protocol: every `Send` that comes out may leave immediately.
-//! 6. A method that is about to make calls which may change something elsewhere first hands in
-//!    [`Input::Journal`], with the ticket of its execution, and waits for [`Output::Journaled`];
-//!    the calls leave after that. One such input is outstanding at most. After [`Output::Cancel`]
-//!    the method must end soon and call nothing more; what it gives is not used. A method that all
-//!    replicas execute hands in each draw instead, and goes on with that of [`Output::ValueRecorded`].
-//! 7. Call `step` with [`Input::Tick`] once at the start, and then at the time of the latest
-//!    [`Output::Wake`] (each replaces the one before).
-//! 8. Messages and records are opaque bytes. Messages may be lost, doubled, reordered; not altered.
+//!    [`Output::DiscardUndo`] and [`Output::TakeSnapshot`] on the service *strictly in order*. The
+//!    service may lag, because a method can run for a long time. In that case, queue these outputs
+//!    and keep delivering events.
+//! 3. Push exactly one undo record on the service for every `Execute` and every `Apply`. `Undo`
+//!    rolls back the newest record, and `DiscardUndo` drops the oldest.
+//! 4. Answer every `Execute` with an [`Input::Executed`] that carries its ticket, even if an `Undo`
+//!    for that execution is already queued.
+//! 5. Answer every [`Output::Persist`] and [`Output::SaveSnapshot`] with [`Input::Durable`] once
+//!    that write *and all earlier writes* are on stable storage. Write sequence numbers increase,
+//!    and `Durable` for one number covers all lower numbers. A volatile store answers immediately.
+//!    The protocol itself holds back everything that must wait for stable storage, so the driver
+//!    may transmit every `Send` immediately.
+//! 6. Before a method makes calls that may change state elsewhere, deliver [`Input::Journal`] with
+//!    the ticket of its execution, and send the calls only after [`Output::Journaled`]. At most one
+//!    such input may be outstanding. After [`Output::Cancel`] the method must finish soon and make
+//!    no further calls; its result is discarded. A method that all replicas execute instead submits
+//!    each nondeterministic value as a `Journal` input, and continues with the value from
+//!    [`Output::ValueRecorded`].
+//! 7. Deliver [`Input::Tick`] once at start-up, and then at the time of the latest
+//!    [`Output::Wake`]. Each `Wake` replaces the previous one.
+//! 8. Treat messages and records as opaque bytes. Messages may be lost, duplicated or reordered,
+//!    but must not be altered.
 
 pub mod executive;
 mod journal;
@@ -46,11 +55,11 @@ use crate::wire::Part;
 use crate::identity::Caller;
 pub use crate::identity::RequestId;
 
-/// Immutable bytes that are shared instead of copied.
+/// Immutable, reference-counted bytes.
 pub type Bytes = Arc<[u8]>;
 
-/// The identity of a replica within its group. A replica that lost its disk must not reuse its
-/// identity as a voter.
+/// The identity of a replica within its group. A replica that has lost its disk must not vote under
+/// its old identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaId(pub u16);
 
@@ -63,34 +72,33 @@ impl fmt::Display for ReplicaId {
 /// A client's request to run one call on the replicated service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
-    /// Its identity; a retry carries the same one.
+    /// A retry carries the same id.
     pub id: RequestId,
-    /// Every request of the session up to this number is done with at the client (answered or given
-    /// up), so that its reply may be forgotten.
+    /// The client has finished with (received a reply to, or given up on) every request of the
+    /// session up to this sequence number, so their replies may be dropped.
     pub acknowledged: u64,
-    /// What to run, as the service understands it.
+    /// The method and its arguments, encoded for the service.
     pub call: Bytes,
 }
 
-/// How the execution of a call ended.
+/// The outcome of executing a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// The method completed.
     Completed,
-    /// The method raised; the state is as before and the reply says what was raised.
+    /// The method raised an exception. The state is unchanged, and the reply describes the
+    /// exception.
     Raised,
-    /// The method's precondition did not hold; it may be tried again within its intake group.
+    /// The method's precondition did not hold. The leader may retry the call after running other
+    /// waiting requests.
     PreconditionFailed,
 }
 
-/// What one execution of a call at the leader yielded.
+/// The result of executing one call on the leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Execution {
-    /// What it changed, for the other replicas to apply; empty if it did not complete.
+    /// The state change for the other replicas to apply. Empty unless the method completed.
     pub delta: Bytes,
-    /// What the client gets.
     pub reply: Bytes,
-    /// How it ended.
     pub verdict: Verdict,
 }
 
@@ -98,76 +106,77 @@ pub struct Execution {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// What a method is about to do elsewhere, and what it has seen so far: one entry of the journal of
-/// nested calls.
+/// One entry of the journal of nested calls: the calls that a method is about to make, and the
+/// nondeterministic values that it has observed so far.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Step {
-    /// The session in which this server calls others.
+    /// The session under which this server calls other servers.
     pub session: u128,
-    /// The calls: which server, and which number the call has in the session's requests to it. See
-    /// also [`Step::RENEWAL`].
+    /// For each call, the target server and the call's sequence number among the session's requests
+    /// to that server. See also [`Step::RENEWAL`].
     pub calls: Vec<(u64, u64)>,
-    /// What the execution has drawn since its last step, for the method that is executed again.
-    /// Where all replicas execute it is one draw, behind a varint that counts those before it.
+    /// The values that the execution has recorded since its previous step, for replay if the method
+    /// is executed again. When all replicas execute, this is a single value, preceded by a varint
+    /// that counts the earlier values.
     pub recorded_values: Bytes,
 }
 
 impl Step {
-    /// With this bit in its server's number, an element of [`Step::calls`] is no call. It says that
-    /// the server has forgotten the session, and gives the generation for later calls to it.
+    /// Flag in the server number of an element of [`Step::calls`]. A flagged element is not a call:
+    /// it records that the server has evicted the session, and holds the generation to use for
+    /// later calls to that server.
     pub const RENEWAL: u64 = 1 << 63;
-    /// A key of [`Journaled::last`] which says that the next method must begin a new session.
+    /// Sentinel key in [`Journaled::last`]: the next method must start a new session.
     pub const ENDED: u64 = u64::MAX;
 }
 
-/// What the journal says to an execution that may call other servers.
+/// The journal state that is passed to an execution which may call other servers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Journaled {
-    /// The session in which this server calls others; 0 if it has not done so.
+    /// The session under which this server calls other servers, or 0 if it has never called one.
     pub session: u128,
-    /// The last number in that session for each server that was called.
+    /// The last sequence number used in that session, for each server called.
     pub last: Arc<BTreeMap<u64, u64>>,
-    /// The draws of an earlier execution of the same request, which this one repeats; empty for the
-    /// first.
+    /// The values recorded by an earlier execution of the same request, which this execution
+    /// replays. Empty for the first execution.
     pub recorded_values: Vec<Bytes>,
 }
 
-/// What the replica that stamped a request has fixed for all that execute it.
+/// Inputs for a request that all replicas execute. The replica that stamped the request (gave it
+/// its place in the multicast order) fixes them, so that they are the same everywhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stamped {
-    /// For `random()`.
+    /// The seed for `random()`.
     pub seed: u64,
-    /// For `my_host()`.
+    /// The stamping replica, for `my_host()`.
     pub replica_id: ReplicaId,
-    /// The system clock of that device, for `now()`.
+    /// The system time of the stamping replica, for `now()`.
     pub now: Time,
-    /// The way in which this replica executes it.
     pub mode: Mode,
 }
 
-/// The way in which a replica executes a stamped request.
+/// How the local replica executes a stamped request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// It has stamped the request itself, since it was started.
+    /// This replica stamped the request, and has not restarted since.
     Own,
-    /// Another replica has stamped it, or this one before a restart.
+    /// Another replica stamped the request, or this replica did before a restart.
     Foreign,
-    /// Release 0.2.0 has stamped it, so the rules of that release apply.
+    /// Release 0.2.0 stamped the request, so the rules of that release apply.
     Legacy,
-    /// An operator has abandoned the method: it raises at once, and changes nothing.
+    /// An operator abandoned the method. It raises an exception immediately and changes nothing.
     Abandoned,
 }
 
-/// Identifies one write; they grow.
+/// Identifies a write to stable storage. Later writes have higher numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct WriteSequence(pub u64);
 
-/// The number of a command in the issued sequence; 0 is the null command, before everything.
+/// The position of a command in the log. Index 0 is the null command, which precedes all others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct LogIndex(pub u64);
 
 impl LogIndex {
-    /// The number after this one.
     #[must_use]
     pub const fn next(self) -> LogIndex {
         LogIndex(self.0 + 1)
@@ -180,120 +189,114 @@ impl fmt::Display for LogIndex {
     }
 }
 
-/// An event that the driver hands to the protocol.
+/// An event that the driver delivers to the protocol.
 #[derive(Debug)]
 pub enum Input<'a> {
-    /// A message arrived. Bytes that are not a message of this protocol are ignored and counted.
+    /// A message arrived. Bytes that do not decode as a message of this protocol are counted and
+    /// ignored.
     Message {
-        /// Who sent it (as authenticated by the transport).
+        /// The sender, as authenticated by the transport.
         from: ReplicaId,
-        /// The message.
         message: &'a [u8],
     },
     /// A client's request arrived at this host.
     Request(Request),
-    /// An [`Output::Execute`] was performed.
+    /// An [`Output::Execute`] has finished.
     Executed {
-        /// Which one.
         ticket: Ticket,
-        /// What it yielded.
         execution: Execution,
     },
-    /// The method of an [`Output::Execute`] is about to call other servers; [`Output::Journaled`]
-    /// says when it may.
+    /// The method of an [`Output::Execute`] is about to call other servers. It must wait for
+    /// [`Output::Journaled`] first.
     Journal {
-        /// Which execution.
         ticket: Ticket,
-        /// What is to be in the journal first.
+        /// The step that must be in the journal before the calls are sent.
         step: Step,
     },
-    /// Everything that was to be persisted up to this token is on stable storage.
-    Durable {
-        /// The highest such token.
-        write_sequence: WriteSequence,
-    },
-    /// An [`Output::TakeSnapshot`] was performed.
+    /// All writes up to and including `write_sequence` are on stable storage.
+    Durable { write_sequence: WriteSequence },
+    /// An [`Output::TakeSnapshot`] has finished.
     SnapshotTaken {
-        /// Its number.
+        /// The last command in the snapshot.
         log_index: LogIndex,
         /// The service's state after that command.
         state: Part,
     },
-    /// The driver cannot take the snapshot that [`Output::TakeSnapshot`] asked for.
+    /// The driver cannot take the snapshot that [`Output::TakeSnapshot`] requested.
     SnapshotSkipped,
-    /// Somebody wants a snapshot of all that is issued by now: [`Protocol::snapshot`] gives it when
-    /// it is taken.
+    /// Requests a snapshot of everything committed so far. [`Protocol::snapshot`] returns it once
+    /// it has been taken.
     WantSnapshot,
-    /// The host is short of memory: drop the commands that the latest snapshot covers. A replica
-    /// that lags behind then gets the snapshot instead.
+    /// The host is low on memory: drop the commands that the latest snapshot covers. A lagging
+    /// replica then receives the snapshot instead.
     TrimHistory,
-    /// The time of the latest [`Output::Wake`] has come (earlier and additional ticks are
-    /// harmless).
+    /// The time of the latest [`Output::Wake`] has been reached. Early and additional ticks are
+    /// harmless.
     Tick,
-    /// A hint from the host's failure detector: the devices whose hosts it is connected to. One
-    /// that drops out is suspected at once instead of after its silence. The hint may be wrong; the
-    /// protocol works without it.
+    /// A hint from the host's failure detector: the replicas whose hosts it is connected to. A
+    /// replica that drops out of the set is suspected immediately instead of after a timeout. The
+    /// hint may be wrong, and the protocol works without it.
     Reachable {
-        /// The devices, this one included or not.
+        /// May or may not include this replica.
         replica_ids: BTreeSet<ReplicaId>,
     },
-    /// The system clock is this many nanoseconds ahead of the `now` of events; at first 0.
+    /// The number of nanoseconds by which the system clock is ahead of the `now` of events.
+    /// Initially 0.
     Clock(i64),
-    /// An operator abandons the method that runs for this request, where all replicas execute.
+    /// An operator abandons the method that is running for this request. Applies only when all
+    /// replicas execute.
     Abandon(RequestId),
-    /// In place of [`Input::Executed`]: the execution did not repeat what release 0.2.0 has stored
-    /// of it, so the program text must be another. Nothing more is executed.
+    /// Replaces [`Input::Executed`] when the execution did not reproduce what release 0.2.0 stored
+    /// for it, which means that the program's source code has changed. Nothing further is executed.
     Contradicted(Ticket),
-    /// Whether this device may lead from now on; at first it may.
+    /// Sets whether this replica may lead. Initially it may.
     MayLead(MayLead),
-    /// Which devices the group is to have. Its leader sees to it once those that are new hold what
-    /// was issued when it first heard them.
-    Members {
-        /// They.
-        replica_ids: BTreeSet<ReplicaId>,
-    },
-    /// What the directory has decided about the members, for a protocol that asks it.
+    /// Sets the target membership of the group. The leader makes the change once every new replica
+    /// has caught up to the commands that were committed when it first contacted the leader.
+    Members { replica_ids: BTreeSet<ReplicaId> },
+    /// The directory's decision on the membership, for a protocol that consults the directory.
     Group(&'a multicast::Group),
 }
 
-/// Whether a device may lead. Only who leads depends on it, never what is issued.
+/// Whether a replica may lead. This affects only the choice of leader, never what is committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum MayLead {
-    /// It may.
     #[default]
     Yes,
-    /// It stops leading when what it has begun is issued, and stands only if for long nobody leads.
+    /// The replica steps down once its work in progress is committed, and campaigns only if there
+    /// has been no leader for a long time.
     NotAgain,
-    /// Like `NotAgain`, but it does not stand in when nobody leads, except to end an open request.
+    /// Like `NotAgain`, but even without a leader the replica campaigns only to finish a request
+    /// that is open in the journal.
     NotYet,
-    /// Its host is about to stop. It stands no more, and when what it has begun is issued it asks
-    /// another device to lead.
+    /// The host is about to stop. The replica stops campaigning, and asks another replica to take
+    /// over once its work in progress is committed.
     HandOver,
-    /// It stops at once: it cannot execute anything.
+    /// The replica cannot execute anything, and steps down immediately.
     No,
 }
 
-/// Why a request was not run. None of these says that an *earlier* attempt of the same request did
-/// not run.
+/// The reason why a request was not run. No refusal implies that an *earlier* attempt of the same
+/// request did not run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refusal {
-    /// This device does not lead; try the one named, or any other.
+    /// This replica is not the leader. Try the hinted replica, or any other.
     NotLeader {
-        /// Who leads, as far as this device knows.
+        /// The last known leader.
         hint: Option<ReplicaId>,
     },
-    /// The request's number lies at or below what its session has acknowledged: it is done with and
-    /// was not run again.
+    /// The session has already acknowledged this sequence number, so the request was not run again.
     Trimmed,
-    /// The session has been forgotten (or cannot be opened with this identifier): whether earlier
-    /// requests ran is unknown.
+    /// The session has been evicted, or cannot be opened with this id. Whether earlier requests ran
+    /// is unknown.
     UnknownSession,
-    /// More requests wait than this device takes; try again later.
+    /// The request queue is full. Try again later.
     Busy,
-    /// The call is larger than a command may be.
+    /// The call exceeds the maximum size of a command.
     TooLarge,
-    /// A read that cannot be answered as one: it would change something, or its precondition failed
-    /// and others may make it hold. As a request in sequence it can be.
+    /// The request cannot be served as a read: it would change something, or its precondition
+    /// failed and other requests may yet satisfy it. It can be served as an ordinary, sequenced
+    /// request.
     NeedsCommand,
     /// Every replica that held the state has lost it.
     StateLost,
@@ -304,223 +307,201 @@ impl fmt::Display for Refusal {
         match self {
             Refusal::NotLeader {
                 hint: Some(replica_id),
-            } => write!(f, "device {replica_id} leads"),
+            } => write!(f, "replica {replica_id} leads the group"),
             Refusal::NotLeader { hint: None } => write!(f, "no leader is known"),
-            Refusal::Trimmed => write!(f, "the request was acknowledged before"),
-            Refusal::UnknownSession => write!(f, "the session is not known any more"),
-            Refusal::Busy => write!(f, "too many requests wait"),
+            Refusal::Trimmed => write!(f, "the request has already been acknowledged"),
+            Refusal::UnknownSession => write!(f, "the session is unknown or has expired"),
+            Refusal::Busy => write!(f, "the request queue is full"),
             Refusal::TooLarge => write!(f, "the call is too large"),
-            Refusal::NeedsCommand => write!(f, "this is no read"),
-            Refusal::StateLost => write!(f, "the state is lost"),
+            Refusal::NeedsCommand => write!(f, "the call cannot be served as a read"),
+            Refusal::StateLost => write!(f, "all replicas have lost the state"),
         }
     }
 }
 
-/// What the protocol asks its driver to do.
+/// An action that the driver must perform.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
-    /// Send a message to another device.
+    /// Send a message to another replica.
     Send {
-        /// To whom; never to itself.
+        /// Never the sender itself.
         to: ReplicaId,
-        /// The message; shared between the copies of a broadcast.
+        /// Shared between the copies of a broadcast.
         message: Bytes,
     },
-    /// Send packets to several devices, by any carrier. Each is a message, and so are several of
-    /// them joined.
+    /// Send packets to several replicas, over any carrier (IP multicast, UDP or TCP). Each packet
+    /// is a valid message, and so is a concatenation of packets.
     Multicast {
-        /// To whom; never to itself.
+        /// Never includes the sender itself.
         to: Vec<ReplicaId>,
-        /// None is larger than [`multicast::PACKET_BYTES_MAX`].
+        /// Each is at most [`multicast::PACKET_BYTES_MAX`] bytes long.
         packets: Vec<Vec<u8>>,
     },
-    /// Ask this of the directory; it may be lost. What comes of it is an [`Input::Group`].
+    /// Submit a proposal to the directory. The proposal may be lost. The outcome arrives as an
+    /// [`Input::Group`].
     Directory(multicast::Proposal),
-    /// Another replica has come to other results than this one: somebody should be told.
+    /// The results of another replica have diverged from those of this replica. The driver should
+    /// report it.
     Differs {
-        /// That replica.
         replica_id: ReplicaId,
-        /// A command after which they differ.
+        /// A command after which the two replicas differ.
         log_index: LogIndex,
-        /// The calls since they were last seen to agree.
+        /// The calls executed since the two replicas were last seen to agree.
         calls: Vec<Bytes>,
     },
-    /// Append records to stable storage, in order, as one write; then [`Input::Durable`].
+    /// Append the records to stable storage, in order and as one write, then deliver
+    /// [`Input::Durable`].
     Persist {
-        /// What `Durable` will name.
         write_sequence: WriteSequence,
-        /// The records.
         records: Vec<Bytes>,
     },
-    /// Replace what is on stable storage by this snapshot: once it is durable, every record
-    /// persisted **before** it may be dropped (and must not be dropped earlier). At recovery,
-    /// records that should have been dropped do no harm.
+    /// Replace the contents of stable storage with this snapshot. Every record persisted **before**
+    /// the snapshot may be dropped once the snapshot is durable, and must not be dropped earlier.
+    /// Records that should have been dropped are harmless during recovery.
     SaveSnapshot {
-        /// What [`Input::Durable`] will name: what follows may not be durable before the snapshot.
-        /// None if nothing depends on the snapshot: it may be written while records follow, or not
-        /// at all.
+        /// The number to report in [`Input::Durable`]. Later writes must not become durable before
+        /// the snapshot. `None` if nothing depends on the snapshot, in which case it may be written
+        /// concurrently with later records, or not at all.
         write_sequence: Option<WriteSequence>,
-        /// Number of the last command in it, for a file name or a listing.
+        /// The last command in the snapshot, for use in a file name or a listing.
         log_index: LogIndex,
-        /// Everything: service state, request table, ballots, votes and what was issued since. In
-        /// parts that follow one another.
+        /// The complete durable state: the service's state, the session table, ballots, votes and
+        /// the commands committed after `log_index`. The parts are to be concatenated.
         snapshot: Vec<Part>,
     },
-    /// Run a call on the service's live state; then [`Input::Executed`]. At most one is
-    /// outstanding.
+    /// Run a call on the service's live state, then deliver [`Input::Executed`]. At most one
+    /// execution is outstanding.
     Execute {
-        /// What `Executed` will name.
         ticket: Ticket,
-        /// Whose call it is.
         id: RequestId,
-        /// The call.
         call: Bytes,
-        /// The time of the last command that release 0.1.0 or 0.2.0 stored; zero if there is none.
-        /// Since then the service keeps its own bound for `now()`.
+        /// The time of the last command that release 0.1.0 or 0.2.0 stored, or zero if there is
+        /// none. In later releases the service keeps its own bound for `now()`.
         time: Time,
-        /// What the journal says; none if this server never called another.
+        /// `None` if this server has never called another server.
         journaled: Option<Box<Journaled>>,
-        /// None unless all replicas execute it.
+        /// `None` unless all replicas execute the call.
         stamped: Option<Stamped>,
     },
-    /// The next draw that counts, whether or not the method has come to it or has begun.
+    /// The next recorded value that all replicas must use. It may arrive before the method needs
+    /// it, or even before the method has started.
     ValueRecorded {
-        /// Which execution.
         ticket: Ticket,
-        /// The step that some replica has handed in.
+        /// The step that one of the replicas submitted.
         step: Step,
     },
-    /// The step that the execution handed in is issued: the calls in it may leave.
-    Journaled {
-        /// Which execution.
-        ticket: Ticket,
-    },
-    /// The execution is of no use any more: its method should end, and call nothing.
-    Cancel {
-        /// Which execution.
-        ticket: Ticket,
-    },
-    /// Apply a delta that some leader's execution yielded.
+    /// The step that the execution submitted is committed, so its calls may be sent.
+    Journaled { ticket: Ticket },
+    /// The result of the execution is no longer needed. Its method should finish and make no
+    /// further calls.
+    Cancel { ticket: Ticket },
+    /// Apply a delta that an execution on the current or an earlier leader produced.
     Apply {
-        /// Number of the command it belongs to.
+        /// The command that contains the delta.
         log_index: LogIndex,
-        /// The delta; may be empty, and then still pushes an (empty) undo record.
+        /// May be empty, in which case an empty undo record is still pushed.
         delta: Bytes,
     },
-    /// Take the newest execution or application back.
+    /// Roll back the newest `Execute` or `Apply`.
     Undo,
-    /// The oldest execution or application is issued: its undo record is not needed any more.
+    /// The oldest `Execute` or `Apply` is committed, so its undo record is no longer needed.
     DiscardUndo,
-    /// All executions and applications of the commands up to this one are settled: the sequence of
-    /// these outputs counts 1, 2, 3, … at every replica.
-    Committed {
-        /// Its number.
-        log_index: LogIndex,
-    },
-    /// Replace the service's state. No undo record is on it at this moment.
+    /// All commands up to `log_index` are committed, and their undo records have been discarded. On
+    /// every replica, the indexes in these outputs count 1, 2, 3, …
+    Committed { log_index: LogIndex },
+    /// Replace the service's state. The service has no undo records at this point.
     Install {
-        /// Number of the last command in it.
+        /// The last command included in the state.
         log_index: LogIndex,
-        /// The state, as a [`Input::SnapshotTaken`] gave it somewhere.
+        /// The state, as an [`Input::SnapshotTaken`] delivered it on some replica.
         state: Part,
     },
-    /// Take a snapshot of the service's *settled* state at this point of the sequence of outputs;
-    /// then [`Input::SnapshotTaken`].
+    /// Take a snapshot of the service's *committed* state at this point in the sequence of outputs,
+    /// then deliver [`Input::SnapshotTaken`].
     TakeSnapshot {
-        /// Number of the last command in it.
+        /// The last command in the snapshot.
         log_index: LogIndex,
     },
-    /// Answer a client: the request is issued. Drop it if nobody at this host waits for it.
-    Reply {
-        /// Which request.
-        id: RequestId,
-        /// The answer.
-        reply: Bytes,
-    },
-    /// Tell a client that its request is not answered here.
-    Refused {
-        /// Which request.
-        id: RequestId,
-        /// Why.
-        why: Refusal,
-    },
-    /// This device votes again although its stable storage was old, or has no vote any more because
-    /// it turned out to be; a restart should know it.
+    /// Reply to a client whose request is committed. Drop the reply if no client on this host is
+    /// waiting for it.
+    Reply { id: RequestId, reply: Bytes },
+    /// Notify a client that this replica will not answer its request.
+    Refused { id: RequestId, why: Refusal },
+    /// This replica has regained its vote after recovering from stale storage, or has lost its vote
+    /// because its storage turned out to be stale. The driver should remember this across a
+    /// restart.
     Votes {
-        /// Whether it does.
+        /// Whether the replica now votes.
         again: bool,
     },
-    /// Call `step` with [`Input::Tick`] at this time; replaces the previous one.
-    Wake {
-        /// When.
-        at: Time,
-    },
+    /// Deliver [`Input::Tick`] at this time. Replaces the previous `Wake`.
+    Wake { at: Time },
 }
 
-/// What a device is doing.
+/// The role of a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// It votes and applies what others propose.
+    /// Follower: votes on and applies the proposals of the leader.
     Following,
-    /// It has begun a ballot and does not have its quorum yet.
+    /// Candidate: has started a ballot and does not have a quorum yet.
     Trying,
-    /// It executes and proposes.
+    /// Leader: executes calls and proposes commands.
     Leading,
 }
 
-/// Why a device began a ballot of its own.
+/// The reason why a replica started a ballot of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reason {
-    /// For some time there was no word of a leader.
+    /// The election timeout expired without any sign of a leader.
     Silence,
-    /// The leader's host was reported gone.
+    /// The failure detector reported the leader's host as unreachable.
     LeaderGone,
-    /// It led or tried to, and somebody had promised a higher ballot of a device that is gone.
+    /// The replica was leader or candidate, and a peer had promised a higher ballot whose owner is
+    /// no longer active.
     HigherBallot,
-    /// The leader asked it to: its links are slow, or its host stops.
+    /// The leader asked the replica to take over, because the leader's links are slow or its host
+    /// is stopping.
     Handover,
-    /// It led, and the devices of the group changed.
+    /// The replica was leader, and the membership changed.
     NewGroup,
 }
 
-/// A look at a device from outside, for `status` and tests.
+/// A summary of a replica's state, for `status` and for tests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
-    /// This device.
     pub replica_id: ReplicaId,
-    /// What it does.
     pub role: Role,
-    /// Who leads, as far as it knows.
+    /// The leader, if this replica knows of one.
     pub leader: Option<ReplicaId>,
-    /// The highest ballot that it promised: its round.
+    /// The round of the highest ballot promised.
     pub round: u64,
-    /// Number of the last command that it knows issued.
+    /// The last command known to be committed.
     pub committed: LogIndex,
-    /// Number of the last command that it has voted for, or `committed` if that is higher.
+    /// The last command voted for, or `committed` if that is higher.
     pub voted: LogIndex,
-    /// How many commands others have said to be issued that it does not have.
+    /// Number of commands that peers have reported as committed and that this replica lacks.
     pub behind: u64,
-    /// How often the leader changed, as far as it saw.
+    /// Number of leader changes that this replica has observed.
     pub leader_changes: u64,
-    /// Why it began the ballot in which it leads, if it does.
+    /// The reason why this replica started its ballot, if it is the leader.
     pub stood_for: Option<Reason>,
-    /// The devices of the group, as the issued commands say.
+    /// The membership according to the committed commands.
     pub replica_ids: Vec<ReplicaId>,
-    /// The devices (itself included) that it hears and that hear it.
+    /// The replicas with which this replica has two-way contact, including itself.
     pub connected: Vec<ReplicaId>,
-    /// Whether those are a quorum.
+    /// Whether `connected` is a quorum.
     pub quorum_connected: bool,
-    /// Whether it has a vote.
+    /// Whether this replica is allowed to vote.
     pub votes: bool,
-    /// Whether it waits because what is to be executed is of another build.
+    /// Whether the replica is blocked because the next execution requires a different build.
     pub needs_other_build: bool,
-    /// Requests that wait for execution.
+    /// Number of requests waiting for execution.
     pub waiting: usize,
-    /// Messages that could not be decoded.
+    /// Number of messages that could not be decoded.
     pub garbage: u64,
 }
 
-/// The memory and disk space that a replica takes beside its live state.
+/// The memory and disk space that a replica uses in addition to its live state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Footprint {
     /// Size of the service's state in the latest snapshot.
@@ -529,25 +510,24 @@ pub struct Footprint {
     pub log_bytes: usize,
     /// Size of the commands in memory, including those that the snapshot covers.
     pub history_bytes: usize,
-    /// Size of the requests that wait for their execution.
+    /// Size of the requests waiting for execution.
     pub waiting_bytes: usize,
 }
 
-/// A replication protocol: one device's part of it.
+/// One replica's side of a replication protocol.
 pub trait Protocol: Send {
-    /// Handles one event and appends what is to be done to `out`.
+    /// Handles one event and appends the resulting actions to `out`.
     fn step(&mut self, input: Input<'_>, now: Time, out: &mut Vec<Output>);
 
-    /// A look from outside.
     fn status(&self) -> Status;
 
-    /// Its use of memory and disk space, in constant time.
+    /// Returns the memory and disk usage, in constant time.
     fn footprint(&self) -> Footprint;
 
-    /// The generation from which new sessions of this kind are admitted.
+    /// Returns the generation from which new sessions of this kind of caller are admitted.
     fn next_generation(&self, caller: Caller) -> u64;
 
-    /// The latest snapshot, if there is one: its number, and what all devices share of it, in parts
-    /// that follow one another.
+    /// Returns the latest snapshot, if any: its last log index, and the portion that is common to
+    /// all replicas, as parts to be concatenated.
     fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)>;
 }

@@ -1,5 +1,5 @@
-//! What the replicas of a server remember of its calls to others, so that all of them give the same
-//! number to the same call.
+//! The replicated record of a server's calls to other servers. It ensures that all replicas assign
+//! the same sequence number to the same call.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::{Bytes, Journaled, Request, RequestId, Step};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// The journal after some command. Part of the replicated state.
+/// The journal as of some command. Part of the replicated state.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Journal {
     session: u128,
@@ -15,7 +15,7 @@ pub(super) struct Journal {
     pub(super) open: Option<Open>,
 }
 
-/// A request whose method called other servers and has not ended.
+/// A request whose method has called other servers and has not finished.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Open {
     pub(super) request: Request,
@@ -23,7 +23,7 @@ pub(super) struct Open {
 }
 
 impl Journal {
-    /// The numbers of these calls are taken.
+    /// Marks the sequence numbers of the step's calls as used.
     pub(super) fn count(&mut self, step: &Step) {
         if step.session != self.session {
             self.session = step.session;
@@ -38,8 +38,8 @@ impl Journal {
         }
     }
 
-    /// The servers that were called do not know this session any more: the next method that begins
-    /// calls them under another.
+    /// Makes the next method that starts use a new session, because the called servers no longer
+    /// accept the current one.
     pub(super) fn begin_session(&mut self) {
         if self.open.is_none() {
             *self = Journal::default();
@@ -48,12 +48,13 @@ impl Journal {
         }
     }
 
-    /// The request that must be executed before anything else.
+    /// Returns the open request, which must be executed before any other.
     pub(super) fn open(&self) -> Option<&Request> {
         self.open.as_ref().map(|open| &open.request)
     }
 
-    /// What an execution of this request is told; none if there is nothing to tell.
+    /// Returns the journal state to pass to an execution of request `id`, or `None` if there is no
+    /// session yet.
     pub(super) fn tell(&self, id: RequestId) -> Option<Box<Journaled>> {
         if self.session == 0 {
             return None;

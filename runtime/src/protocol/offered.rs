@@ -1,7 +1,7 @@
-//! The snapshots that a device offers to those that lag behind, in pieces.
+//! The snapshots that a replica serves, in pieces, to lagging peers.
 //!
-//! Who asks says what it has: where that ends, and its checksum. So any device that has the same
-//! snapshot can go on with it.
+//! Each request carries the length and checksum of the prefix that the peer already has. Any
+//! replica with the same snapshot can therefore resume the transfer.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use super::{Bytes, LogIndex};
 use crate::clock::Time;
 use crate::wire::{Part, checksum_from, piece_bytes, piece_of};
 
-/// No snapshot is larger.
+/// Maximum size of a snapshot.
 pub(super) const SNAPSHOT_BYTES_MAX: u64 = 1 << 33;
 
-/// A snapshot for which nobody asked for so long need not be kept beside a later one.
+/// A superseded snapshot may be dropped once no peer has requested a piece of it for this long.
 const IN_USE: Duration = Duration::from_secs(5);
 
 /// A piece of a snapshot.
@@ -20,58 +20,58 @@ const IN_USE: Duration = Duration::from_secs(5);
 pub struct Piece {
     /// The last command in the snapshot.
     pub log_index: LogIndex,
-    /// Where the piece begins.
+    /// Byte offset of the piece within the snapshot.
     pub offset: u64,
-    /// The size of the whole.
+    /// Size of the whole snapshot, in bytes.
     pub total: u64,
-    /// The piece.
     pub bytes: Bytes,
 }
 
-/// The snapshots for peers.
+/// The snapshots available to peers.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Offered {
     latest: Option<Snapshot>,
-    /// The one before it, if that was being copied by a peer.
+    /// An earlier snapshot that a peer was still copying when it was superseded.
     former: Option<Snapshot>,
 }
 
 #[derive(Debug, Clone)]
 struct Snapshot {
     log_index: LogIndex,
-    /// What all replicas share of it.
+    /// The portion that is common to all replicas.
     parts: Vec<Part>,
-    /// When a peer that wants more of it asked last.
+    /// Time of the last request from a peer that still needs further pieces.
     asked: Option<Time>,
-    /// The checksum of its first bytes, and how many they are.
+    /// Cache: the length of a prefix of the snapshot, and its checksum.
     summed: (usize, u32),
 }
 
 impl Offered {
-    /// The latest one, as peers get it.
+    /// Returns the latest snapshot in the form in which peers receive it.
     pub(super) fn latest(&self) -> Option<(LogIndex, Vec<Part>)> {
         let latest = self.latest.as_ref()?;
         Some((latest.log_index, latest.parts.clone()))
     }
 
-    /// Its size.
+    /// Returns the size of the latest snapshot.
     pub(super) fn bytes(&self) -> usize {
         self.latest.as_ref().map_or(0, Snapshot::len)
     }
 
-    /// The last command in it, or 0 without a snapshot.
+    /// Returns the last log index in the latest snapshot, or 0 if there is no snapshot.
     pub(super) fn log_index(&self) -> LogIndex {
         let latest = self.latest.as_ref();
         latest.map_or(LogIndex(0), |latest| latest.log_index)
     }
 
-    /// Size of the service's state in it.
+    /// Returns the size of the service's state in the latest snapshot.
     pub(super) fn state_bytes(&self) -> usize {
         let state = self.latest.as_ref().and_then(|latest| latest.parts.get(1));
         state.map_or(0, |state| state.len())
     }
 
-    /// Keeps what all replicas share of a snapshot: its first two parts.
+    /// Stores a new latest snapshot. Only its first two parts, which are common to all replicas,
+    /// are kept.
     pub(super) fn keep(&mut self, log_index: LogIndex, parts: &[Part], now: Time) {
         let latest = Snapshot {
             log_index,
@@ -84,7 +84,8 @@ impl Offered {
         self.former = both.into_iter().find(|one| one.is_in_use(now));
     }
 
-    /// The piece after what somebody has, or else the first one of the latest snapshot.
+    /// Returns the piece that follows the peer's prefix or, if that prefix cannot be continued, the
+    /// first piece of a snapshot. New transfers use the latest snapshot.
     pub(super) fn piece(
         &mut self,
         (log_index, offset, sum): (LogIndex, u64, u32),
@@ -96,7 +97,8 @@ impl Offered {
         let kept = former.or(self.latest.as_mut())?;
         let total = kept.len();
         let begin = usize::try_from(offset).unwrap_or(usize::MAX).min(total);
-        // Another release may have written the same down in another way.
+        // Compare checksums, because another release may have encoded the same snapshot
+        // differently.
         let goes_on = kept.log_index == log_index && kept.sum_before(begin) == sum;
         let begin = if goes_on { begin } else { 0 };
         let pause = kept.asked.map_or(Duration::ZERO, |asked| now.since(asked));
@@ -118,13 +120,13 @@ impl Snapshot {
         self.parts.iter().map(|part| part.len()).sum()
     }
 
-    /// Whether somebody copies it at this time.
+    /// Whether a peer is currently copying this snapshot.
     fn is_in_use(&self, now: Time) -> bool {
         self.asked.is_some_and(|asked| now.since(asked) < IN_USE)
     }
 
-    /// The checksum of what comes before that place. Who asks for one piece after the other makes
-    /// no work.
+    /// Returns the checksum of the first `end` bytes. It is computed incrementally, so sequential
+    /// requests are cheap.
     fn sum_before(&mut self, end: usize) -> u32 {
         let (known, sum) = self.summed;
         let (mut begin, mut sum) = if known <= end { (known, sum) } else { (0, 0) };
@@ -142,9 +144,9 @@ impl Snapshot {
 mod tests {
     use super::*;
 
-    /// A replica that cannot read a snapshot asks anew for one of at least the same number.
+    /// A replica that cannot decode a snapshot requests a new one with at least the same log index.
     #[test]
-    fn a_transfer_goes_on_with_the_former_snapshot_but_none_begins_with_it() {
+    fn former_snapshot_serves_running_transfers_but_not_new_ones() {
         let (mut offered, now) = (Offered::default(), Time::ZERO);
         let parts = [Part::from(vec![7; 4 << 20])];
         offered.keep(LogIndex(1), &parts, now);

@@ -1,23 +1,24 @@
-//! What a device begins with.
+//! The stored state from which a replica restarts.
 
 use std::fmt;
 
 use super::Bytes;
 use crate::wire::{Part, WireError};
 
-/// What stable storage gave back.
+/// The contents read back from stable storage.
 #[derive(Debug, Clone, Default)]
 pub struct Recovered {
-    /// The latest durable snapshot, as an [`SaveSnapshot`](super::Output::SaveSnapshot) held it.
+    /// The latest durable snapshot, as emitted in a [`SaveSnapshot`](super::Output::SaveSnapshot).
     pub snapshot: Option<Part>,
-    /// The records persisted since, in order; more of them, from before, do no harm.
+    /// The records persisted after the snapshot, in order. Additional records from before the
+    /// snapshot are harmless.
     pub records: Vec<Bytes>,
 }
 
-/// Stable storage holds something that this device cannot have written.
+/// Error: stable storage contains data that this replica cannot have written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Damaged {
-    /// What does not fit.
+    /// Description of the inconsistency.
     pub(super) what: String,
 }
 

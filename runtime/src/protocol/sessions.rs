@@ -1,11 +1,16 @@
-//! The exactly-once table: what was answered to whom. It is part of the replicated state.
+//! The session table, which provides exactly-once execution by storing the replies sent to each
+//! client. It is part of the replicated state.
 //!
-//! Only issued commands enter it, in order, so it is equal on all replicas at equal number. A
-//! session's requests are executed in the order of their numbers without gaps (a number that the
-//! client gave up is one that it acknowledged), so one highest number says what was executed;
-//! replies are kept until the client acknowledges them. When the replies are too
-//! large, those of the idlest sessions are dropped, and the sessions go on. When there are too many
-//! sessions, the idlest are forgotten, and their ids can never be opened again.
+//! Only committed commands update the table, in log order, so it is identical on all replicas at
+//! the same log index. The requests of a session are executed in order of their sequence numbers,
+//! without gaps (a number that the client gave up on counts as acknowledged). The highest executed
+//! number therefore identifies all executed requests.
+//!
+//! Replies are kept until the client acknowledges them. If they exceed the size limit, the replies
+//! of the least recently used sessions are dropped, but those sessions stay usable. If there are
+//! too many sessions, the least recently used are evicted, and their ids can never be opened again.
+//! To enforce this, the table admits a new session only if its id is above a *watermark*. Each id
+//! contains a *generation*, a logical clock that keeps the ids of new sessions above the watermark.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,92 +18,94 @@ use crate::identity::{Caller, generation_of};
 use crate::protocol::{Bytes, LogIndex, RequestId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// The part of the sessions that is forgotten at once is one over this.
+/// One eviction removes `1 / EVICTED_PART` of the eligible sessions.
 const EVICTED_PART: usize = 8;
-/// A restore skips this many generations: more than the old cluster can have used since the backup.
+/// Number of generations that a restore skips. It exceeds the number that the old cluster can have
+/// used since the backup.
 const GENERATIONS_SKIPPED: u64 = 1 << 40;
-/// The `acknowledged` of a server's session that a restore has ended.
+/// Value of `acknowledged` that marks a server's session as terminated by a restore.
 const RETIRED: u64 = u64::MAX;
-/// Precedes the watermarks. In the tables of earlier releases, an option byte stands here.
+/// Tag that precedes the encoded watermarks. Tables of earlier releases have an option byte (0
+/// or 1) in this position.
 const WITH_WATERMARKS: u8 = 2;
 
-/// What the table may hold; beyond it, sessions are forgotten.
+/// Limits beyond which the table evicts sessions or replies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SessionLimits {
-    /// Maximum number of sessions: of programs, and again of servers.
+    /// Maximum number of sessions. Applies separately to the sessions of programs and of servers.
     pub count: usize,
-    /// At most so many bytes of answers that nobody has acknowledged, besides those of the latest
-    /// session.
+    /// Maximum total size of unacknowledged replies, in bytes. The replies of the most recently
+    /// used session are kept even if they exceed it.
     pub bytes: usize,
 }
 
-/// The way in which the table makes room for replies.
+/// The policy for freeing space when the replies exceed their size limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Eviction {
-    /// It drops the replies of the idlest sessions.
+    /// Drop the replies of the least recently used sessions.
     Replies,
-    /// It forgets those sessions. Release 0.2.0 did that, so the replay of its calls must.
+    /// Evict those sessions entirely. Release 0.2.0 did so, and replaying its calls must do the
+    /// same.
     Sessions,
 }
 
-/// An execution that has ended.
+/// A finished execution, as entered into the table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answer {
-    /// Whose request it was.
     pub id: RequestId,
-    /// Up to where the session's replies may be forgotten.
+    /// The session's replies up to this sequence number may be dropped.
     pub acknowledged: u64,
-    /// What the request gets, and every repetition of it.
+    /// The reply to the request and to every retry of it.
     pub reply: Bytes,
 }
 
-/// The table.
+/// The session table.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Sessions {
     sessions: BTreeMap<u128, Session>,
-    /// The highest id of a forgotten session, for each kind of [`Caller`].
+    /// The watermark for each kind of [`Caller`]: the highest id of an evicted session.
     forgotten: [Option<u128>; 3],
     /// Number of sessions that belong to servers.
     servers: usize,
-    /// How many bytes the kept answers have.
+    /// Total size of the stored replies, in bytes.
     bytes: usize,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct Session {
-    /// The highest number executed.
+    /// The highest sequence number executed.
     executed: u64,
-    /// Everything up to here is done with at the client.
+    /// The client has finished with all requests up to this sequence number.
     acknowledged: u64,
-    /// The replies above `acknowledged`, ascending.
+    /// The replies above `acknowledged`, in ascending order of sequence number.
     replies: VecDeque<(u64, Bytes)>,
-    /// The last command with one of its requests.
+    /// The last command that contained a request of this session.
     last_used: LogIndex,
 }
 
-/// What the table says about a request.
+/// The result of looking up a request in the table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Known {
-    /// It was executed, and this is the answer.
+    /// The request was executed and had this reply.
     Answered(Bytes),
-    /// It is done with: acknowledged or given up.
+    /// The request was acknowledged or given up, or its reply has been dropped.
     Trimmed,
-    /// The session cannot be used (any more).
+    /// The session has been evicted, or cannot be opened.
     UnknownSession,
-    /// It was not executed. `executed` is the highest number of its session that was.
+    /// The request has not been executed.
     New {
-        /// That number; 0 if there is none.
+        /// The highest sequence number executed in the session, or 0 if there is none.
         executed: u64,
     },
 }
 
 impl Session {
-    /// How many bytes its answers have.
+    /// Returns the total size of the stored replies.
     fn bytes(&self) -> usize {
         self.replies.iter().map(|(_, reply)| reply.len()).sum()
     }
 
-    /// Forgets its oldest answer; how many bytes that had.
+    /// Drops the oldest reply and returns its size.
     fn pop_reply(&mut self) -> usize {
         let oldest = self.replies.pop_front();
         oldest.map_or(0, |(_, reply)| reply.len())
@@ -106,15 +113,14 @@ impl Session {
 }
 
 impl Sessions {
-    /// What is known about this request.
     #[must_use]
     pub fn lookup(&self, id: RequestId, acknowledged: u64) -> Known {
         if id.sequence == 0 || id.sequence <= acknowledged {
             return Known::Trimmed;
         }
         let Some(session) = self.sessions.get(&id.session) else {
-            // One with an identifier above all forgotten ones was never here: nothing of it was
-            // executed.
+            // A session whose id is above the watermark has never been in the table, so none of its
+            // requests has been executed.
             let opens = self.watermark(Caller::of(id.session)) < Some(id.session);
             return if opens {
                 Known::New { executed: 0 }
@@ -145,7 +151,7 @@ impl Sessions {
         }
     }
 
-    /// A generation above those of all sessions of this kind that the table has seen.
+    /// Returns a generation above that of every session of this kind that the table has seen.
     #[must_use]
     pub fn next_generation(&self, caller: Caller) -> u64 {
         let all = caller.session(0, 0)..=caller.session(u64::MAX, u64::MAX);
@@ -163,7 +169,7 @@ impl Sessions {
         }
     }
 
-    /// Enters an issued execution of the command with this number.
+    /// Records a committed execution that belongs to the command at log index `number`.
     pub fn enter(
         &mut self,
         number: LogIndex,
@@ -205,15 +211,17 @@ impl Sessions {
         }
     }
 
-    /// Ends all sessions, for a restore: their callers may have gone on since the backup. Programs
-    /// are admitted again far above `generation`, which is the next one of the backup's directory.
+    /// Terminates all sessions for a restore, because their callers may have made further calls
+    /// since the backup. Programs are admitted again only far above `generation`, which is the next
+    /// generation of the directory in the backup.
     pub fn end_all(&mut self, generation: u64) {
-        // These are the sessions by which servers were constructed.
+        // The low ids belong to the sessions that constructed servers.
         let is_kept = |id: u128| id <= u128::from(u64::MAX) || is_server(id);
         let ended: Vec<u128> = self.sessions.keys().copied().collect();
         let ended = ended.into_iter().filter(|id| !is_kept(*id));
         ended.for_each(|id| self.forget(id));
-        // The generation of a server says nothing about when its session began.
+        // The generation of a server's session does not indicate when the session started, so these
+        // sessions are retired individually instead of by a watermark.
         for (_, session) in self.sessions.range_mut(Caller::Server.session(0, 0)..) {
             self.bytes -= session.bytes();
             session.replies.clear();
@@ -223,7 +231,7 @@ impl Sessions {
         self.raise_watermark(Caller::Program.session(skipped, u64::MAX));
     }
 
-    /// The number of sessions that share a limit with this one.
+    /// Returns the number of sessions that count against the same limit as session `id`.
     fn count_like(&self, id: u128) -> usize {
         if is_server(id) {
             self.servers
@@ -232,7 +240,8 @@ impl Sessions {
         }
     }
 
-    /// The idlest part of the sessions that match; at least one, if any does.
+    /// Returns the least recently used fraction of the matching sessions: at least one, if any
+    /// match.
     fn idlest(&self, matches: impl Fn(u128, &Session) -> bool) -> Vec<u128> {
         let all = self
             .sessions
@@ -245,8 +254,8 @@ impl Sessions {
         idle.into_iter().map(|(_, id)| id).collect()
     }
 
-    /// Forgets the idlest sessions that share a limit with this one; returns whether there were
-    /// any.
+    /// Evicts the least recently used sessions that count against the same limit as session `like`.
+    /// Returns whether there were any.
     fn forget_idle(&mut self, like: u128) -> bool {
         let idle = self.idlest(|id, _| is_server(id) == is_server(like));
         idle.iter().for_each(|id| self.forget(*id));
@@ -261,7 +270,8 @@ impl Sessions {
         }
     }
 
-    /// Drops the replies of the idlest other sessions; returns whether there were any.
+    /// Drops the replies of the least recently used sessions other than `latest`. Returns whether
+    /// there were any.
     fn drop_idle_replies(&mut self, latest: u128) -> bool {
         let idle = self.idlest(|id, session| id != latest && !session.replies.is_empty());
         for id in &idle {

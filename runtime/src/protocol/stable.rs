@@ -1,8 +1,8 @@
-//! Persist before send: what waits for stable storage.
+//! Persist before send: holds back actions until the writes that they depend on are durable.
 //!
-//! Records collect during one step and leave as one write at its end. What depends on them is held
-//! until the driver says that they are durable. Tokens become durable in order, so what is held is
-//! a queue.
+//! Records accumulate during a step and are emitted as one write at its end. Actions that depend on
+//! them are held until the driver reports that write as durable. Writes become durable in order, so
+//! the held actions form a queue.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,21 +11,21 @@ use crate::clock::Time;
 use crate::protocol::{Bytes, Output, WriteSequence};
 use crate::wire::Wire;
 
-/// The queue to stable storage.
+/// Pending writes to stable storage, and the actions that wait for them.
 #[derive(Debug, Clone)]
 pub struct Stable<Held> {
-    /// Records of this step, and lazy ones of earlier steps.
+    /// The records of this step, and lazy records of earlier steps.
     records: Vec<Bytes>,
-    /// Something of this step must be written now.
+    /// Whether `records` must be written at the end of this step.
     urgent: bool,
-    /// The last token given out.
+    /// The last write sequence number assigned.
     last: WriteSequence,
-    /// The last durable one.
+    /// The last write sequence number reported as durable.
     durable: WriteSequence,
     held: VecDeque<(WriteSequence, Held)>,
-    /// When each write that is not durable began.
+    /// The start time of each write that is not yet durable.
     begun: VecDeque<(WriteSequence, Time)>,
-    /// How long writes lately took.
+    /// Moving average of the write latency.
     took: Duration,
 }
 
@@ -50,8 +50,8 @@ impl<Held> Stable<Held> {
         self.urgent = true;
     }
 
-    /// Adds a record that may wait for the next write: losing it loses only knowledge that others
-    /// have.
+    /// Adds a record that may be delayed until the next write. Use it only for information that
+    /// other replicas also have, so that losing the record is harmless.
     pub fn write_lazily(&mut self, record: &impl Wire) {
         self.records.push(Bytes::from(record.to_bytes()));
     }
@@ -61,7 +61,7 @@ impl<Held> Stable<Held> {
         self.urgent = self.urgent || !self.records.is_empty();
     }
 
-    /// Holds something until everything written up to and including this step is durable.
+    /// Holds an action until everything written up to and including this step is durable.
     pub fn hold(&mut self, held: Held) {
         let write_sequence = if self.urgent {
             WriteSequence(self.last.0 + 1)
@@ -71,21 +71,22 @@ impl<Held> Stable<Held> {
         self.held.push_back((write_sequence, held));
     }
 
-    /// A token for a write that does not go through the records.
+    /// Assigns the next write sequence number. Also used for writes that bypass `records`, such as
+    /// snapshots.
     pub fn write_sequence(&mut self, now: Time) -> WriteSequence {
         self.last = WriteSequence(self.last.0 + 1);
         self.begun.push_back((self.last, now));
         self.last
     }
 
-    /// Forgets the records that a snapshot covers.
+    /// Drops the pending lazy records, which a snapshot covers.
     pub fn covered_by_snapshot(&mut self) {
         if !self.urgent {
             self.records.clear();
         }
     }
 
-    /// Ends the step: the write, if there is something to write.
+    /// Emits the write for this step, if one is needed.
     pub fn end_step(&mut self, now: Time, out: &mut Vec<Output>) {
         if self.urgent {
             self.urgent = false;
@@ -98,11 +99,11 @@ impl<Held> Stable<Held> {
         }
     }
 
-    /// Notes what is durable.
+    /// Records that all writes up to `write_sequence` are durable.
     pub fn durable(&mut self, write_sequence: WriteSequence, now: Time) {
         assert!(
             write_sequence <= self.last,
-            "only what was written can be durable"
+            "the driver reported a write as durable that was never requested"
         );
         self.durable = self.durable.max(write_sequence);
         while let Some((_, begun)) = self
@@ -113,18 +114,19 @@ impl<Held> Stable<Held> {
         }
     }
 
-    /// Whether a write is under way.
+    /// Whether a write is in progress.
     pub fn is_writing(&self) -> bool {
         !self.begun.is_empty()
     }
 
-    /// How long writes take until they are durable: as long as lately, or as the one that is not.
+    /// Returns the estimated write latency: the recent average, or the age of the oldest pending
+    /// write if that is greater.
     pub fn takes(&self, now: Time) -> Duration {
         let waits = self.begun.front().map(|(_, begun)| now.since(*begun));
         self.took.max(waits.unwrap_or_default())
     }
 
-    /// Begins the tokens anew, if nothing waits for one.
+    /// Resets the write sequence numbers to zero, unless a write or a held action is pending.
     #[cfg(feature = "sim")]
     pub fn forget_write_sequences(&mut self) {
         if self.held.is_empty() && self.durable == self.last {
@@ -132,7 +134,7 @@ impl<Held> Stable<Held> {
         }
     }
 
-    /// The next thing that need not wait any longer.
+    /// Removes and returns the next held action whose write is durable.
     pub fn release(&mut self) -> Option<Held> {
         let (write_sequence, _) = self.held.front()?;
         if *write_sequence > self.durable {
@@ -147,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_released_before_what_it_depends_on_is_durable() {
+    fn held_action_is_released_only_after_its_write_is_durable() {
         let mut stable = Stable::default();
         let mut out = Vec::new();
         stable.write(&7_u8);
@@ -162,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_covers_what_is_not_written_yet_and_need_not_be() {
+    fn snapshot_drops_lazy_records_but_not_urgent_ones() {
         let (mut stable, mut out) = (Stable::<()>::default(), Vec::new());
         stable.write_lazily(&7_u8);
         stable.covered_by_snapshot();
@@ -175,7 +177,7 @@ mod tests {
         assert!(matches!(&out[..], [Output::Persist { records, .. }] if records.len() == 1));
     }
     #[test]
-    fn writes_take_as_long_as_lately_or_as_the_one_that_is_not_durable() {
+    fn write_latency_is_recent_average_or_age_of_pending_write() {
         let at = |ms| Time::ZERO + Duration::from_millis(ms);
         let (mut stable, mut out) = (Stable::<()>::default(), Vec::new());
         assert_eq!(stable.takes(at(0)), Duration::ZERO);

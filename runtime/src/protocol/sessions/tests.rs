@@ -1,4 +1,4 @@
-//! Repetitions, forgotten sessions, and the admission of new ones.
+//! Tests of retries, session eviction and the admission of new sessions.
 
 use super::*;
 
@@ -22,7 +22,7 @@ fn id(session: u128, sequence: u64) -> RequestId {
 }
 
 #[test]
-fn a_repetition_gets_the_first_answer_until_it_is_acknowledged() {
+fn retry_gets_the_original_reply_until_it_is_acknowledged() {
     let mut table = Sessions::default();
     table.enter(
         LogIndex(1),
@@ -43,7 +43,7 @@ fn a_repetition_gets_the_first_answer_until_it_is_acknowledged() {
 }
 
 #[test]
-fn a_request_that_was_given_up_is_never_run_later() {
+fn abandoned_request_is_never_run_later() {
     let mut table = Sessions::default();
     table.enter(
         LogIndex(1),
@@ -55,7 +55,7 @@ fn a_request_that_was_given_up_is_never_run_later() {
 }
 
 #[test]
-fn a_forgotten_session_cannot_be_opened_again() {
+fn evicted_session_cannot_be_reopened() {
     let mut table = Sessions::default();
     table.enter(LogIndex(1), &entry(5, 1, 0), at_most(2), Eviction::Sessions);
     table.enter(LogIndex(2), &entry(7, 1, 0), at_most(2), Eviction::Sessions);
@@ -66,7 +66,7 @@ fn a_forgotten_session_cannot_be_opened_again() {
 }
 
 #[test]
-fn what_is_done_with_is_told_from_what_is_new() {
+fn lookup_distinguishes_finished_requests_from_new_ones() {
     let mut table = Sessions::default();
     let new = |executed| Known::New { executed };
     assert_eq!(table.lookup(id(7, 0), 0), Known::Trimmed);
@@ -85,7 +85,7 @@ fn what_is_done_with_is_told_from_what_is_new() {
     assert_eq!(table.lookup(id(7, 4), 0), answer);
     assert_eq!(table.lookup(id(7, 4), 4), Known::Trimmed);
     assert_eq!(table.lookup(id(7, 5), 4), new(4));
-    // What is entered again changes nothing.
+    // Entering the same execution again has no effect.
     let before = table.clone();
     table.enter(
         LogIndex(1),
@@ -96,10 +96,9 @@ fn what_is_done_with_is_told_from_what_is_new() {
     assert_eq!(table, before);
 }
 
-/// An eighth at once, of those that were idle for longest; what their answers took is free
-/// then.
+/// The least recently used eighth of the sessions is evicted at once, which frees their replies.
 #[test]
-fn sessions_are_forgotten_in_the_order_of_their_last_use() {
+fn least_recently_used_sessions_are_evicted_first() {
     let mut table = Sessions::default();
     for session in 1..=16 {
         let number = LogIndex(session as u64);
@@ -128,12 +127,12 @@ fn sessions_are_forgotten_in_the_order_of_their_last_use() {
     assert_eq!(left, expected);
     assert_eq!(table.bytes, 16 * 8);
     assert_eq!(table.lookup(id(3, 2), 0), Known::UnknownSession);
-    // The identifier of one that is still there may be lower than a forgotten one's.
+    // A remaining session may have a lower id than an evicted one.
     assert_eq!(table.lookup(id(1, 3), 0), Known::New { executed: 2 });
 }
 
 #[test]
-fn answers_take_no_more_than_they_may_but_for_those_of_the_latest_session() {
+fn replies_stay_within_size_limit_except_for_the_latest_session() {
     let limits = SessionLimits {
         count: 10,
         bytes: 16,
@@ -158,7 +157,7 @@ fn answers_take_no_more_than_they_may_but_for_those_of_the_latest_session() {
 }
 
 #[test]
-fn the_table_survives_its_encoding() {
+fn table_round_trips_through_its_encoding() {
     let mut table = Sessions::default();
     table.enter(LogIndex(1), &entry(5, 1, 0), at_most(1), Eviction::Sessions);
     table.enter(LogIndex(2), &entry(7, 1, 0), at_most(1), Eviction::Sessions);
@@ -176,7 +175,7 @@ fn is_admitted(table: &Sessions, session: u128) -> bool {
     table.lookup(id(session, 9), 8) != Known::UnknownSession
 }
 
-/// A table that has taken one call of each of these sessions.
+/// Returns a table that has recorded one call from each of the sessions.
 fn table_of(sessions: &[u128], limits: SessionLimits) -> Sessions {
     let mut table = Sessions::default();
     for (number, session) in (1..).zip(sessions) {
@@ -209,7 +208,7 @@ fn a_session_outlives_its_dropped_replies() {
 }
 
 #[test]
-fn a_forgotten_session_of_any_generation_leaves_the_next_generation_open() {
+fn next_generation_is_admitted_after_any_eviction() {
     let table = table_of(&[1 << 50, 2, 3].map(program), at_most(2));
     assert!(!is_admitted(&table, program(1 << 50)));
     assert!(is_admitted(
