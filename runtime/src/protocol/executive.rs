@@ -1,24 +1,57 @@
-//! Executive Paxos: functions run once, at the leader, and replicas vote on and apply what they
-//! yielded.
+//! Executive Paxos: a method runs once, on the leader, and the replicas vote on and apply its
+//! result.
 //!
-//! After US 10,135,929 B2 (Wojciechowski, Kobus, Kokociński); the steps 1 to 6 in the comments are
-//! the patent's, and so are the names (`last_tried`, `next_ballot`, `prev_vote`, BallotInfo,
-//! InitHistProc). One [`Executive`] is one device. Where things are:
-//! - `candidate`: steps 1 and 3, `acceptor`: steps 2 and 4, `leader`: steps 3′, 3″ and 5,
-//!   `learner`: step 6 and catch-up;
-//! - `execution`: intake groups, the one execution in progress, batches; `journal`: methods that
-//!   call other servers; `reads`: what is answered without a command;
-//! - `election`: heartbeats and who leads; `pre_vote`: who may stand; `links`: what to wait for;
-//!   `handover`: a leader with slow links gives way;
-//! - `snapshot`: compaction and full transfer, `recovery`: from stable storage, `stale_recovery`: from
-//!   older stable storage; `members`: who the devices are.
+//! The protocol follows US patent 10,135,929 B2 (Wojciechowski, Kobus, Kokociński). Steps 1 to 6,
+//! the claims and the conditions B1 to B3 in the comments refer to the patent, which is also the
+//! source of names such as `last_tried`, `next_ballot`, `prev_vote`, BallotInfo and InitHistProc.
+//! One [`Executive`] is one replica.
 //!
-//! Not in here yet, and where it will go: leases (`election` grants, `reads` saves the round).
+//! # Terms
 //!
-//! Invariants, asserted at the end of every step: the issued list is a contiguous dependent prefix;
-//! proposals follow it without a gap, each the precedent of the next; a leader's ballot is the
-//! highest that it promised; the service is ahead of the issued list by exactly the unissued
-//! executions.
+//! | patent | here | Raft |
+//! | --- | --- | --- |
+//! | device | replica | server |
+//! | issued | committed | committed |
+//! | number | log index | log index |
+//! | issued list L | committed log | log up to the commit index |
+//! | function | method, call | command |
+//! | command | command | log entry |
+//! | ballot | ballot | term, but owned by one replica |
+//! | NextBallot | `NextBallot` | RequestVote |
+//! | BallotInfo | promise | granted vote in an election |
+//! | BeginBallot | proposal | AppendEntries |
+//! | Voted | vote | successful reply to AppendEntries |
+//! | Success | `Success`, frontier | `leaderCommit` |
+//! | precedent | precedent | `prevLogIndex` and `prevLogTerm` |
+//!
+//! Unlike a Raft entry, a command holds the *results* (replies and deltas) of a batch of calls.
+//! These are valid only on the state that they were computed from, so each command names its
+//! *precedent*, the command immediately before it, and can be committed only after that command.
+//! The *leader state* is the committed state plus the leader's uncommitted executions, which the
+//! leader rolls back if it is deposed. The *frontier* of a replica is the last command that it
+//! knows to be committed. Also unlike in Raft, a candidate need not have the most recent log: it
+//! obtains missing commands and votes from its quorum.
+//!
+//! # Modules
+//! - `candidate`: steps 1 and 3. `acceptor`: steps 2 and 4. `leader`: steps 3′, 3″ and 5.
+//!   `learner`: step 6 and catch-up.
+//! - `execution`: request groups, the single execution in progress, and batching. `journal`:
+//!   methods that call other servers. `reads`: requests that are answered without a command.
+//! - `election`: failure detection and election timers. `pre_vote`: permission to campaign.
+//!   `links`: adaptive timeouts. `handover`: leadership transfer.
+//! - `snapshot`: compaction. `transfer`: snapshot transfer. `recovery`: restart from stable
+//!   storage. `stale_recovery`: restart from stale storage. `members`: membership changes.
+//!
+//! Leases are not implemented. `election` would grant them, and `reads` would use them to skip its
+//! confirmation round.
+//!
+//! # Invariants
+//! These hold after every step. All are asserted then, except that a leader asserts the last one
+//! only when it steps down.
+//! - The committed log is a contiguous prefix in which each command is the precedent of the next.
+//! - The proposals continue the committed log without a gap, each being the precedent of the next.
+//! - A leader's ballot is the highest ballot that it has promised.
+//! - The service is ahead of the committed log by exactly the uncommitted executions.
 
 mod acceptor;
 mod backup;
@@ -91,24 +124,24 @@ use crate::protocol::{
 };
 use crate::wire::{Part, Wire};
 
-/// One device of a group that runs the protocol.
+/// One replica of a group that runs Executive Paxos.
 #[derive(Debug, Clone)]
 pub struct Executive {
     config: Config,
     random: Random,
     now: Time,
-    /// The highest ballot of its own that it began (`lastTried`). Stable.
+    /// The highest ballot that this replica has started (`lastTried`). Persistent.
     last_tried: Ballot,
-    /// The highest ballot that it promised (`nextBal`). Stable.
+    /// The highest ballot that this replica has promised (`nextBal`). Persistent.
     next_ballot: Ballot,
-    /// Its latest vote for each number that it does not know issued. Stable, and kept also when a
-    /// leader dropped the command.
+    /// The latest vote for each index that is not known to be committed. Persistent, and kept even
+    /// if a leader has dropped the command.
     prev_vote: BTreeMap<LogIndex, Vote>,
-    /// The issued list L. Stable, with the snapshot that it continues.
+    /// The committed log L. Persistent, together with the snapshot that it continues.
     log: Log,
-    /// The exactly-once table after the last command of `log`.
+    /// The session table as of the last command in `log`.
     sessions: Sessions,
-    /// The journal of nested calls after the same command.
+    /// The journal of nested calls as of the last command in `log`.
     journal: Journal,
     stable: Stable<Held>,
     role: RoleState,
@@ -117,20 +150,22 @@ pub struct Executive {
     catch_up: CatchUp,
     snapshots: Snapshots,
     stale_recovery: StaleRecovery,
-    /// What all others had promised when this device last asked them what it had forgotten. Stable.
+    /// The highest ballot that this replica or any peer had promised when this replica last
+    /// recovered from stale storage. Persistent.
     peer_state: Ballot,
     members: Members,
     may_lead: MayLead,
-    /// Until then it may lead although it should not: nobody else did.
+    /// Until this time the replica may lead despite `MayLead::NotAgain`, because no other replica
+    /// became leader.
     leads_until: Time,
-    /// Proposals that came before their precedents.
+    /// Proposals that arrived before their precedents.
     early: BTreeMap<LogIndex, (Ballot, Arc<Command>)>,
-    /// When the driver was last asked to call.
+    /// The time in the latest `Output::Wake`.
     wake: Time,
     garbage: u64,
 }
 
-/// The role of a device, with the state that it needs for it.
+/// The role of a replica, with the state specific to that role.
 #[derive(Debug, Clone)]
 enum RoleState {
     Following,
@@ -139,7 +174,7 @@ enum RoleState {
 }
 
 impl Executive {
-    /// A device that starts for the first time. `seed` is its only source of randomness.
+    /// Creates a replica that starts for the first time. `seed` is its only source of randomness.
     #[must_use]
     pub fn new(config: Config, seed: u64, now: Time) -> Executive {
         let election = Election::new(&config);
@@ -172,29 +207,28 @@ impl Executive {
         replica_id
     }
 
-    /// The last number that it knows issued.
+    /// Returns the last index known to be committed.
     #[must_use]
     pub fn last_committed(&self) -> LogIndex {
         self.log.last().log_index
     }
 
-    /// The command issued under a number, if it knows it and has not compacted it.
+    /// Returns the committed command at `log_index`, unless it is unknown or has been compacted.
     #[must_use]
     pub fn committed(&self, log_index: LogIndex) -> Option<&Arc<Command>> {
         self.log.command(log_index)
     }
 
-    /// The configuration that governs the next number.
+    /// Returns the configuration that governs the next log index.
     fn configuration(&self) -> &Configuration {
         &self.config.configuration
     }
 
-    /// Whether this many devices are a quorum.
     fn is_quorum(&self, replica_ids: ReplicaSet) -> bool {
         self.configuration().is_quorum(replica_ids)
     }
 
-    /// A set with the device itself.
+    /// Returns the set that contains only this replica, or the empty set if it is not a member.
     fn only_me(&self) -> ReplicaSet {
         let mut replica_ids = ReplicaSet::default();
         if let Some(position) = self.configuration().position(self.config.replica_id) {
@@ -203,20 +237,24 @@ impl Executive {
         replica_ids
     }
 
-    /// Asserts an invariant. A broken one ends the process: a crashed replica is a fault that the
-    /// others tolerate, a wrong one is not.
+    /// Asserts an invariant. A violation terminates the process, because the group tolerates a
+    /// crashed replica but not an incorrect one.
     #[track_caller]
     fn check(&self, holds: bool, invariant: &str) {
-        assert!(holds, "device {}: {invariant}", self.config.replica_id);
+        assert!(
+            holds,
+            "replica {}: invariant violated: {invariant}",
+            self.config.replica_id
+        );
     }
 
-    /// Sends a message that depends on nothing that is not yet stable.
+    /// Sends a message immediately. The message must not depend on a write that is not yet durable.
     fn send(&self, to: ReplicaId, message: &Message, out: &mut Vec<Output>) {
         let message = Bytes::from(message.to_bytes());
         out.push(Output::Send { to, message });
     }
 
-    /// Sends such a message to all others, encoded once.
+    /// Like `send`, but to all other members. The message is encoded once.
     fn broadcast(&self, message: &Message, out: &mut Vec<Output>) {
         let message = Bytes::from(message.to_bytes());
         for to in self.configuration().replica_ids() {
@@ -229,7 +267,7 @@ impl Executive {
         }
     }
 
-    /// Sends a message once everything that this device has written is stable.
+    /// Sends a message once everything that this replica has written is durable.
     fn send_when_stable(&mut self, to: ReplicaId, message: &Message) {
         let message = Bytes::from(message.to_bytes());
         self.stable.hold(Held::Send { to, message });
@@ -311,11 +349,11 @@ impl Executive {
         }
     }
 
-    /// Writes what is to be written, sends what need not wait for that, and says when to call
-    /// again.
+    /// Emits this step's write, releases the actions that need not wait for it, and schedules the
+    /// next tick.
     fn end_step(&mut self, ticked: bool, out: &mut Vec<Output>) {
         self.stable.end_step(self.now, out);
-        // What need not wait for a write leaves in the same step.
+        // Held actions that depend on no pending write are released in the same step.
         self.handle_durable(out);
         self.stable.end_step(self.now, out);
         self.set_wake(ticked, out);
@@ -327,11 +365,12 @@ impl Executive {
         self.tick_election(out);
     }
 
-    /// Asks to be called at the next deadline, if that has changed or the last call is used up.
+    /// Requests a tick at the next deadline, if the deadline has changed or the previous request
+    /// has been consumed by a tick.
     fn set_wake(&mut self, ticked: bool, out: &mut Vec<Output>) {
         let waits = self.is_about_to_change() && !self.executor.has_batch();
         let execution = match &self.role {
-            // What a read holds up goes on when it is executed.
+            // Work that is blocked by a read resumes when the read finishes, so it needs no timer.
             RoleState::Leading(leader) if !waits && !leader.reads.is_executing() => {
                 let room = leader.has_room(&self.config);
                 self.executor.deadline(&self.config, room)
@@ -345,53 +384,53 @@ impl Executive {
         }
     }
 
-    /// What must hold after every step; constant time.
+    /// Asserts the invariants that must hold after every step, in constant time.
     fn invariants(&self) {
-        self.check(self.log.is_sound(), "the issued list is contiguous");
+        self.check(self.log.is_sound(), "the committed log is contiguous");
         self.check(
             self.prev_vote
                 .keys()
                 .next()
                 .is_none_or(|log_index| *log_index > self.log.last().log_index),
-            "votes are kept for unissued numbers only",
+            "votes are kept only for uncommitted indexes",
         );
         self.check(
             self.last_tried <= self.next_ballot,
-            "what was tried was promised",
+            "the last ballot started does not exceed the promise",
         );
         match &self.role {
             RoleState::Following => {
                 self.check(
                     self.executor.unissued() == 0,
-                    "a follower's service holds issued commands only",
+                    "a follower's service holds only committed commands",
                 );
             }
             RoleState::Trying(candidate) => {
                 self.check(
                     candidate.ballot() == self.last_tried,
-                    "a candidate tries its last ballot",
+                    "a candidate's ballot is the last one that it started",
                 );
                 self.check(
                     candidate.ballot() == self.next_ballot,
-                    "a candidate promised no higher ballot",
+                    "a candidate has promised no higher ballot",
                 );
                 self.check(
                     self.executor.unissued() == 0,
-                    "a candidate executes nothing",
+                    "a candidate has no uncommitted executions",
                 );
             }
             RoleState::Leading(leader) => {
                 self.check(
                     leader.ballot() == self.last_tried,
-                    "a leader leads in its last ballot",
+                    "a leader's ballot is the last one that it started",
                 );
                 self.check(
                     leader.ballot() == self.next_ballot,
-                    "a leader promised no higher ballot",
+                    "a leader has promised no higher ballot",
                 );
                 self.check(
                     leader.continues(self.log.last()),
-                    "proposals follow the issued list and depend on it",
+                    "the proposals continue the committed log without a gap",
                 );
             }
         }
@@ -434,7 +473,8 @@ impl Protocol for Executive {
             Input::Reachable { replica_ids } => self.handle_reachable(&replica_ids),
             Input::MayLead(may_lead) => self.may_lead = may_lead,
             Input::Members { replica_ids } => self.handle_members(replica_ids, out),
-            // Its own commands say who its devices are, and its leader alone executes.
+            // These inputs do not apply: membership is decided by this protocol's own commands, and
+            // only the leader executes.
             Input::Group(_) | Input::Clock(_) | Input::Abandon(_) | Input::Contradicted(_) => {}
         }
         self.give_way(out);

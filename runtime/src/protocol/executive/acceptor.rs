@@ -1,8 +1,9 @@
 //! Steps 2 and 4: promising and voting.
 //!
-//! A device never votes below its promise, and it votes only in order: for a command whose
-//! precedent it knows issued or has itself voted for in the same ballot. So a quorum for a number
-//! is, in that ballot, a quorum for every unissued number below it.
+//! A replica never votes in a ballot below its promise. It also votes only in order: it must either
+//! know that the command's precedent is committed, or have voted for the precedent in the same
+//! ballot. A quorum for one index is therefore also a quorum, in that ballot, for every uncommitted
+//! index below it.
 
 #[cfg(test)]
 mod tests;
@@ -15,15 +16,16 @@ use super::record::Record;
 use super::{Executive, RoleState};
 use crate::protocol::{LogIndex, Output, ReplicaId};
 
-/// Issued commands in a BallotInfo or Commands message: about this many bytes, the rest is asked
-/// for.
+/// Approximate limit on the committed commands in one `BallotInfo` or `Commands` message. The
+/// receiver requests the rest.
 pub(super) const CATCH_UP_BYTES: usize = 1 << 20;
 
-/// Proposals that came before their precedents are kept up to this distance from the issued list.
+/// A proposal that arrives before its precedent is kept only if it is at most this many indexes
+/// beyond the committed log.
 const EARLY_MAX: u64 = 256;
 
 impl Executive {
-    /// Step 2, at q.
+    /// Step 2, on the acceptor (q in the patent).
     pub(super) fn handle_next_ballot(
         &mut self,
         from: ReplicaId,
@@ -58,16 +60,15 @@ impl Executive {
         self.send_when_stable(from, &info);
         self.check(
             self.next_ballot == ballot,
-            "the promise is the ballot that was asked for",
+            "the promised ballot is the requested ballot",
         );
     }
 
-    /// Whether a ballot is one that this device promised to stay out of.
     fn is_below_promise(&self, ballot: Ballot) -> bool {
         ballot < self.next_ballot
     }
 
-    /// Tells the sender of a ballot that this device has promised a higher one.
+    /// Rejects a ballot by sending the higher ballot that this replica has promised.
     pub(super) fn refuse_ballot(&mut self, to: ReplicaId) {
         let message = Message::MyNextBallot {
             ballot: self.next_ballot,
@@ -76,7 +77,7 @@ impl Executive {
         self.send_when_stable(to, &message);
     }
 
-    /// Step 4, at q.
+    /// Step 4, on the acceptor (q in the patent).
     pub(super) fn handle_begin_ballot(
         &mut self,
         from: ReplicaId,
@@ -105,8 +106,8 @@ impl Executive {
         self.election.leader_heard(ballot, self.now);
         self.restart_election_timer();
         if !self.knows_precedent(ballot, &command) {
-            // The message is ignored until the precedent arrives; it is kept so that it need not be
-            // sent again.
+            // The proposal cannot be voted for until its precedent arrives. Keep it, so that the
+            // leader need not resend it.
             if log_index.0 - self.log.last().log_index.0 <= EARLY_MAX {
                 self.keep_early(ballot, command);
             }
@@ -119,8 +120,8 @@ impl Executive {
         self.vote_for_early(out);
     }
 
-    /// Keeps a proposal until its precedent arrives. Beyond two windows of bytes the last ones are
-    /// dropped, as if the network had lost them.
+    /// Keeps a proposal until its precedent arrives. If the kept proposals exceed twice
+    /// `window_bytes`, those with the highest indexes are dropped, as if the network had lost them.
     fn keep_early(&mut self, ballot: Ballot, command: Arc<Command>) {
         self.early.insert(command.log_index(), (ballot, command));
         let mut bytes: usize = self.early.values().map(|(_, early)| early.size()).sum();
@@ -131,8 +132,8 @@ impl Executive {
         }
     }
 
-    /// Whether the precedent of a proposal is issued here or has this device's vote in the same
-    /// ballot.
+    /// Whether the precedent of a proposal is committed here, or has this replica's vote in the
+    /// same ballot.
     fn knows_precedent(&self, ballot: Ballot, command: &Command) -> bool {
         if command.log_index() == self.log.next() {
             return command.precedent == self.log.last();
@@ -142,17 +143,17 @@ impl Executive {
             .is_some_and(|vote| vote.ballot == ballot && vote.command.id == command.precedent)
     }
 
-    /// Casts a vote for another device's proposal, or says again that it was cast.
+    /// Votes for another replica's proposal, or resends the vote if it has already been cast.
     fn vote(&mut self, ballot: Ballot, command: Arc<Command>) {
         let (log_index, id) = (command.log_index(), command.id);
         let below_promise = ballot < self.next_ballot;
-        self.check(!below_promise, "no vote below the promise");
+        self.check(!below_promise, "no vote is cast below the promised ballot");
         let cast = self.prev_vote.get(&log_index);
         let repeated = cast.is_some_and(|vote| vote.ballot == ballot);
         if repeated {
             self.check(
                 cast.is_some_and(|vote| vote.command.id == id),
-                "a ballot proposes one command for a number",
+                "a ballot proposes only one command per log index",
             );
         } else {
             self.record_vote(ballot, command);
@@ -161,12 +162,12 @@ impl Executive {
         self.send_when_stable(ballot.replica_id, &voted);
     }
 
-    /// Writes a vote, and the promise that it raises, as one record.
+    /// Writes a vote as a single record, which also raises the promise to the vote's ballot.
     pub(super) fn record_vote(&mut self, ballot: Ballot, command: Arc<Command>) {
         let log_index = command.log_index();
         self.check(
             log_index > self.log.last().log_index,
-            "no vote for an issued number",
+            "no vote is cast for a committed index",
         );
         self.next_ballot = self.next_ballot.max(ballot);
         let vote = Vote { ballot, command };
@@ -174,7 +175,7 @@ impl Executive {
         self.prev_vote.insert(log_index, vote);
     }
 
-    /// Votes for the proposals that waited for their precedents.
+    /// Votes for the early proposals whose precedents have now arrived.
     pub(super) fn vote_for_early(&mut self, out: &mut Vec<Output>) {
         if !self.votes() {
             self.early.clear();
@@ -194,7 +195,8 @@ impl Executive {
         }
     }
 
-    /// Step 4, for a number that is known issued: the answer is the issued command.
+    /// Step 4, for an index that is already committed: responds with the committed command instead
+    /// of a vote.
     fn answer_committed(&mut self, to: ReplicaId, proposed: CommandId, out: &mut Vec<Output>) {
         let frontier = self.log.frontier();
         let message = match self.log.command(proposed.log_index) {
@@ -202,13 +204,14 @@ impl Executive {
                 commands: vec![Arc::clone(command)],
                 frontier,
             },
-            // It is the same command, or so old that the leader has to catch up with all of it.
+            // Either the same command was committed, or it has been compacted and the leader must
+            // catch up in full.
             Some(_) | None => Message::Success { frontier },
         };
         self.send(to, &message, out);
     }
 
-    /// Stops leading or trying, because of a higher ballot.
+    /// Reverts to follower because of a higher ballot.
     pub(super) fn depose(&mut self, out: &mut Vec<Output>) {
         match self.role {
             RoleState::Following => {}

@@ -1,8 +1,8 @@
-//! What a backup keeps of a group, and how a new group begins with it.
+//! The backup of a group, and bootstrapping a new group from it.
 //!
-//! It is what all replicas share of a snapshot: the state, the exactly-once table and the journal
-//! after some command. The new group has other ballots and votes, and knows nothing of what its
-//! clients have heard since: it refuses their sessions.
+//! A backup is the shared part of a snapshot: the service's state, the session table and the
+//! journal as of some command. The new group has its own ballots and votes. It cannot know which
+//! replies clients have received since the backup, so it refuses their sessions.
 
 use super::snapshot::{Saved, Shared};
 use super::{Ballot, Configuration, Executive};
@@ -10,46 +10,47 @@ use crate::identity::Caller;
 use crate::protocol::{LogIndex, Output, ReplicaId};
 use crate::wire::{Part, WireError};
 
-/// The state of a group after one of its commands, with all that belongs to it.
+/// The replicated state of a group as of one of its commands.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backup(Shared);
 
 impl Backup {
-    /// What [`Protocol::snapshot`](crate::protocol::Protocol::snapshot) gave.
+    /// Decodes the output of [`Protocol::snapshot`](crate::protocol::Protocol::snapshot).
     ///
     /// # Errors
-    /// If the bytes are something else.
+    /// Fails if the bytes are not a valid snapshot.
     pub fn read(bytes: &Part) -> Result<Backup, WireError> {
         Shared::from_part(bytes).map(Backup)
     }
 
-    /// The last command in it.
+    /// Returns the index of the last command in the backup.
     #[must_use]
     pub fn log_index(&self) -> LogIndex {
         self.0.last.log_index
     }
 
-    /// The service's state.
+    /// Returns the service's state.
     #[must_use]
     pub fn state(&self) -> &Part {
         &self.0.state
     }
 
-    /// The same with another state.
+    /// Replaces the service's state.
     #[must_use]
     pub fn with_state(mut self, state: Part) -> Backup {
         self.0.state = state;
         self
     }
 
-    /// The next generation of programs' sessions at the time of the backup.
+    /// Returns the next generation for the sessions of programs, as of the backup.
     #[must_use]
     pub fn next_generation(&self) -> u64 {
         self.0.sessions.next_generation(Caller::Program)
     }
 
-    /// The initial stable storage for the first replica of a group restored from this backup. The
-    /// group refuses the old sessions; `generation` is the next one of the backup's directory.
+    /// Returns the initial stable storage for the first replica of a group restored from this
+    /// backup. The group refuses the old sessions. `generation` is the next generation of the
+    /// directory in the backup.
     #[must_use]
     pub fn bootstraps(mut self, replica_id: ReplicaId, generation: u64) -> Vec<Part> {
         let shared = &mut self.0;
@@ -70,7 +71,7 @@ impl Backup {
 }
 
 impl Executive {
-    /// Somebody wants a snapshot of what is issued by now.
+    /// Takes a snapshot of everything committed so far, unless one is already being taken.
     pub(super) fn handle_want_snapshot(&mut self, out: &mut Vec<Output>) {
         if !self.snapshots.is_being_taken() {
             self.take_snapshot(out);
@@ -87,7 +88,7 @@ mod tests {
     use crate::protocol::executive::{Config, Message, Recovered};
     use crate::protocol::{Input, Protocol, Refusal, Request, Role};
 
-    /// The snapshot that a device takes of these issued commands when it is wanted.
+    /// Returns the snapshot that a replica with three committed commands takes on request.
     fn backup() -> Backup {
         let mut bench = Bench::new(3);
         let (commands, frontier) = ((1..=3).map(command).collect(), up_to(3));
@@ -95,7 +96,7 @@ mod tests {
         let out = bench.step(Input::WantSnapshot);
         let log_index = LogIndex(3);
         assert!(out.contains(&Output::TakeSnapshot { log_index }), "{out:?}");
-        // Once is enough.
+        // A second request starts no second snapshot.
         let out = bench.step(Input::WantSnapshot);
         assert!(
             !out.contains(&Output::TakeSnapshot { log_index }),
@@ -109,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_group_begins_with_it_and_does_not_know_old_sessions() {
+    fn restored_group_installs_state_and_refuses_old_sessions() {
         let backup = backup();
         assert_eq!(backup.log_index(), LogIndex(3));
         assert_eq!(**backup.state(), *b"the state");
@@ -128,7 +129,7 @@ mod tests {
             state: b"another".to_vec().into(),
         };
         assert_eq!(out, [installed]);
-        // Alone it leads as soon as nobody else turned out to.
+        // As the only member, the replica becomes leader once its election timeout expires.
         let mut at = now;
         while replica_id.status().role != Role::Leading {
             at = at + std::time::Duration::from_millis(100);

@@ -1,4 +1,4 @@
-//! For tests: one device, whose others the test plays.
+//! Test harness for a single replica. The test acts as its peers.
 
 use super::command::{Ballot, Command};
 use super::heartbeat::{Advice, Heartbeat, Stands, Timing};
@@ -12,7 +12,7 @@ use crate::wire::Wire;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A device with a disk that is instant.
+/// A replica whose writes become durable instantly.
 pub(super) struct Bench {
     pub(super) replica_id: Executive,
     pub(super) now: Time,
@@ -42,7 +42,7 @@ pub(super) fn refused(id: RequestId, why: Refusal) -> Output {
     Output::Refused { id, why }
 }
 
-/// The command with this number in the sequence of commands by one leader, with nothing in it.
+/// Returns the empty command at index `number` in a sequence of commands from one leader.
 pub(super) fn command(number: u64) -> Arc<Command> {
     let ballot = Ballot::ZERO.above(ReplicaId(1));
     let id = |number| CommandId {
@@ -70,7 +70,7 @@ impl Bench {
         }
     }
 
-    /// The first of so many, which stands.
+    /// Returns the first replica of a group of size `replica_ids`, as a candidate.
     pub(super) fn trying(replica_ids: u16) -> Bench {
         let mut bench = Bench::new(replica_ids);
         while matches!(bench.replica_id.role, RoleState::Following) {
@@ -86,7 +86,7 @@ impl Bench {
         bench
     }
 
-    /// The first of three, which leads because the second promised its ballot.
+    /// Returns the first of three replicas, as leader with the promise of the second.
     pub(super) fn leading() -> Bench {
         let mut bench = Bench::trying(3);
         bench.promises(1, frontier());
@@ -94,7 +94,7 @@ impl Bench {
         bench
     }
 
-    /// Another, which knows so much to be issued, promises the ballot that is tried.
+    /// Delivers a promise for the current ballot from peer `from`, which reports `frontier`.
     pub(super) fn promises(&mut self, from: u16, frontier: Frontier) -> Vec<Output> {
         self.says(
             from,
@@ -111,7 +111,7 @@ impl Bench {
         self.replica_id.last_tried
     }
 
-    /// What another says that knows nothing of a leader and consents to whatever was asked.
+    /// Returns the heartbeat of a peer that knows of no leader and grants any pre-vote.
     pub(super) fn heartbeat(&self) -> Message {
         Message::Heartbeat(self.beat())
     }
@@ -136,8 +136,8 @@ impl Bench {
         }
     }
 
-    /// Hands in an event; gives everything that was asked for, with what followed from instant
-    /// writes.
+    /// Delivers an event. Returns all outputs, including those that follow from its writes becoming
+    /// durable.
     pub(super) fn step(&mut self, input: Input<'_>) -> Vec<Output> {
         let (mut all, mut out) = (Vec::new(), Vec::new());
         self.replica_id.step(input, self.now, &mut out);
@@ -167,7 +167,7 @@ impl Bench {
         })
     }
 
-    /// What it writes after this, and a heartbeat later.
+    /// Delivers a message, and returns the records written up to and including the next heartbeat.
     pub(super) fn writes(&mut self, from: u16, message: &Message) -> Vec<Record> {
         let (from, message) = (ReplicaId(from), message.to_bytes());
         let mut out = Vec::new();
@@ -195,7 +195,7 @@ impl Bench {
         }))
     }
 
-    /// Performs the execution that was asked for.
+    /// Completes the execution that `asked` requested.
     pub(super) fn executed(
         &mut self,
         asked: &[Output],
@@ -232,7 +232,7 @@ pub(super) fn frontier() -> Frontier {
     }
 }
 
-/// That all of these commands are issued, up to the one with this number.
+/// Returns the frontier at `command(number)`.
 pub(super) fn up_to(number: u64) -> Frontier {
     let id = command(number).id;
     Frontier {
@@ -251,7 +251,7 @@ pub(super) fn messages(out: Vec<Output>, which: impl Fn(&Message) -> bool) -> Ve
         .collect()
 }
 
-/// To whom messages of one kind go.
+/// Returns the recipients of the messages that match `which`.
 pub(super) fn receivers(out: &[Output], which: impl Fn(&Message) -> bool) -> Vec<u16> {
     let sent = out.iter().filter_map(|output| match output {
         Output::Send { to, message } => Some((to.0, Message::from_bytes(message).ok()?)),
@@ -261,7 +261,7 @@ pub(super) fn receivers(out: &[Output], which: impl Fn(&Message) -> bool) -> Vec
     of_the_kind.map(|(to, _)| to).collect()
 }
 
-/// The commands that one of three devices proposes, each to both of the others.
+/// Returns the commands that one of three replicas proposes. Each must be sent to both peers.
 pub(super) fn proposals(out: &[Output]) -> Vec<Arc<Command>> {
     let sent = messages(out.to_vec(), |message| {
         matches!(message, Message::BeginBallot { .. })
@@ -273,12 +273,12 @@ pub(super) fn proposals(out: &[Output]) -> Vec<Arc<Command>> {
     let commands: Vec<Arc<Command>> = commands.collect();
     let pairs = commands.chunks(2).map(|pair| match pair {
         [one, other] if one == other => Arc::clone(one),
-        _ => panic!("a proposal goes to both"),
+        _ => panic!("a proposal was not sent to both peers"),
     });
     pairs.collect()
 }
 
-/// The requests that are to be executed.
+/// Returns the ids of the requests to be executed.
 pub(super) fn executes(out: &[Output]) -> Vec<RequestId> {
     let ids = out.iter().filter_map(|output| match output {
         Output::Execute { id, .. } => Some(*id),

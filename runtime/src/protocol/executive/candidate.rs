@@ -1,8 +1,8 @@
-//! Steps 1 and 3: beginning a ballot, and what a quorum's answers make of it.
+//! Steps 1 and 3: starting a ballot and collecting promises.
 //!
-//! A candidate leads once a quorum has promised its ballot, itself included, *and* it stands at the
-//! highest frontier of those who answered: only then is "the last issued command" the right place
-//! to begin InitHistProc.
+//! A candidate becomes leader once a quorum, including itself, has promised its ballot *and* it has
+//! caught up to the highest frontier in those promises. Only then is its last committed command the
+//! correct starting point for InitHistProc.
 
 #[cfg(test)]
 mod tests;
@@ -21,22 +21,22 @@ use super::{Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::{LogIndex, Output, Reason, ReplicaId};
 
-/// A device that has begun a ballot.
+/// The state of a replica that has started a ballot.
 #[derive(Debug, Clone)]
 pub(super) struct Candidate {
     ballot: Ballot,
-    /// The first number whose command it did not know when it began.
+    /// The first index not known to be committed when the ballot started.
     first: LogIndex,
-    /// When its own promise was stable, and the ballot thus begun.
+    /// The time at which the candidate's own promise became durable and the ballot was announced.
     begun: Option<Time>,
-    /// Who has promised, itself included.
+    /// The replicas that have promised, including the candidate.
     promised: ReplicaSet,
     infos: BTreeMap<ReplicaId, Info>,
-    /// When it gives up, unless it makes progress.
+    /// The time at which the candidate gives up, unless it makes progress.
     deadline: Time,
 }
 
-/// What one device said in its BallotInfo.
+/// The contents of one replica's `BallotInfo`.
 #[derive(Debug, Clone)]
 struct Info {
     votes: Vec<Vote>,
@@ -44,17 +44,16 @@ struct Info {
 }
 
 impl Candidate {
-    /// The ballot that it tries.
     pub(super) fn ballot(&self) -> Ballot {
         self.ballot
     }
 
-    /// When it gives up.
     pub(super) fn deadline(&self) -> Time {
         self.deadline
     }
 
-    /// The first frontier above `log_index` that a promise named, and whose it is.
+    /// Returns the highest frontier above `log_index` among the promises, and the replica that
+    /// reported it.
     fn ahead_of(&self, log_index: LogIndex) -> Option<(ReplicaId, Frontier)> {
         let ahead = self
             .infos
@@ -67,12 +66,12 @@ impl Candidate {
 }
 
 impl Executive {
-    /// Step 1: begins a ballot above all that it has seen.
+    /// Step 1: starts a ballot higher than any that this replica has seen.
     pub(super) fn stand(&mut self, reason: Reason, out: &mut Vec<Output>) {
         self.depose(out);
         let seen = self.next_ballot.max(self.election.highest_seen());
         let ballot = self.last_tried.max(seen).above(self.config.replica_id);
-        self.check(ballot > self.last_tried, "a ballot is tried once");
+        self.check(ballot > self.last_tried, "a ballot is started only once");
         self.last_tried = ballot;
         self.next_ballot = self.next_ballot.max(ballot);
         self.stable.write(&Record::Tried(ballot));
@@ -89,12 +88,13 @@ impl Executive {
         self.election.leader_is(None);
         self.election.stands(reason);
         if self.own_writes() > self.config.heartbeat {
-            // The ballot can be told only when it is stable; that somebody tries can be told now.
+            // The ballot may be announced only once it is durable, but a heartbeat can report the
+            // candidacy now.
             self.tell_all(out);
         }
     }
 
-    /// The ballot's number is stable: it may be told, and the device's own promise counts.
+    /// Handles the ballot becoming durable: announces it, and counts the candidate's own promise.
     pub(super) fn begin_is_durable(&mut self, ballot: Ballot, out: &mut Vec<Output>) {
         let (me, now, patience) = (self.only_me(), self.now, self.quorum_writes());
         let RoleState::Trying(candidate) = &mut self.role else {
@@ -111,7 +111,7 @@ impl Executive {
         self.try_to_lead(out);
     }
 
-    /// Asks those again who have not answered.
+    /// Resends `NextBallot` to the replicas whose promise is overdue.
     pub(super) fn ask_again(&mut self, out: &mut Vec<Output>) {
         let RoleState::Trying(candidate) = &self.role else {
             return;
@@ -135,7 +135,7 @@ impl Executive {
         }
     }
 
-    /// Step 3, at p: one answer.
+    /// Step 3, on the candidate (p in the patent): handles one promise.
     pub(super) fn handle_ballot_info(
         &mut self,
         from: ReplicaId,
@@ -158,16 +158,17 @@ impl Executive {
         candidate.promised.insert(position);
         candidate.infos.insert(from, Info { votes, frontier });
         candidate.deadline = candidate.deadline.max(deadline);
-        // Adopt D. This may complete what the candidate waited for.
+        // Adopt D, the committed commands. They may complete the candidate's catch-up.
         self.learn_all(committed, out);
-        // Send what X asks for.
+        // Send X, the committed commands that the peer lacks.
         if frontier.log_index < self.log.last().log_index {
             self.send_committed(from, frontier.log_index.next(), out);
         }
         self.try_to_lead(out);
     }
 
-    /// A candidate that makes progress in catching up goes on.
+    /// Extends the candidate's deadline after progress in catching up, and checks whether it can
+    /// now lead.
     pub(super) fn candidate_progresses(&mut self, out: &mut Vec<Output>) {
         let deadline = self.now + self.answer_patience();
         if let RoleState::Trying(candidate) = &mut self.role {
@@ -176,7 +177,7 @@ impl Executive {
         }
     }
 
-    /// Step 3, once a quorum has answered and nothing issued is missing.
+    /// Step 3: becomes leader if a quorum has promised and no committed command is missing.
     fn try_to_lead(&mut self, out: &mut Vec<Output>) {
         let RoleState::Trying(candidate) = &self.role else {
             return;
@@ -198,7 +199,7 @@ impl Executive {
             .filter(|vote| vote.command.log_index() >= first)
             .collect();
         let mut history = self.init_hist_proc(&votes);
-        // What comes behind a change of the group is for the new one to say.
+        // Only the new membership may decide the commands that follow a membership change.
         let changes = |command: &Arc<Command>| command.members().is_some();
         if let Some(change) = history.iter().position(changes) {
             history.truncate(change + 1);
@@ -206,14 +207,14 @@ impl Executive {
         self.lead(begun, history, out);
     }
 
-    /// InitHistProc over the votes of a quorum.
+    /// Runs InitHistProc on the votes of a quorum.
     fn init_hist_proc(&self, votes: &[&Vote]) -> Vec<Arc<Command>> {
         let last = self.log.last();
         let history = initial_history(last, votes);
         let first = history.first();
         self.check(
             first.is_none_or(|command| command.precedent == last),
-            "the initial history continues the issued list",
+            "the initial history continues the committed log",
         );
         let end = history.last().map_or(last, |command| command.id);
         self.check(
@@ -223,18 +224,19 @@ impl Executive {
         history
     }
 
-    /// Gives up a ballot that did not succeed.
+    /// Abandons an unsuccessful ballot.
     pub(super) fn abandon(&mut self, out: &mut Vec<Output>) {
         self.check(
             matches!(self.role, RoleState::Trying(_)),
-            "only a candidate abandons",
+            "only a candidate abandons a ballot",
         );
         self.role = RoleState::Following;
         self.refuse_waiting(out);
         self.start_election_timer();
     }
 
-    /// Steps 2 and 3, at p: somebody promised a higher ballot.
+    /// Steps 2 and 3, on the candidate or leader (p in the patent): a peer has promised a higher
+    /// ballot.
     pub(super) fn handle_my_next_ballot(
         &mut self,
         ballot: Ballot,
@@ -243,12 +245,12 @@ impl Executive {
     ) {
         self.election.saw(ballot);
         if ballot <= self.last_tried || matches!(self.role, RoleState::Following) {
-            // A stale one.
+            // The rejection is out of date.
             return;
         }
         self.depose(out);
         if alive {
-            // Its owner is at it: give it the time to succeed.
+            // The owner of the higher ballot is active, so give it time to succeed.
             self.start_election_timer();
         } else if self.eligibility() == Eligibility::Can {
             self.stand(Reason::HigherBallot, out);

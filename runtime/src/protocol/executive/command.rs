@@ -1,7 +1,7 @@
-//! Ballots, commands and votes: the nouns of the protocol, and how they are written down.
+//! Ballots, commands and votes, and their encodings.
 //!
-//! A command is made once, by the leader that executed its requests, and never changes: whoever
-//! proposes it again keeps its identity, which names the ballot of its *first* proposal.
+//! A command is created once, by the leader that executed its requests, and never changes. A leader
+//! that proposes it again keeps its id, which contains the ballot of its *first* proposal.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,23 +12,26 @@ use crate::protocol::sessions::{Answer, Eviction, SessionLimits, Sessions};
 use crate::protocol::{Bytes, LogIndex, ReplicaId, RequestId, Step};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// The number of an attempt to lead: totally ordered, and owned by one device (condition B1).
+/// Identifies an attempt to lead. Ballots are totally ordered, and each is owned by one replica
+/// (condition B1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ballot {
-    /// The attempt; compared first.
+    /// Compared first.
     pub round: u64,
-    /// Whose attempt.
+    /// The owner of the ballot.
     pub replica_id: ReplicaId,
 }
 
 impl Ballot {
-    /// Below every ballot that a device begins: nothing was tried or promised.
+    /// Lower than every ballot that a replica starts. Means that nothing has been started or
+    /// promised.
     pub const ZERO: Ballot = Ballot {
         round: 0,
         replica_id: ReplicaId(0),
     };
 
-    /// The lowest ballot of `replica_id` above this one in every respect.
+    /// Returns the ballot of `replica_id` in the next round, which is higher than this ballot
+    /// whichever replica owns it.
     #[must_use]
     pub fn above(self, replica_id: ReplicaId) -> Ballot {
         Ballot {
@@ -55,7 +58,7 @@ impl Wire for Ballot {
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let round = from.varint()?;
         let replica_id =
-            u16::try_from(from.varint()?).map_err(|_| WireError::BadValue("device"))?;
+            u16::try_from(from.varint()?).map_err(|_| WireError::BadValue("replica id"))?;
         Ok(Ballot {
             round,
             replica_id: ReplicaId(replica_id),
@@ -63,17 +66,17 @@ impl Wire for Ballot {
     }
 }
 
-/// The identity of a command: one ballot proposes one command for a number.
+/// The identity of a command. It is unique because a ballot proposes only one command per log
+/// index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CommandId {
-    /// The ballot in which it was first proposed.
+    /// The ballot in which the command was first proposed.
     pub ballot: Ballot,
-    /// The number for which it was proposed.
     pub log_index: LogIndex,
 }
 
 impl CommandId {
-    /// The null command, number 0: the precedent of the first one.
+    /// The null command at index 0, which is the precedent of the first real command.
     pub const NULL: CommandId = CommandId {
         ballot: Ballot::ZERO,
         log_index: LogIndex(0),
@@ -102,41 +105,40 @@ impl Wire for CommandId {
     }
 }
 
-/// What one execution in a command's batch did.
+/// One element of a command's batch: the outcome of one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Whose request is executed.
+    /// The request that was executed.
     pub id: RequestId,
-    /// Up to where the session's replies may be forgotten.
+    /// The session's replies up to this sequence number may be dropped.
     pub acknowledged: u64,
-    /// How far the execution has come.
     pub what: What,
 }
 
-/// How far an execution has come.
+/// The payload of an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum What {
-    /// To its end.
+    /// The execution has finished.
     Done {
-        /// The answer, given also to every repetition of the request.
+        /// The reply to the request and to every retry of it.
         reply: Bytes,
-        /// The change of the state.
+        /// The state change.
         delta: Bytes,
     },
-    /// To calls of other servers, which leave when this is issued.
+    /// The execution is about to call other servers. The calls are sent once this entry is
+    /// committed.
     Journal {
-        /// The call of the request, with the first step of its execution; empty with the later
-        /// ones.
+        /// The request's call in the first step of an execution, and empty in later steps.
         call: Bytes,
-        /// The step.
         step: Step,
     },
-    /// No execution: the devices of the group are these from the next command on.
+    /// A membership change instead of an execution. It takes effect from the next command.
     Members(Configuration),
 }
 
 impl Sessions {
-    /// Enters an issued execution of the command with this number, if it has ended.
+    /// Records an entry of the committed command at `log_index`, if the entry is a finished
+    /// execution.
     pub(super) fn committed(&mut self, log_index: LogIndex, entry: &Entry, limits: SessionLimits) {
         if let Some((reply, _)) = entry.done() {
             let answer = Answer {
@@ -150,7 +152,7 @@ impl Sessions {
 }
 
 impl Entry {
-    /// The one entry of a command that changes who the devices of the group are.
+    /// Returns the only entry of a command that changes the membership.
     #[must_use]
     pub fn members(configuration: Configuration) -> Entry {
         Entry {
@@ -163,7 +165,7 @@ impl Entry {
         }
     }
 
-    /// Bytes that it takes in memory, about.
+    /// Returns the approximate size in memory, in bytes.
     #[must_use]
     pub fn size(&self) -> usize {
         64 + match &self.what {
@@ -175,7 +177,7 @@ impl Entry {
         }
     }
 
-    /// The answer and the change, if the execution has ended.
+    /// Returns the reply and the delta, if the entry is a finished execution.
     #[must_use]
     pub fn done(&self) -> Option<(&Bytes, &Bytes)> {
         match &self.what {
@@ -254,34 +256,32 @@ impl Wire for Entry {
     }
 }
 
-/// What replicas vote on and apply: the results of a batch of executions.
+/// The unit that replicas vote on and apply: the results of a batch of executions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Command {
-    /// Its identity, and with it its number.
     pub id: CommandId,
-    /// The command on whose state its executions ran; its number is one lower.
+    /// The command that produced the state on which the executions ran. Its log index is one lower.
     pub precedent: CommandId,
-    /// The leader's time in releases 0.1.0 and 0.2.0. Later commands pass on that of their
-    /// precedent.
+    /// The leader's time in commands of releases 0.1.0 and 0.2.0. Later commands copy the time of
+    /// their precedent.
     pub time: Time,
     /// The executions, in order.
     pub entries: Vec<Entry>,
 }
 
 impl Command {
-    /// Its number.
     #[must_use]
     pub fn log_index(&self) -> LogIndex {
         self.id.log_index
     }
 
-    /// The executions that it ends, in order: which, the answer, and the change.
+    /// Returns the finished executions in order, each as entry, reply and delta.
     pub fn done(&self) -> impl Iterator<Item = (&Entry, &Bytes, &Bytes)> {
         let entries = self.entries.iter();
         entries.filter_map(|entry| entry.done().map(|(reply, delta)| (entry, reply, delta)))
     }
 
-    /// The devices that the group has after it, if it changes them.
+    /// Returns the new membership, if this command changes it.
     #[must_use]
     pub fn members(&self) -> Option<&Configuration> {
         let mut changes = self.entries.iter().filter_map(|entry| match &entry.what {
@@ -291,7 +291,7 @@ impl Command {
         changes.next_back()
     }
 
-    /// Bytes that it takes in memory, about.
+    /// Returns the approximate size in memory, in bytes.
     #[must_use]
     pub fn size(&self) -> usize {
         self.entries.iter().map(Entry::size).sum::<usize>() + 64
@@ -322,12 +322,12 @@ impl Wire for Command {
     }
 }
 
-/// The vote that a device cast in `ballot` for a command.
+/// A replica's vote for a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Vote {
-    /// In which ballot.
+    /// The ballot in which the vote was cast.
     pub ballot: Ballot,
-    /// For which command; its number is the vote's.
+    /// The command voted for, which also determines the log index of the vote.
     pub command: Arc<Command>,
 }
 
@@ -352,7 +352,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_count_all_that_grows() {
+    fn size_includes_all_variable_length_fields() {
         let bytes = |length| Bytes::from(vec![0; length]);
         let entry = |what| Entry {
             id: RequestId {

@@ -1,4 +1,4 @@
-//! What a device is told when it starts.
+//! The start-up settings of a replica.
 
 use std::time::Duration;
 
@@ -6,76 +6,75 @@ use super::configuration::Configuration;
 use crate::protocol::ReplicaId;
 use crate::protocol::sessions::SessionLimits;
 
-/// How the other devices learn that a command is issued (step 5).
+/// How the leader announces that a command is committed (step 5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Announce {
-    /// By its number, with the next `BeginBallot` or heartbeat.
+    /// By its index, in the next `BeginBallot` or heartbeat.
     Piggybacked,
-    /// At once and with the command, to everybody, as in the patent's text.
+    /// Immediately, to all replicas and with the full command, as the patent describes.
     InFull,
 }
 
-/// The settings of one device.
+/// The settings of one replica.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// Which device this is.
     pub replica_id: ReplicaId,
-    /// The devices of its group: at first those with which it was made.
+    /// The members of the group. Initially, those with which the group was created.
     pub configuration: Configuration,
-    /// Others to whom it turns while it is not in the group.
+    /// Additional replicas to contact while this replica is not a member.
     pub contacts: Vec<ReplicaId>,
-    /// Whether it may vote. One that lost its stable storage may not: it may have voted before. It
-    /// only learns.
+    /// Whether the replica may vote. A replica that has lost its stable storage must not, because
+    /// it may have voted before. It only learns committed commands.
     pub voter: bool,
-    /// Whether its stable storage may be older than what it answered. Then it may not vote, until
-    /// it holds what all others hold.
+    /// Whether stable storage may be older than the promises and votes that the replica has sent.
+    /// If so, the replica must not vote until it has adopted the state of all its peers.
     pub is_recovering: bool,
-    /// How often devices tell each other that they are there.
+    /// Interval between heartbeats.
     pub heartbeat: Duration,
-    /// A device that was not heard for this long is taken to be gone; the least time without a
-    /// leader after which one stands.
+    /// Minimum election timeout. A peer that has been silent for this long is also considered
+    /// unreachable.
     pub election_min: Duration,
-    /// The most time without a leader after which one stands.
+    /// Maximum election timeout.
     pub election_max: Duration,
-    /// α: at most so many unissued proposals (claim 5).
+    /// Maximum number of uncommitted proposals (α in claim 5).
     pub window: usize,
-    /// No further proposal while the unissued ones have this size, so that the votes for them fit
-    /// one message.
+    /// No further command is proposed while the uncommitted proposals total this many bytes or
+    /// more, so that the votes for them fit in one message.
     pub window_bytes: usize,
-    /// At most so many executions in a command.
+    /// Maximum number of executions in a command.
     pub batch_max: usize,
-    /// A batch that has reached this size is closed; a call may be as large, its effect up to
-    /// [`Config::SIZE_FACTOR`] times that.
+    /// Size in bytes at which a batch is closed, and maximum size of a call. The delta and reply of
+    /// a call may be up to [`Config::SIZE_FACTOR`] times as large.
     pub command_bytes_max: usize,
-    /// A batch waits no longer than this for an execution in progress.
+    /// Maximum time that a batch waits for an execution in progress.
     pub batch_delay: Duration,
-    /// An intake group with a failed precondition stays open for so long, for the request that
-    /// makes it hold.
+    /// Time for which a request group with a failed precondition stays open, in case a request
+    /// arrives that satisfies the precondition.
     pub group_delay: Duration,
-    /// At most so many requests wait.
+    /// Maximum number of queued requests.
     pub waiting_max: usize,
-    /// Their calls have at most so many bytes together.
+    /// Maximum total size of the calls of queued requests, in bytes.
     pub waiting_bytes_max: usize,
-    /// What is remembered of sessions.
+    /// Limits of the session table.
     pub sessions: SessionLimits,
-    /// A snapshot is taken when this many bytes of commands were issued since the last one and at
-    /// least as many as that one has.
+    /// A snapshot is taken once the commands committed since the previous snapshot reach both this
+    /// size in bytes and the size of that snapshot.
     pub snapshot_bytes: usize,
-    /// So many commands stay in memory for peers that lag behind, also when a snapshot covers them.
+    /// Number of commands kept in memory for lagging peers, even if a snapshot covers them.
     pub log_keep: usize,
     /// Maximum size of those commands, in bytes.
     pub log_keep_bytes: usize,
-    /// A snapshot goes to a peer in pieces of at most this size.
+    /// Maximum size of one piece of a snapshot transfer, in bytes.
     pub piece_bytes: usize,
-    /// How `Success` is told.
     pub announce: Announce,
 }
 
 impl Config {
-    /// What a command may be larger than the calls in it.
+    /// Factor by which the result of a call may exceed `command_bytes_max`.
     pub const SIZE_FACTOR: usize = 4;
 
-    /// The usual settings: heartbeats every 50 ms, elections after 150 to 300 ms.
+    /// Returns the default settings: a heartbeat every 50 ms, and an election timeout of 150 to 300
+    /// ms.
     #[must_use]
     pub fn new(replica_id: ReplicaId, configuration: Configuration) -> Config {
         Config {
@@ -107,7 +106,7 @@ impl Config {
         }
     }
 
-    /// The effect and the answer of a call are together no larger than this.
+    /// Returns the maximum combined size of the delta and the reply of a call, in bytes.
     #[must_use]
     pub fn answer_bytes_max(&self) -> usize {
         self.command_bytes_max * Config::SIZE_FACTOR

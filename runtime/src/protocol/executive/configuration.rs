@@ -1,26 +1,27 @@
-//! Who votes, and what a quorum is.
+//! The membership of a group, and its quorums.
 //!
-//! Quorums are majorities: any two have a device in common (condition B2). A group begins with the
-//! configuration with which it was made; commands [change it](super::members).
+//! A quorum is a majority, so any two quorums have a replica in common (condition B2). A group
+//! starts with the configuration with which it was created, and commands [change
+//! it](super::members).
 
 use crate::protocol::ReplicaId;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// No group has more devices: sets of them are the bits of a word.
+/// Maximum number of replicas in a group, so that a set of replicas fits in the bits of a `u64`.
 pub const REPLICAS_MAX: usize = 63;
 
-/// The devices of a group, in an order that all of them know.
+/// The members of a group, in an order on which all replicas agree.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Configuration {
     replica_ids: Vec<ReplicaId>,
 }
 
-/// A set of devices of one configuration.
+/// A set of replicas, as a bitmap of their positions in one configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ReplicaSet(pub u64);
 
 impl Configuration {
-    /// The configuration of these devices; duplicates count once. None without a device or with
+    /// Creates a configuration, ignoring duplicates. Returns `None` if there are no replicas or
     /// more than [`REPLICAS_MAX`].
     #[must_use]
     pub fn new(mut replica_ids: Vec<ReplicaId>) -> Option<Configuration> {
@@ -30,32 +31,31 @@ impl Configuration {
             .then_some(Configuration { replica_ids })
     }
 
-    /// The devices, ascending.
+    /// Returns the members in ascending order.
     #[must_use]
     pub fn replica_ids(&self) -> &[ReplicaId] {
         &self.replica_ids
     }
 
-    /// How many devices a quorum has.
+    /// Returns the size of a quorum.
     #[must_use]
     pub fn quorum(&self) -> usize {
         self.replica_ids.len() / 2 + 1
     }
 
-    /// Where a device stands in the order.
+    /// Returns the position of a replica, or `None` if it is not a member.
     #[must_use]
     pub fn position(&self, replica_id: ReplicaId) -> Option<usize> {
         self.replica_ids.binary_search(&replica_id).ok()
     }
 
-    /// Which these devices are.
+    /// Returns the ids of the replicas in the set.
     pub fn among(&self, replica_ids: ReplicaSet) -> impl Iterator<Item = ReplicaId> + '_ {
         let all = self.replica_ids.iter().enumerate();
         all.filter(move |(position, _)| replica_ids.contains(*position))
             .map(|(_, replica_id)| *replica_id)
     }
 
-    /// Whether these devices are a quorum.
     #[must_use]
     pub fn is_quorum(&self, replica_ids: ReplicaSet) -> bool {
         replica_ids.len() >= self.quorum()
@@ -74,32 +74,29 @@ impl Wire for Configuration {
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let replica_id = |log_index| u16::try_from(log_index).map(ReplicaId);
         let replica_ids = from.sequence(1, |from| {
-            replica_id(from.varint()?).map_err(|_| WireError::BadValue("device"))
+            replica_id(from.varint()?).map_err(|_| WireError::BadValue("replica id"))
         })?;
         Configuration::new(replica_ids).ok_or(WireError::BadValue("configuration"))
     }
 }
 
 impl ReplicaSet {
-    /// Adds the device at this position of the configuration.
+    /// Adds the replica at this position in the configuration.
     pub fn insert(&mut self, position: usize) {
-        assert!(position < REPLICAS_MAX, "a position in a configuration");
+        assert!(position < REPLICAS_MAX, "replica position is out of range");
         self.0 |= 1 << position;
     }
 
-    /// Whether the device at this position is in it.
     #[must_use]
     pub fn contains(self, position: usize) -> bool {
         position < REPLICAS_MAX && self.0 & (1 << position) != 0
     }
 
-    /// How many they are.
     #[must_use]
     pub fn len(self) -> usize {
         self.0.count_ones() as usize
     }
 
-    /// Whether there is none.
     #[must_use]
     pub fn is_empty(self) -> bool {
         self.0 == 0
@@ -111,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_quorums_always_meet() {
+    fn any_two_quorums_intersect() {
         for size in 1..=REPLICAS_MAX {
             let replica_ids = (0..size).map(|n| ReplicaId(n as u16)).collect();
             let configuration = Configuration::new(replica_ids).unwrap();
@@ -122,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_holds_what_was_put_in() {
+    fn replica_set_contains_inserted_positions() {
         let mut replica_ids = ReplicaSet::default();
         assert!(replica_ids.is_empty());
         for position in [0, 5, REPLICAS_MAX - 1] {
@@ -132,7 +129,7 @@ mod tests {
         }
         assert!(!replica_ids.is_empty());
         assert_eq!(replica_ids.len(), 3);
-        // What another sends may have more bits than there are devices.
+        // A set received from a peer may have more bits than there are replicas.
         assert!(!ReplicaSet(u64::MAX).contains(REPLICAS_MAX));
     }
 }

@@ -1,11 +1,14 @@
-//! Who leads: heartbeats, connectivity, and when to stand.
+//! Leader election: failure detection, connectivity and election timers.
 //!
-//! Every device tells the others what it promised, whom it hears, whether it leads or tries to, and
-//! how long ago it had word of a leader. Two devices are connected if each hears the other. Only
-//! one that is connected to a quorum stands, and only when for a random time nobody whom it hears
-//! knew of a leader that is itself connected to one. So one live link to a quorum is enough,
-//! whichever other links are cut, and a device that hears the leader only through others does not
-//! disturb it. Safety depends on nothing in this file.
+//! Each replica's heartbeats report its promised ballot, the peers that it receives messages from,
+//! whether it is leader or candidate, and the time since its last contact with a leader. Two
+//! replicas are *connected* if each receives the other's messages.
+//!
+//! A replica campaigns only if it is connected to a quorum, and only if, for a randomised timeout,
+//! neither it nor any reachable peer has had contact with a leader that is itself connected to a
+//! quorum. As a result, one replica with working links to a quorum is enough for progress,
+//! whichever other links are down, and a replica that sees the leader only through its peers does
+//! not disrupt that leader. Safety depends on nothing in this file.
 
 #[cfg(test)]
 mod tests;
@@ -25,10 +28,11 @@ use super::{Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::{LogIndex, MayLead, Output, Reason, ReplicaId};
 
-/// So many times the longest election without a leader are too long.
+/// A replica that should not lead campaigns anyway after this many maximum election timeouts
+/// without a leader.
 const PATIENCE: u32 = 10;
 
-/// What a device knows of the others.
+/// A replica's view of its peers and of the leadership.
 #[derive(Debug, Clone)]
 pub(super) struct Election {
     configuration: Configuration,
@@ -36,31 +40,32 @@ pub(super) struct Election {
     /// In the order of the configuration.
     peers: Vec<Peer>,
     heartbeat_at: Time,
-    /// When to stand, or to give up a ballot.
+    /// The time at which to campaign, or to abandon the current ballot.
     election_at: Time,
-    /// The last time at which somebody was known to lead or to try.
+    /// The last time at which a leader or candidate was known to be active.
     evidence: Time,
-    /// The last word of a leader from the leader itself.
+    /// The time of the last direct contact with a leader.
     direct: Option<Time>,
-    /// Evidence up to here is void: the leader was reported gone.
+    /// The time at which the leader was reported unreachable. Any `evidence` up to this time is
+    /// disregarded.
     suspected: Time,
     leader: Option<(ReplicaId, Ballot)>,
     last_leader: Option<ReplicaId>,
     leader_changes: u64,
     highest_seen: Ballot,
-    /// When it sent its first heartbeat.
+    /// The time of this replica's first heartbeat.
     began: Time,
-    /// Ballots of its own that failed since there last was a leader.
+    /// Number of this replica's ballots that have failed since there was last a leader.
     failures: u32,
-    /// Why it last stood.
+    /// The reason for the last campaign.
     pub(super) stood_for: Option<Reason>,
-    /// The round trip to a quorum, as last measured.
+    /// The last measured round-trip time to a quorum.
     pub(super) round_trip: Option<Duration>,
     pub(super) pre_vote: PreVote,
     pub(super) handover: Handover,
 }
 
-/// What a device knows of one other.
+/// A replica's view of one peer.
 #[derive(Debug, Clone)]
 struct Peer {
     heard: Option<Time>,
@@ -69,19 +74,20 @@ struct Peer {
     stands: Stands,
     promised: Ballot,
     answered: Answered,
-    /// It consents to this device's standing.
+    /// Whether the peer has granted this replica's current pre-vote request.
     pre_votes: bool,
     link: Link,
 }
 
 impl Peer {
-    /// Whether it was heard lately: within this time, or longer if the way to it is long.
+    /// Whether a message from the peer has arrived within the timeout, which is `least`, or longer
+    /// on a high-latency link.
     fn is_reachable(&self, least: Duration, now: Time) -> bool {
         let silence = self.link.silence(least);
         self.heard.is_some_and(|heard| now.since(heard) < silence)
     }
 
-    /// One of whom nothing is known.
+    /// The state of a peer from which nothing has been received.
     const UNHEARD: Peer = Peer {
         heard: None,
         hears_me: false,
@@ -94,17 +100,15 @@ impl Peer {
     };
 }
 
-/// Whether a device may stand.
+/// Whether a replica is able to campaign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Eligibility {
-    /// It may.
     Can,
-    /// It is not connected to a quorum, or no voter.
+    /// The replica is not connected to a quorum, or is not a voter.
     Cannot,
 }
 
 impl Election {
-    /// Before anything was heard.
     pub(super) fn new(config: &Config) -> Election {
         Election {
             configuration: config.configuration.clone(),
@@ -128,7 +132,7 @@ impl Election {
         }
     }
 
-    /// The group has these devices from now on.
+    /// Switches to a new configuration, keeping the state of the peers that remain.
     pub(super) fn follow(&mut self, configuration: &Configuration) {
         let known = |replica_id: &ReplicaId| {
             let position = self.configuration.position(*replica_id);
@@ -144,27 +148,27 @@ impl Election {
         self.peers.get_mut(position)
     }
 
-    /// What is known of the way to a device.
     pub(super) fn link(&self, replica_id: ReplicaId) -> Option<&Link> {
         let position = self.configuration.position(replica_id)?;
         self.peers.get(position).map(|peer| &peer.link)
     }
 
-    /// Whether a device of the group was silent for this time, or longer if the way to it is long.
+    /// Whether a member has been silent for the timeout, which is `least`, or longer on a
+    /// high-latency link.
     pub(super) fn is_gone(&self, replica_id: ReplicaId, least: Duration, now: Time) -> bool {
         let position = self.configuration.position(replica_id);
         let peer = position.and_then(|position| self.peers.get(position));
         peer.is_some_and(|peer| !peer.is_reachable(least, now))
     }
 
-    /// Something is sent to a device again.
+    /// Records a retransmission to a replica.
     pub(super) fn repeats(&mut self, replica_id: ReplicaId, now: Time) {
         if let Some(peer) = self.peer(replica_id) {
             peer.link.repeats(now);
         }
     }
 
-    /// This device begins to ask whether it may stand.
+    /// Starts a pre-vote that expires at `until`.
     pub(super) fn ask(&mut self, now: Time, until: Time) {
         self.pre_vote.begin(now);
         self.election_at = until;
@@ -173,12 +177,13 @@ impl Election {
         }
     }
 
-    /// This device waits for so much longer before it asks.
+    /// Postpones the election timeout by `more`.
     pub(super) fn put_off(&mut self, more: Duration) {
         self.election_at = self.election_at + more;
     }
 
-    /// A device consents; gives all that do, this one included.
+    /// Records a granted pre-vote. Returns all replicas that have granted one, including this
+    /// replica.
     pub(super) fn granted(&mut self, replica_id: ReplicaId) -> ReplicaSet {
         if let Some(peer) = self.peer(replica_id) {
             peer.pre_votes = true;
@@ -186,13 +191,13 @@ impl Election {
         self.replica_ids(|peer| peer.pre_votes)
     }
 
-    /// This device stands.
+    /// Records that this replica has become a candidate.
     pub(super) fn stands(&mut self, reason: Reason) {
         self.stood_for = Some(reason);
         self.pre_vote.stop();
     }
 
-    /// Why this device stands, if it does so by itself.
+    /// Returns the reason for a campaign that this replica starts on its own initiative.
     pub(super) fn reason(&self) -> Reason {
         if self.suspected > Time::ZERO && self.evidence <= self.suspected {
             Reason::LeaderGone
@@ -201,24 +206,23 @@ impl Election {
         }
     }
 
-    /// Whether somebody was known to lead or to try within this time.
+    /// Whether a leader or candidate was known to be active within the last `patience`.
     pub(super) fn knows_a_leader(&self, patience: Duration, now: Time) -> bool {
         self.evidence > self.suspected && now.since(self.evidence) < patience
     }
 
-    /// How many ballots of this device failed since there last was a leader.
     pub(super) fn failures(&self) -> u32 {
         self.failures
     }
 
-    /// A message of this device arrived.
+    /// Records that a message from a peer has arrived.
     pub(super) fn heard(&mut self, replica_id: ReplicaId, now: Time) {
         if let Some(peer) = self.peer(replica_id) {
             peer.heard = Some(now);
         }
     }
 
-    /// This device answered that, and what it answered is stable there.
+    /// Records a promise or vote received from a peer. The peer made it durable before sending it.
     pub(super) fn note_answer(
         &mut self,
         replica_id: ReplicaId,
@@ -230,24 +234,24 @@ impl Election {
         }
     }
 
-    /// The latest thing that this device answered.
+    /// Returns the highest ballot and index that a peer has promised or voted for in its messages
+    /// to this replica.
     pub(super) fn answered_by(&self, replica_id: ReplicaId) -> Answered {
         let position = self.configuration.position(replica_id);
         let peer = position.and_then(|position| self.peers.get(position));
         peer.map_or(Answered::NOTHING, |peer| peer.answered)
     }
 
-    /// Somebody told of a ballot.
+    /// Records a ballot that a peer has reported.
     pub(super) fn saw(&mut self, ballot: Ballot) {
         self.highest_seen = self.highest_seen.max(ballot);
     }
 
-    /// The highest ballot that anybody told of.
     pub(super) fn highest_seen(&self) -> Ballot {
         self.highest_seen
     }
 
-    /// A device asked for a promise.
+    /// Records that a candidate has requested a promise.
     pub(super) fn candidate_heard(&mut self, replica_id: ReplicaId, now: Time) {
         self.evidence = now;
         if let Some(peer) = self.peer(replica_id) {
@@ -255,7 +259,7 @@ impl Election {
         }
     }
 
-    /// A leader proposed something.
+    /// Records direct contact with the leader of `ballot`.
     pub(super) fn leader_heard(&mut self, ballot: Ballot, now: Time) {
         self.evidence = now;
         self.direct = Some(now);
@@ -269,13 +273,13 @@ impl Election {
     fn count_leader(&mut self, leader: ReplicaId) {
         self.failures = 0;
         if self.last_leader != Some(leader) {
-            // The first leader replaces nobody.
+            // The first leader does not count as a change.
             self.leader_changes += u64::from(self.last_leader.is_some());
             self.last_leader = Some(leader);
         }
     }
 
-    /// This device leads, or nobody is known to.
+    /// Records that this replica has become leader or, with `None`, that no leader is known.
     pub(super) fn leader_is(&mut self, leader: Option<ReplicaId>) {
         self.leader = leader.map(|replica_id| (replica_id, self.highest_seen));
         if let Some(replica_id) = leader {
@@ -284,29 +288,29 @@ impl Election {
         }
     }
 
-    /// How often the leader changed after the first.
+    /// Returns the number of leader changes, not counting the first election.
     pub(super) fn leader_changes(&self) -> u64 {
         self.leader_changes
     }
 
-    /// The next time at which something is due.
+    /// Returns the time of the next heartbeat or election timeout, whichever is earlier.
     pub(super) fn deadline(&self) -> Time {
         self.heartbeat_at.min(self.election_at)
     }
 
-    /// The devices that were heard lately, this one included.
+    /// Returns the reachable replicas, including this one.
     pub(super) fn hears(&self, silence: Duration, now: Time) -> ReplicaSet {
         self.replica_ids(|peer| peer.is_reachable(silence, now))
     }
 
-    /// The devices with a vote to which there is a connection both ways, and this one.
+    /// Returns this replica and the voters with which it has two-way contact.
     pub(super) fn connected(&self, config: &Config, now: Time) -> ReplicaSet {
         self.replica_ids(|peer| {
             peer.hears_me && peer.votes && peer.is_reachable(config.election_min, now)
         })
     }
 
-    /// The ways to all others.
+    /// Returns the links to all other members.
     pub(super) fn links(&self) -> impl Iterator<Item = (ReplicaId, &Link)> {
         let all = self.configuration.replica_ids().iter().copied();
         let others = all
@@ -315,7 +319,7 @@ impl Election {
         others.map(|(replica_id, peer)| (replica_id, &peer.link))
     }
 
-    /// The time since the last word of a leader from the leader itself.
+    /// Returns the time since the last direct contact with a leader.
     pub(super) fn leader_age(&self, now: Time) -> Option<Duration> {
         self.direct.map(|direct| now.since(direct))
     }
@@ -332,7 +336,7 @@ impl Election {
 }
 
 impl Executive {
-    /// Draws the time after which this device stands if it hears of no leader.
+    /// Starts the randomised timeout after which this replica campaigns unless it detects a leader.
     pub(super) fn start_election_timer(&mut self) {
         let (least, most) = self.election_range();
         let alone = self.configuration().replica_ids() == [self.config.replica_id];
@@ -341,21 +345,23 @@ impl Executive {
         let beat = self.config.heartbeat;
         let delay = match (alone, fresh && first) {
             (true, _) => Duration::ZERO,
-            // Nobody can be leading yet, as far as this device can know; the others leave it the
-            // first ballot, so that a group does not begin with a duel.
+            // As far as this replica can tell, there has never been a leader. The first member gets
+            // a shorter timeout than the others, so that a new group does not start with competing
+            // candidates.
             (false, true) => self.random.between(beat, beat * 2),
             (false, false) => self.random.between(least, most),
         };
         self.election.election_at = self.now + delay;
     }
 
-    /// Draws it anew, because there was word of a leader.
+    /// Restarts the election timeout after new evidence of a leader.
     pub(super) fn restart_election_timer(&mut self) {
         if matches!(self.role, RoleState::Following) {
             let (least, most) = self.election_range();
             let is_news = self.election.knows_a_leader(least, self.now);
             if self.election.pre_vote.is_asking() && !is_news {
-                // Others say how long there was no leader: that is why this device asks.
+                // The evidence is old. Peers are only confirming that there has been no leader,
+                // which is the reason for the pre-vote in progress.
                 return;
             }
             self.election.pre_vote.stop();
@@ -363,7 +369,7 @@ impl Executive {
         }
     }
 
-    /// Whether this device can be heard as a leader now.
+    /// Returns whether this replica is a voter that is currently connected to a quorum.
     pub(super) fn eligibility(&self) -> Eligibility {
         let connected = self.election.connected(&self.config, self.now);
         if self.votes() && self.configuration().is_quorum(connected) {
@@ -373,21 +379,21 @@ impl Executive {
         }
     }
 
-    /// Who leads, as far as this device knows.
+    /// Returns the current leader, if known.
     pub(super) fn leader_hint(&self) -> Option<ReplicaId> {
         if matches!(self.role, RoleState::Leading(_)) {
             return Some(self.config.replica_id);
         }
-        // Word through others says that somebody leads, and not who: the leader known here may be
-        // one of old.
+        // Indirect evidence shows that there is a leader, but not which replica it is. Without
+        // recent direct contact, the leader recorded here may be out of date.
         let direct = self.election.direct?;
         let fresh = self.now.since(direct) < self.election_range().1;
         let (leader, _) = self.election.leader.filter(|_| fresh)?;
         (leader != self.config.replica_id).then_some(leader)
     }
 
-    /// Whether the owner of the ballot that this device promised was lately heard to lead or to
-    /// try.
+    /// Whether the owner of the promised ballot has recently been seen to act as leader or
+    /// candidate.
     pub(super) fn owner_is_alive(&self) -> bool {
         let owner = self.next_ballot.replica_id;
         if owner == self.config.replica_id {
@@ -403,7 +409,6 @@ impl Executive {
             })
     }
 
-    /// A heartbeat arrived.
     pub(super) fn handle_heartbeat(
         &mut self,
         from: ReplicaId,
@@ -445,7 +450,7 @@ impl Executive {
         self.handle_advice(from, heartbeat, out);
     }
 
-    /// The host's failure detector speaks.
+    /// Handles a hint from the host's failure detector.
     pub(super) fn handle_reachable(&mut self, replica_ids: &BTreeSet<ReplicaId>) {
         let leader = self.election.leader.map(|(leader, _)| leader);
         for replica_id in self.config.configuration.replica_ids() {
@@ -460,7 +465,7 @@ impl Executive {
             }
             peer.stands = Stands::No;
             if leader == Some(*replica_id) && matches!(self.role, RoleState::Following) {
-                // Time for the others to say that they still hear it.
+                // Allow time for peers to report that they can still reach the leader.
                 let beat = self.config.heartbeat;
                 let delay = self.random.between(beat, beat * 2);
                 self.election.suspected = self.now;
@@ -470,7 +475,8 @@ impl Executive {
         }
     }
 
-    /// Does what is due.
+    /// Sends the heartbeats and retransmissions that are due, and handles an expired election
+    /// timeout.
     pub(super) fn tick_election(&mut self, out: &mut Vec<Output>) {
         if self.now >= self.election.heartbeat_at {
             self.election.heartbeat_at = self.now + self.config.heartbeat;
@@ -512,7 +518,7 @@ impl Executive {
         }
     }
 
-    /// Whether this device may lead now.
+    /// Returns the effective `MayLead`, taking `leads_until` into account.
     pub(super) fn may_lead(&self) -> MayLead {
         match self.may_lead {
             MayLead::NotAgain if self.now < self.leads_until => MayLead::Yes,
@@ -520,8 +526,8 @@ impl Executive {
         }
     }
 
-    /// Whether it may stand: one that should leave that to others does so only when for long nobody
-    /// led.
+    /// Whether `MayLead` permits a campaign. A replica that should leave leadership to others
+    /// campaigns only after a long time without a leader.
     fn dares_to_stand(&mut self) -> bool {
         let patience = self.config.election_max * PATIENCE;
         let since = self.election.evidence.max(self.leads_until);
@@ -532,7 +538,7 @@ impl Executive {
         self.may_lead() == MayLead::Yes || (self.may_lead() == MayLead::NotYet && is_needed)
     }
 
-    /// A leader that may not lead any more stops, as soon as it can.
+    /// Makes a leader that may no longer lead step down as soon as it can.
     pub(super) fn give_way(&mut self, out: &mut Vec<Output>) {
         let RoleState::Leading(leader) = &self.role else {
             return;
@@ -552,7 +558,8 @@ impl Executive {
         }
     }
 
-    /// A leader without a quorum stops serving.
+    /// Makes the leader step down once it has been without a quorum for the maximum election
+    /// timeout.
     fn notice_loneliness(&mut self, out: &mut Vec<Output>) {
         let lonely = self.eligibility() == Eligibility::Cannot;
         let (now, patience) = (self.now, self.election_range().1);

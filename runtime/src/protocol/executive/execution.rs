@@ -1,7 +1,7 @@
-//! Step 3″: running functions on the leader state, one at a time, and batching what they yield.
+//! Step 3″: executing methods on the leader state, one at a time, and batching their results.
 //!
-//! The service may be slow or hang in a method: the executor never waits for it. What it has asked
-//! for is counted, so that a deposed leader takes back exactly that.
+//! The service may be slow, or hang in a method, so the executor never blocks on it. The executor
+//! counts the executions that it has requested, so that a deposed leader rolls back exactly those.
 
 #[cfg(test)]
 mod tests;
@@ -18,89 +18,89 @@ use crate::protocol::{
     Bytes, Execution, MayLead, Output, Refusal, Request, RequestId, Step, Ticket, Verdict,
 };
 
-/// The executions of a leader that are not issued, and what waits to be executed.
+/// A leader's uncommitted executions, and the requests waiting to be executed.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Executor {
     request_queue: RequestQueue,
     executing: Option<Executing>,
     next_ticket: u64,
-    /// Executions of the group in progress that are not yet proposed.
+    /// Finished executions of the current request group that have not been proposed yet.
     batch: Vec<Entry>,
     batch_bytes: usize,
-    /// When the group in progress began.
+    /// The start time of the current request group.
     group_began: Time,
-    /// When the first of them was added.
+    /// The time at which the first entry was added to `batch`.
     batch_began: Time,
-    /// The time that the last of them was given.
+    /// The `time` that was passed to the last execution in `batch`.
     batch_time: Time,
-    /// The highest unissued number of each session that has one.
+    /// The highest uncommitted sequence number of each session that has one.
     live: BTreeMap<u128, u64>,
-    /// By how many executions the service is ahead of the issued list.
+    /// Number of executions by which the service is ahead of the committed log.
     ahead: usize,
 }
 
-/// The one execution that the driver was asked for.
+/// The single execution that the driver is performing.
 #[derive(Debug, Clone)]
 pub(super) struct Executing {
     ticket: Ticket,
     request: Request,
     time: Time,
-    /// What it wants in the journal and is not proposed yet.
+    /// A journal step that the execution has submitted and that has not been proposed yet.
     pub(super) step: Option<Step>,
-    /// Whether steps of it were proposed, by this leader or an earlier one.
+    /// Whether this leader or an earlier one has proposed a step of this request.
     journaled: bool,
-    /// Whether it waits until a step is issued.
+    /// Whether the execution is waiting for a step to be committed.
     waits: bool,
 }
 
-/// What to do with a request.
+/// The decision on how to handle a request.
 enum Turn {
     Answer(Bytes),
     Refuse(Refusal),
-    /// It is executed already, and answered when that is issued.
+    /// The request is executing or has been executed, and is answered once it is committed.
     Pending,
-    /// Earlier requests of its session have to come first.
+    /// Earlier requests of the same session must run first.
     Early,
     Run,
 }
 
 impl Executor {
-    /// How many requests wait.
+    /// Returns the number of queued requests.
     pub(super) fn waiting(&self) -> usize {
         self.request_queue.len()
     }
 
-    /// Size of the requests that wait.
+    /// Returns the total size of the queued requests.
     pub(super) fn waiting_bytes(&self) -> usize {
         self.request_queue.bytes()
     }
 
-    /// By how many executions the service is ahead of the issued list.
+    /// Returns the number of executions by which the service is ahead of the committed log.
     pub(super) fn unissued(&self) -> usize {
         self.ahead
     }
 
-    /// Names the next execution.
     pub(super) fn next_ticket(&mut self) -> Ticket {
         self.next_ticket += 1;
         Ticket(self.next_ticket)
     }
 
-    /// Executions that are in no command yet.
+    /// Returns the number of executions that are not part of a command yet, including the one in
+    /// progress.
     pub(super) fn unproposed(&self) -> usize {
         self.batch.len() + usize::from(self.executing.is_some())
     }
 
-    /// Whether executions wait for their command.
+    /// Whether finished executions are waiting to be proposed.
     pub(super) fn has_batch(&self) -> bool {
         !self.batch.is_empty()
     }
 
-    /// When something is due: a batch that an execution in progress holds up, if there is room for
-    /// it, or the last try of deferred requests.
+    /// Returns the next deadline: either for proposing a batch that an execution in progress is
+    /// delaying (if the window has `room`), or for the final attempt of the deferred requests.
     pub(super) fn deadline(&self, config: &Config, room: bool) -> Time {
         match (&self.executing, self.batch.is_empty()) {
-            // Without room, the next issue goes on.
+            // With a full window no timer is needed, because the next commit resumes the work.
             (_, false) if !room => Time::NEVER,
             (Some(_), false) => self.batch_began + config.batch_delay,
             (None, _) if self.request_queue.is_first_round_over() => {
@@ -110,14 +110,14 @@ impl Executor {
         }
     }
 
-    /// An execution of an earlier leader is part of the leader state now.
+    /// Records that an execution by an earlier leader is now part of the leader state.
     pub(super) fn note_unissued(&mut self, id: RequestId) {
         self.ahead += 1;
         let live = self.live.entry(id.session).or_default();
         *live = (*live).max(id.sequence);
     }
 
-    /// An execution of the leader state is issued.
+    /// Records that an execution in the leader state has been committed.
     pub(super) fn note_committed(&mut self, id: RequestId) {
         self.ahead = self.ahead.saturating_sub(1);
         if self.live.get(&id.session) == Some(&id.sequence) {
@@ -125,7 +125,8 @@ impl Executor {
         }
     }
 
-    /// Forgets what is executed and not issued; gives the requests of it that are in no command.
+    /// Discards all uncommitted executions. Returns the ids of those that were not part of a
+    /// command yet.
     pub(super) fn stop(&mut self) -> Vec<RequestId> {
         let mut ids: Vec<RequestId> = self.batch.drain(..).map(|entry| entry.id).collect();
         ids.extend(self.executing.take().map(|executing| executing.request.id));
@@ -147,19 +148,20 @@ impl Executor {
         self.batch.push(entry);
     }
 
-    /// The executions that are in no command yet, and the time of the last of them.
+    /// Takes the finished executions that have not been proposed, and the time of the last one.
     pub(super) fn take_batch(&mut self) -> (Vec<Entry>, Time) {
         self.batch_bytes = 0;
         (std::mem::take(&mut self.batch), self.batch_time)
     }
 
-    /// The execution in progress, if it has this ticket.
+    /// Returns the execution in progress, if it has this ticket.
     pub(super) fn executing_as(&mut self, ticket: Ticket) -> Option<&mut Executing> {
         let executing = self.executing.as_mut();
         executing.filter(|executing| executing.ticket == ticket)
     }
 
-    /// The step that the execution in progress wants in the journal, and the time of its execution.
+    /// Takes the step that the execution in progress has submitted. Returns it as an entry,
+    /// together with the time of the execution.
     pub(super) fn take_step(&mut self) -> Option<(Entry, Time)> {
         let executing = self.executing.as_mut()?;
         let step = executing.step.take()?;
@@ -183,14 +185,15 @@ impl Executor {
         Some((entry, executing.time))
     }
 
-    /// A step of this request is issued; gives the execution that waited for it.
+    /// Records that a step of request `id` is committed. Returns the ticket of the execution that
+    /// was waiting for it, if any.
     pub(super) fn step_is_committed(&mut self, id: RequestId) -> Option<Ticket> {
         let executing = self.executing.as_mut()?;
         let waited = executing.request.id == id && std::mem::take(&mut executing.waits);
         waited.then_some(executing.ticket)
     }
 
-    /// Forgets times, and the numbers of executions that are over.
+    /// Resets the timestamps and, if no execution is in progress, the ticket counter.
     #[cfg(feature = "sim")]
     pub(super) fn forget_times(&mut self) {
         (self.group_began, self.batch_began, self.batch_time) =
@@ -200,7 +203,6 @@ impl Executor {
         }
     }
 
-    /// The execution in progress.
     pub(super) fn in_progress(&self) -> Option<Ticket> {
         self.executing.as_ref().map(|executing| executing.ticket)
     }
@@ -211,7 +213,6 @@ impl Executor {
 }
 
 impl Executive {
-    /// A client's request arrived here.
     pub(super) fn handle_request(&mut self, request: Request, out: &mut Vec<Output>) {
         let id = request.id;
         if request.call.len() > self.config.command_bytes_max {
@@ -234,7 +235,7 @@ impl Executive {
         }
     }
 
-    /// Lets a request wait for its turn.
+    /// Queues a request, or refuses it if the queue is full.
     fn take_in(&mut self, request: Request, out: &mut Vec<Output>) {
         let id = request.id;
         let (count_max, bytes_max) = (self.config.waiting_max, self.config.waiting_bytes_max);
@@ -261,7 +262,7 @@ impl Executive {
         self.run_waiting(out);
     }
 
-    /// What to do with a request, by the issued table and the unissued executions.
+    /// Decides how to handle a request, based on the session table and the uncommitted executions.
     fn turn(&self, id: RequestId, acknowledged: u64) -> Turn {
         let executed = match self.sessions.lookup(id, acknowledged) {
             Known::Answered(reply) => return Turn::Answer(reply),
@@ -280,7 +281,7 @@ impl Executive {
         if id.sequence <= live || running || open {
             return Turn::Pending;
         }
-        // Numbers that the client gave up are not waited for.
+        // Do not wait for sequence numbers that the client has given up on.
         let before = executed.max(live).max(acknowledged);
         if id.sequence == before + 1 {
             Turn::Run
@@ -289,7 +290,7 @@ impl Executive {
         }
     }
 
-    /// Turns to the requests that wait, as far as the window lets commands through.
+    /// Processes queued requests for as long as the window has room for commands.
     pub(super) fn run_waiting(&mut self, out: &mut Vec<Output>) {
         loop {
             self.propose_members(out);
@@ -309,7 +310,7 @@ impl Executive {
                 return;
             }
             if changes || self.may_lead() != MayLead::Yes {
-                // What was executed is still issued, and nothing more begins.
+                // Finished executions are still proposed, but no new execution starts.
                 if room && !self.executor.batch.is_empty() {
                     self.propose_batch(out);
                 }
@@ -326,7 +327,7 @@ impl Executive {
                 }
                 self.propose_batch(out);
             } else if first_round_over {
-                // For a moment, what comes may make a failed precondition hold.
+                // Wait briefly, because a new request may satisfy a failed precondition.
                 let open = self.now < executor.group_began + self.config.group_delay;
                 if !open {
                     executor.request_queue.begin_second_round();
@@ -351,7 +352,7 @@ impl Executive {
         }
     }
 
-    /// Gives the next request of the group its turn.
+    /// Processes the next request of the current request group.
     fn next_turn(&mut self, out: &mut Vec<Output>) {
         let Some(request) = self.executor.request_queue.next() else {
             return;
@@ -382,7 +383,10 @@ impl Executive {
         let RoleState::Leading(leader) = &self.role else {
             return;
         };
-        self.check(self.executor.executing.is_none(), "one execution at a time");
+        self.check(
+            self.executor.executing.is_none(),
+            "only one execution is in progress at a time",
+        );
         let journaled = self.told(request.id);
         let again = leader
             .journal
@@ -409,14 +413,13 @@ impl Executive {
         });
     }
 
-    /// The driver performed an execution.
     pub(super) fn handle_executed(
         &mut self,
         ticket: Ticket,
         execution: Execution,
         out: &mut Vec<Output>,
     ) {
-        // One that was undone meanwhile is of no interest.
+        // Ignore the result of an execution that has already been rolled back.
         let Some(done) = self
             .executor
             .executing
@@ -426,7 +429,8 @@ impl Executive {
         };
         let (id, session) = (done.request.id, done.request.id.session);
         let size = execution.delta.len() + execution.reply.len();
-        // What called other servers is not tried again, and always has its command.
+        // An execution that has called other servers is never retried, and always becomes part of a
+        // command.
         let again = !done.journaled && !self.executor.request_queue.is_final();
         if execution.verdict == Verdict::PreconditionFailed && again {
             self.undo_newest(out);
@@ -450,24 +454,24 @@ impl Executive {
         self.run_waiting(out);
     }
 
-    /// Takes the execution back that was just performed.
+    /// Rolls back the execution that has just finished.
     fn undo_newest(&mut self, out: &mut Vec<Output>) {
         self.check(
             self.executor.ahead > 0,
-            "there is an execution to take back",
+            "there is an execution to roll back",
         );
         out.push(Output::Undo);
         self.executor.ahead = self.executor.ahead.saturating_sub(1);
     }
 
-    /// Proposes what was executed so far as one command.
+    /// Proposes the finished executions as one command.
     fn propose_batch(&mut self, out: &mut Vec<Output>) {
         let (entries, time) = self.executor.take_batch();
         self.propose(entries, time, out);
     }
 
-    /// Does not let finished executions wait for a slow one, nor deferred ones for others that do
-    /// not come.
+    /// Enforces the deadlines: finished executions stop waiting for a slow one, and deferred
+    /// requests stop waiting for new arrivals.
     pub(super) fn tick_execution(&mut self, out: &mut Vec<Output>) {
         let RoleState::Leading(leader) = &self.role else {
             return;
@@ -484,7 +488,7 @@ impl Executive {
         }
     }
 
-    /// Sends the clients away whose requests wait.
+    /// Refuses all queued requests, with a hint about the leader.
     pub(super) fn refuse_waiting(&mut self, out: &mut Vec<Output>) {
         let hint = self.leader_hint();
         let why = Refusal::NotLeader { hint };

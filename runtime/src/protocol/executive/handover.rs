@@ -1,12 +1,13 @@
-//! A leader gives way to another device: if its links are slow, or its host is about to stop.
+//! Leadership transfer, for a leader whose links are slow or whose host is about to stop.
 //!
-//! Each device tells the others the round trip between it and a quorum. A leader whose own is many
-//! times longer, and noticeably so, for a while, asks the best of them to lead. It goes on leading
-//! until that one's ballot reaches it, so that nobody waits for an election.
+//! Each replica reports its round-trip time to a quorum. If the leader's own is significant, and
+//! stays many times longer than a peer's for a while, the leader asks the best-connected peer to
+//! take over. It keeps leading until that peer's ballot arrives, so clients do not wait for an
+//! election timeout.
 //!
-//! Links look better once nothing goes through them. So whoever gave way tells, for long, the
-//! round trip that it had as a leader: where all are equally slow under load, each gives way once
-//! at most.
+//! Links look faster when they are idle. A replica that has handed over therefore keeps reporting,
+//! for a long time, the round-trip time that it had as leader. If all replicas are equally slow
+//! under load, each hands over at most once.
 
 #[cfg(test)]
 mod tests;
@@ -18,30 +19,31 @@ use super::{Eligibility, Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::{MayLead, Output, Reason, ReplicaId};
 
-/// A leader gives way only if its round trip is so many times that of another.
+/// The leader hands over only if its round-trip time exceeds a peer's by this factor.
 const TIMES: u32 = 8;
-/// And only if it is at least this.
+/// The leader hands over only if its round-trip time is at least this long.
 const NOTICEABLE: Duration = Duration::from_millis(20);
-/// And only if it was so for this time.
+/// The leader hands over only if both conditions have held for this long.
 const LASTING: Duration = Duration::from_secs(1);
-/// If it then still leads, it tries that again after this time.
+/// Interval after which a leader retries a handover that did not succeed.
 const AGAIN: Duration = Duration::from_secs(60);
-/// So long it tells the round trip that it had as a leader.
+/// Time for which a former leader keeps reporting the round-trip time that it had as leader.
 const REMEMBERED: Duration = Duration::from_secs(600);
 
-/// What a device remembers of giving way.
+/// The state of current and past handovers.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Handover {
-    /// Since when another is much better connected than this device, which leads.
+    /// The time since which a peer has been much better connected than this leader.
     slow_since: Option<Time>,
-    /// When it last gave way, and its round trip to a quorum then.
+    /// The time of the last handover, and the round-trip time to a quorum at that moment.
     gave_way: Option<(Time, Duration)>,
-    /// When it asked another to lead because its host stops.
+    /// The time at which this leader asked a peer to take over because its host is stopping.
     asked: Option<Time>,
 }
 
 impl Executive {
-    /// The round trip to a quorum that this device would have as a leader; none if it may not lead.
+    /// Returns the round-trip time to a quorum that this replica would have as leader, or `None` if
+    /// it may not lead.
     pub(super) fn round_trip_as_leader(&self) -> Option<Duration> {
         if self.may_lead() != MayLead::Yes || self.eligibility() == Eligibility::Cannot {
             return None;
@@ -52,8 +54,8 @@ impl Executive {
         Some(self.quorum_round_trip()?.max(before))
     }
 
-    /// The device that is to lead in place of this one, if there is one. It is named for a while;
-    /// if it does not lead after that, something keeps it from it.
+    /// Returns the replica that should take over, if any. A successor is returned only for a
+    /// limited time: if it has not taken over by then, something is preventing it.
     pub(super) fn successor(&mut self) -> Option<ReplicaId> {
         let better = self.better_connected();
         let (now, handover) = (self.now, &mut self.election.handover);
@@ -73,8 +75,8 @@ impl Executive {
         Some(replica_id)
     }
 
-    /// The device with the best links, if they are much better than those of this one, which leads;
-    /// with the round trip between this one and a quorum.
+    /// If this replica is the leader and a peer has much faster links, returns the best such peer
+    /// and the leader's own round-trip time to a quorum.
     fn better_connected(&self) -> Option<(ReplicaId, Duration)> {
         if !matches!(self.role, RoleState::Leading(_)) {
             return None;
@@ -84,8 +86,8 @@ impl Executive {
         (own >= NOTICEABLE && own > best * TIMES).then_some((replica_id, own))
     }
 
-    /// Asks another device to lead, for this one's host stops. False if there is none, or it takes
-    /// longer than an election would.
+    /// Asks a peer to take over because this host is stopping. Returns `false` if there is no
+    /// suitable peer, or if the handover is taking longer than an election would.
     pub(super) fn hand_over(&mut self, out: &mut Vec<Output>) -> bool {
         if let Some(asked) = self.election.handover.asked {
             return self.now.since(asked) < self.election_range().1;
@@ -98,7 +100,8 @@ impl Executive {
         true
     }
 
-    /// The shortest round trip to a quorum among the other devices that may lead, and whose it is.
+    /// Returns the shortest round-trip time to a quorum among the peers that may lead, and the peer
+    /// that has it.
     fn best_connected(&self) -> Option<(Duration, ReplicaId)> {
         let connected = self.election.connected(&self.config, self.now);
         let replica_ids = self.configuration().replica_ids().iter().enumerate();
@@ -112,7 +115,7 @@ impl Executive {
         round_trips.min()
     }
 
-    /// The leader asks this device to lead in its place.
+    /// Handles the leader's request to take over.
     pub(super) fn take_over(&mut self, from: ReplicaId, out: &mut Vec<Output>) {
         let follows =
             matches!(self.role, RoleState::Following) && self.next_ballot.replica_id == from;

@@ -1,8 +1,8 @@
-//! What every device tells all others all the time: who is there, who leads or would, and how long
-//! answers take.
+//! Heartbeats, which every replica periodically sends to all others. They report reachability,
+//! leadership or candidacy, and latencies.
 //!
-//! Nothing in a heartbeat is a promise or a vote. One that is lost, late or doubled changes who
-//! leads at most, and never what is issued.
+//! Nothing in a heartbeat is a promise or a vote. A lost, delayed or duplicated heartbeat can at
+//! most affect the choice of leader, never what is committed.
 
 use std::time::Duration;
 
@@ -13,73 +13,72 @@ use crate::clock::Time;
 use crate::protocol::{LogIndex, Output, ReplicaId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// What every device tells all others all the time.
+/// The periodic status message of a replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Heartbeat {
-    /// The ballot that the sender promised.
+    /// The highest ballot that the sender has promised.
     pub promised: Ballot,
-    /// Whether it has lately heard of that ballot's owner as one who leads or tries.
+    /// Whether the sender has recently seen the owner of that ballot act as leader or candidate.
     pub alive: bool,
-    /// The sender leads, or tries to, in a ballot of its own.
     pub stands: Stands,
-    /// Whether it is connected, both ways, to a quorum.
+    /// Whether the sender has two-way contact with a quorum.
     pub connected: bool,
-    /// The devices it hears, as bits in the order of the configuration.
+    /// The replicas from which the sender has recently received messages, as a bitmap in the order
+    /// of the configuration.
     pub hears: u64,
-    /// How long ago it last had word of a quorum-connected leader.
+    /// Time since the sender's last direct contact with a leader that was connected to a quorum.
     pub leader_age: Option<Duration>,
-    /// The last issued command that it knows.
     pub frontier: Frontier,
-    /// The highest number that it voted for or knows issued.
+    /// The highest index that the sender has voted for or knows to be committed.
     pub voted: LogIndex,
-    /// Whether it has a vote.
+    /// Whether the sender is allowed to vote.
     pub votes: bool,
-    /// What it tells of time, to this receiver alone.
+    /// Specific to the receiver.
     pub timing: Timing,
-    /// What it would have this receiver do.
+    /// Specific to the receiver.
     pub advice: Advice,
 }
 
-/// What a heartbeat tells of time.
+/// The timestamps and latencies in a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Timing {
-    /// When it was sent, by the sender's clock.
+    /// The send time, by the sender's clock.
     pub sent: Time,
-    /// The same of the receiver's last one, and how long ago that came.
+    /// Echo of the receiver's last heartbeat: its `sent` value, and the time elapsed since it
+    /// arrived.
     pub answers: Option<(Time, Duration)>,
-    /// How long the sender's writes take.
+    /// The sender's write latency.
     pub writes: Duration,
-    /// The round trip between the sender and a quorum, if it may lead.
+    /// The round-trip time between the sender and a quorum, if the sender may lead.
     pub quorum: Option<Duration>,
 }
 
-/// What a device would have another do.
+/// A request or permission that a heartbeat carries to its receiver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Advice {
-    /// Nothing.
     #[default]
     None,
-    /// It asked whether it may stand: it may.
+    /// Grants the receiver's pre-vote request.
     MayStand,
-    /// Lead in place of the sender, which does so and has the slower links.
+    /// The sender is the leader and asks the receiver to take over.
     Lead,
 }
 
-/// Whether a device claims the leadership.
+/// The sender's progress towards leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stands {
-    /// It does not.
+    /// The sender is a follower.
     No,
-    /// It asks whether it may, before it begins a ballot.
+    /// The sender is requesting pre-votes and has not started a ballot.
     Asks,
-    /// It has begun a ballot.
+    /// The sender is a candidate.
     Tries,
-    /// It has its quorum.
+    /// The sender is the leader.
     Leads,
 }
 
 impl Executive {
-    /// What this device says to all.
+    /// Builds a heartbeat without the receiver-specific fields.
     fn heartbeat(&self) -> Heartbeat {
         let connected = self.election.connected(&self.config, self.now);
         let connected = self.configuration().is_quorum(connected);
@@ -113,12 +112,13 @@ impl Executive {
         }
     }
 
-    /// Says that this device is there: to the group, or, if it is to join it, to whoever may know.
+    /// Sends the periodic heartbeats. A member sends them to the group, and a non-member to every
+    /// replica that it knows of.
     pub(super) fn beat(&mut self, out: &mut Vec<Output>) {
         if self.is_member() {
             self.tell_all(out);
             if matches!(self.role, RoleState::Leading(_)) {
-                // So they know who leads.
+                // Learners need to know the leader too.
                 for replica_id in self.learners() {
                     self.tell(replica_id, Advice::None, out);
                 }
@@ -130,7 +130,8 @@ impl Executive {
         }
     }
 
-    /// Sends a heartbeat to all others; the successor of a leader that gives way is told so.
+    /// Sends a heartbeat to all other members. If the leader has chosen a successor, the heartbeat
+    /// to that replica asks it to take over.
     pub(super) fn tell_all(&mut self, out: &mut Vec<Output>) {
         let successor = self.successor();
         let mut heartbeat = self.heartbeat();
@@ -145,7 +146,7 @@ impl Executive {
         }
     }
 
-    /// Sends a heartbeat to one.
+    /// Sends a heartbeat to one replica.
     pub(super) fn tell(&self, replica_id: ReplicaId, advice: Advice, out: &mut Vec<Output>) {
         let mut heartbeat = self.heartbeat();
         let link = self.election.link(replica_id);
@@ -211,7 +212,7 @@ impl Wire for Heartbeat {
     }
 }
 
-/// Durations in heartbeats are told in microseconds: on a slow link, bytes count.
+/// Encodes a duration in microseconds, which saves bytes on slow links.
 fn write_duration(to: &mut Writer, duration: Duration) {
     to.varint(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX));
 }

@@ -1,19 +1,21 @@
-//! InitHistProc (step 3): which unissued commands a new leader must propose again.
+//! InitHistProc (step 3): selects the uncommitted commands that a new leader must propose again.
 //!
-//! This is condition B3(I, β), and where the protocol differs from plain Paxos: among the votes for
-//! a number only those count whose command depends on the command that stands before it. A vote for
-//! a command whose precedent can no longer be issued is dropped.
+//! This implements condition B3(I, β), and is where the protocol differs from plain Paxos. Among
+//! the votes for an index, only those count whose command has the command selected for the previous
+//! index as its precedent. A vote for a command whose precedent can no longer be committed is
+//! ignored.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
 
 use super::command::{Command, CommandId, Vote};
 
-/// The initial history H: for the first unissued number (the one after `last`), the next, … the
-/// command of the highest ballot among the votes for it whose precedent is the command before; it
-/// ends at the first number without one.
+/// Returns the initial history H. For each index after `last` in turn, it considers the votes whose
+/// command has the previously selected command (initially `last`) as its precedent, and selects the
+/// command of the vote with the highest ballot. The history ends at the first index without such a
+/// vote.
 ///
-/// `votes` are those of a quorum, in any order.
+/// `votes` are the votes of a quorum, in any order.
 #[must_use]
 pub fn initial_history(last: CommandId, votes: &[&Vote]) -> Vec<Arc<Command>> {
     let mut sorted: Vec<&Vote> = votes.to_vec();
@@ -21,8 +23,8 @@ pub fn initial_history(last: CommandId, votes: &[&Vote]) -> Vec<Arc<Command>> {
     let mut history: Vec<Arc<Command>> = Vec::new();
     let mut precedent = last;
     for vote in sorted {
-        // A command's number is the one after its precedent's, so those of lower ballots and those
-        // behind a gap do not fit.
+        // A command's index is one above that of its precedent. This test therefore also rejects
+        // the lower-ballot votes for an index that is already filled, and all votes after a gap.
         if vote.command.precedent == precedent {
             precedent = vote.command.id;
             history.push(Arc::clone(&vote.command));

@@ -1,15 +1,20 @@
-//! The journal of nested calls: what must survive the leader of a method that calls other servers.
+//! The journal of nested calls, which lets a method that calls other servers survive the loss of
+//! the leader.
 //!
-//! Undo cannot recall what another server did, and a second execution of a method could take
-//! another path. So a method hands in a *step* before its calls leave: which calls, under which
-//! numbers, and everything that it has drawn so far (times, random numbers, answers). The step is
-//! issued like a command; only then do the calls leave. A leader that finds a request with steps
-//! and no end executes it again *before* anything else: on the same state and with the same draws
-//! it repeats the same calls under the same numbers, and the servers answer from their tables.
+//! A rollback cannot undo what another server has done, and a second execution of the method could
+//! take a different path. A method therefore submits a *step* before its calls are sent. The step
+//! lists the calls, their sequence numbers, and every nondeterministic value observed so far
+//! (times, random numbers and replies). It is committed in a command, and only then are the calls
+//! sent.
 //!
-//! One method runs at a time, so one request is open at most, and between its first step and its
-//! end nothing else enters. The steps leave with the method's own command; what stays is the
-//! session and the last number for each server.
+//! A request with steps but no final result is *open*. A leader that finds an open request executes
+//! it again *before* anything else. Given the same state and the same recorded values, the method
+//! repeats the same calls with the same sequence numbers, and the called servers reply from their
+//! session tables.
+//!
+//! Only one method runs at a time, so at most one request is open, and no other execution enters
+//! the log between its first step and its result. The command with the result removes the steps
+//! from the journal. Only the session and the last sequence number for each server remain.
 
 #[cfg(test)]
 mod tests;
@@ -20,14 +25,14 @@ use crate::protocol::journal::{Journal, Open};
 use crate::protocol::{Bytes, Journaled, Output, Request, RequestId, Step, Ticket};
 
 impl Journal {
-    /// Whether an entry may come next: while a request is open, no execution but its own.
+    /// Whether `entry` may come next. While a request is open, no other request's execution may.
     pub(super) fn takes(&self, entry: &Entry) -> bool {
         let open = self.open.as_ref();
         let is_execution = !matches!(entry.what, What::Members(_));
         !is_execution || open.is_none_or(|open| open.request.id == entry.id)
     }
 
-    /// Whether these may be entered one after another.
+    /// Whether `entries` may be entered in this order.
     pub(super) fn takes_all(&self, entries: &[Entry]) -> bool {
         let mut journal = self.clone();
         entries.iter().all(|entry| {
@@ -37,7 +42,7 @@ impl Journal {
         })
     }
 
-    /// Enters what an execution did.
+    /// Updates the journal with one entry.
     pub(super) fn enter(&mut self, entry: &Entry) {
         let What::Journal { call, step } = &entry.what else {
             self.open.take_if(|open| open.request.id == entry.id);
@@ -58,9 +63,9 @@ impl Journal {
 }
 
 impl Executive {
-    /// A method is about to call other servers.
+    /// Handles the step of a method that is about to call other servers.
     pub(super) fn handle_journal(&mut self, ticket: Ticket, step: Step, out: &mut Vec<Output>) {
-        // One that was undone meanwhile is of no interest, and is told so.
+        // Cancel an execution that has already been rolled back.
         let Some(executing) = self.executor.executing_as(ticket) else {
             out.push(Output::Cancel { ticket });
             return;
@@ -69,8 +74,8 @@ impl Executive {
         self.propose_step(out);
     }
 
-    /// Proposes the step that the execution in progress waits for, behind what was executed before
-    /// it, once there is room.
+    /// Proposes the pending step of the execution in progress, after the executions already in the
+    /// batch, if the window has room.
     pub(super) fn propose_step(&mut self, out: &mut Vec<Output>) {
         let RoleState::Leading(leader) = &self.role else {
             return;
@@ -86,15 +91,16 @@ impl Executive {
         self.propose(entries, time.max(before), out);
     }
 
-    /// A step is issued: if the execution in progress waits for it, its calls may leave.
+    /// Lets the execution in progress send its calls, if it is waiting for the step that has just
+    /// been committed.
     pub(super) fn step_is_committed(&mut self, id: RequestId, out: &mut Vec<Output>) {
         if let Some(ticket) = self.executor.step_is_committed(id) {
             out.push(Output::Journaled { ticket });
         }
     }
 
-    /// Executes the request that an earlier leader left open; true while nothing else may be
-    /// executed.
+    /// Executes the request that an earlier leader left open. Returns `true` as long as nothing
+    /// else may be executed.
     pub(super) fn resume_open(&mut self, out: &mut Vec<Output>) -> bool {
         let RoleState::Leading(leader) = &self.role else {
             return false;
@@ -102,7 +108,7 @@ impl Executive {
         let Some(request) = leader.journal.open() else {
             return false;
         };
-        // Its steps must be issued: only then do its calls leave again.
+        // The request's steps must be committed before its calls are sent again.
         if !leader.has_proposals() {
             let request = request.clone();
             self.execute(request, out);
@@ -110,7 +116,7 @@ impl Executive {
         true
     }
 
-    /// What the journal says to an execution of this request.
+    /// Returns the journal state to pass to an execution of request `id`.
     pub(super) fn told(&self, id: RequestId) -> Option<Box<Journaled>> {
         let RoleState::Leading(leader) = &self.role else {
             return None;
@@ -118,10 +124,13 @@ impl Executive {
         leader.journal.tell(id)
     }
 
-    /// What the issued command does to the journal.
+    /// Updates the journal with a committed command.
     pub(super) fn journal_committed(&mut self, command: &Command) {
         for entry in &command.entries {
-            self.check(self.journal.takes(entry), "an open request ends first");
+            self.check(
+                self.journal.takes(entry),
+                "an open request finishes before any other execution",
+            );
             self.journal.enter(entry);
         }
     }

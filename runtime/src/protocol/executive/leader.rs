@@ -1,7 +1,8 @@
-//! Steps 3′, 3″ and 5: proposing, counting votes, issuing, and stepping down.
+//! Steps 3′, 3″ and 5: proposing, counting votes, committing and stepping down.
 //!
-//! Proposals continue the issued list without a gap, each the precedent of the next. They are sent
-//! only while fewer than α of them are unissued, and issued strictly in order.
+//! The proposals continue the committed log without a gap, each being the precedent of the next. A
+//! proposal is sent only while fewer than α (`Config::window`) sent proposals are uncommitted.
+//! Proposals are committed strictly in order.
 
 #[cfg(test)]
 mod tests;
@@ -21,46 +22,45 @@ use crate::clock::Time;
 use crate::protocol::journal::Journal;
 use crate::protocol::{Bytes, LogIndex, Output, Refusal, ReplicaId};
 
-/// A device that leads.
+/// The state of a replica that is leader.
 #[derive(Debug, Clone)]
 pub(super) struct Leader {
     ballot: Ballot,
-    /// The unissued commands of the leader state, ascending.
+    /// The uncommitted commands of the leader state, in log order.
     proposals: VecDeque<Proposal>,
-    /// How many bytes these are, about.
+    /// Approximate total size of `proposals`, in bytes.
     unissued_bytes: usize,
-    /// How many of them have been sent.
+    /// Number of `proposals` that have been sent.
     begun: usize,
-    /// The devices that promised the ballot or voted in it.
+    /// The replicas that have promised the ballot or voted in it.
     pub(super) joined: BTreeSet<ReplicaId>,
     /// The last command of the leader state.
     tail: CommandId,
     /// The time of the last execution in the leader state.
     tail_time: Time,
-    /// The requests that need no command.
     pub(super) reads: Box<Reads>,
-    /// Since when the device is not connected to a quorum.
+    /// The time since which the leader has not been connected to a quorum.
     pub(super) lonely_since: Option<Time>,
-    /// The journal of the leader state.
+    /// The journal as of the leader state.
     pub(super) journal: Journal,
 }
 
-/// A command that the leader wants issued.
+/// An uncommitted command and the votes for it.
 #[derive(Debug, Clone)]
 struct Proposal {
     command: Arc<Command>,
     voted: ReplicaSet,
-    /// When it was first sent.
+    /// The time at which the proposal was first sent.
     sent: Time,
 }
 
 impl Leader {
-    /// The ballot in which it leads.
     pub(super) fn ballot(&self) -> Ballot {
         self.ballot
     }
 
-    /// Whether the proposals follow this command; for assertions, in constant time.
+    /// Whether the proposals continue from command `last` without a gap. Takes constant time, for
+    /// use in assertions.
     pub(super) fn continues(&self, last: CommandId) -> bool {
         match (self.proposals.front(), self.proposals.back()) {
             (Some(first), Some(final_)) => {
@@ -72,8 +72,8 @@ impl Leader {
         }
     }
 
-    /// Whether another command may be proposed: fewer than α are unissued, and not too many bytes,
-    /// and none of them changes the group.
+    /// Whether another command may be proposed: there are fewer than α proposals, they are below
+    /// the size limit, and none of them changes the membership.
     pub(super) fn has_room(&self, config: &Config) -> bool {
         let changes = |proposal: &Proposal| proposal.command.members().is_some();
         self.proposals.len() < config.window
@@ -81,22 +81,19 @@ impl Leader {
             && !self.proposals.back().is_some_and(changes)
     }
 
-    /// Whether anything is unissued.
     pub(super) fn has_proposals(&self) -> bool {
         !self.proposals.is_empty()
     }
 
-    /// The number of the last command of the leader state.
+    /// Returns the index of the last command of the leader state.
     pub(super) fn tail_index(&self) -> LogIndex {
         self.tail.log_index
     }
 
-    /// The time of the last execution.
     pub(super) fn tail_time(&self) -> Time {
         self.tail_time
     }
 
-    /// Whether this command is one of the proposals.
     pub(super) fn proposes(&self, id: CommandId) -> bool {
         let first = self.tail.log_index.0 + 1 - self.proposals.len() as u64;
         let at = id
@@ -108,7 +105,7 @@ impl Leader {
             .is_some_and(|proposal| proposal.command.id == id)
     }
 
-    /// Forgets when proposals were sent.
+    /// Resets the send times of the proposals.
     #[cfg(feature = "sim")]
     pub(super) fn forget_times(&mut self) {
         for proposal in &mut self.proposals {
@@ -116,7 +113,7 @@ impl Leader {
         }
     }
 
-    /// Executions in the unissued commands.
+    /// Returns the number of finished executions in the proposals.
     fn unissued_entries(&self) -> usize {
         self.proposals
             .iter()
@@ -126,8 +123,8 @@ impl Leader {
 }
 
 impl Executive {
-    /// The end of step 3: applies H to the leader state and proposes it (3′); waiting functions run
-    /// at the same time (3″).
+    /// The end of step 3: applies the initial history H to the leader state and proposes it (3′).
+    /// Queued requests start executing at the same time (3″).
     pub(super) fn lead(
         &mut self,
         (ballot, promised): (Ballot, ReplicaSet),
@@ -137,7 +134,7 @@ impl Executive {
         let joined = self.configuration().among(promised).collect();
         self.check(
             ballot == self.last_tried,
-            "it leads in the ballot that it tried last",
+            "a leader's ballot is the last one that it started",
         );
         self.role = RoleState::Leading(Leader {
             ballot,
@@ -165,18 +162,18 @@ impl Executive {
         self.run_waiting(out);
     }
 
-    /// Hands one execution's delta to the service.
+    /// Passes the delta of one execution to the service.
     pub(super) fn apply(&self, log_index: LogIndex, delta: &Bytes, out: &mut Vec<Output>) {
         let delta = Bytes::clone(delta);
         out.push(Output::Apply { log_index, delta });
     }
 
-    /// Step 3″: makes a command of these executions and proposes it.
+    /// Step 3″: creates a command from `entries` and proposes it.
     pub(super) fn propose(&mut self, entries: Vec<Entry>, time: Time, out: &mut Vec<Output>) {
         let RoleState::Leading(leader) = &self.role else {
             return;
         };
-        self.check(!entries.is_empty(), "a command does something");
+        self.check(!entries.is_empty(), "a command has at least one entry");
         let log_index = leader.tail.log_index.next();
         let command = Command {
             id: CommandId {
@@ -208,7 +205,7 @@ impl Executive {
         });
     }
 
-    /// Begins the ballots of the proposals that the window lets through.
+    /// Sends the unsent proposals that fit in the window.
     fn send_window(&mut self, out: &mut Vec<Output>) {
         let window = self.config.window;
         loop {
@@ -231,13 +228,13 @@ impl Executive {
                 frontier: self.log.frontier(),
             };
             self.broadcast(&message, out);
-            // The leader is an acceptor like the others: its vote counts once it is stable.
+            // The leader is an acceptor like any other, so its vote counts only once it is durable.
             self.record_vote(ballot, command);
             self.stable.hold(Held::OwnVote { ballot, log_index });
         }
     }
 
-    /// Sends ballots again to those who have not voted in them, if they have had the time.
+    /// Resends proposals to the replicas whose votes are overdue.
     pub(super) fn begin_again(&mut self, out: &mut Vec<Output>) {
         let (now, frontier) = (self.now, self.log.frontier());
         let RoleState::Leading(leader) = &self.role else {
@@ -273,7 +270,7 @@ impl Executive {
         }
     }
 
-    /// The leader's own vote is stable.
+    /// Counts the leader's own vote, which is now durable.
     pub(super) fn own_vote_is_durable(
         &mut self,
         ballot: Ballot,
@@ -286,7 +283,7 @@ impl Executive {
         self.count_vote(position, ballot, log_index, None, out);
     }
 
-    /// Step 5, at p: one vote.
+    /// Step 5, on the leader (p in the patent): handles one vote.
     pub(super) fn handle_voted(
         &mut self,
         from: ReplicaId,
@@ -329,7 +326,7 @@ impl Executive {
         self.commit_chosen(out);
     }
 
-    /// Whether a quorum voted for the proposal at this place.
+    /// Whether a quorum has voted for the proposal at position `at` in the queue.
     fn is_chosen(&self, at: usize) -> bool {
         let RoleState::Leading(leader) = &self.role else {
             return false;
@@ -340,7 +337,8 @@ impl Executive {
             .is_some_and(|proposal| self.is_quorum(proposal.voted))
     }
 
-    /// Step 5: issues, in order, what has a quorum; then goes on with what waited for the window.
+    /// Step 5: commits, in order, the proposals that have a quorum, then resumes the work that was
+    /// waiting for room in the window.
     pub(super) fn commit_chosen(&mut self, out: &mut Vec<Output>) {
         while self.is_chosen(0) {
             self.commit_first(out);
@@ -349,7 +347,7 @@ impl Executive {
         self.run_waiting(out);
     }
 
-    /// Step 5: the first proposal is issued: its precedent is.
+    /// Step 5: commits the first proposal, whose precedent is already committed.
     pub(super) fn commit_first(&mut self, out: &mut Vec<Output>) {
         let RoleState::Leading(leader) = &mut self.role else {
             return;
@@ -362,11 +360,12 @@ impl Executive {
         leader.unissued_bytes = leader.unissued_bytes.saturating_sub(command.size());
         self.check(
             command.precedent == self.log.last(),
-            "the precedent is issued",
+            "a command is committed only after its precedent",
         );
         for entry in &command.entries {
             let Some((reply, _)) = entry.done() else {
-                // A change of the group has the identity of no request.
+                // This is a journal step or a membership change. The id of a membership change
+                // matches no request, so the call has no effect for it.
                 self.step_is_committed(entry.id, out);
                 continue;
             };
@@ -403,7 +402,8 @@ impl Executive {
         }
     }
 
-    /// Stops leading: the service goes back to the last issued command, and clients are sent away.
+    /// Steps down: rolls the service back to the last committed command and redirects the waiting
+    /// clients.
     pub(super) fn step_down(&mut self, out: &mut Vec<Output>) {
         let RoleState::Leading(leader) = &self.role else {
             return;
@@ -411,7 +411,7 @@ impl Executive {
         let unissued = leader.unissued_entries() + self.executor.unproposed();
         self.check(
             self.executor.unissued() == unissued,
-            "the service is ahead by the unissued executions",
+            "the service is ahead by exactly the uncommitted executions",
         );
         out.extend(std::iter::repeat_n(Output::Undo, unissued));
         let mut refused: Vec<_> = leader
@@ -433,6 +433,9 @@ impl Executive {
         }));
         self.refuse_waiting(out);
         self.start_election_timer();
-        self.check(self.executor.unissued() == 0, "nothing unissued is left");
+        self.check(
+            self.executor.unissued() == 0,
+            "no uncommitted execution remains after stepping down",
+        );
     }
 }

@@ -1,8 +1,9 @@
-//! Step 6 and catch-up: learning what is issued, from whomever.
+//! Step 6 and catch-up: learning committed commands from any replica.
 //!
-//! That a command is issued is true for ever and says nothing about ballots, so it may be learnt
-//! from any device, late, twice, and in any state; it is entered strictly in order. Losing the
-//! knowledge in a crash is harmless, so its records are written with the next write.
+//! A committed command stays committed forever, regardless of ballots. A replica may therefore
+//! learn it from any peer, late, more than once and in any role, but appends it strictly in log
+//! order. Losing this information in a crash is harmless, so its records are written lazily, with
+//! the next write.
 
 #[cfg(test)]
 mod tests;
@@ -17,30 +18,30 @@ use super::{Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::{LogIndex, Output, ReplicaId};
 
-/// How far this device has come in asking for what it lacks.
+/// The progress of this replica's requests for missing commands.
 #[derive(Debug, Clone, Default)]
 pub(super) struct CatchUp {
-    /// When it last asked.
+    /// The time of the last request.
     asked: Option<Time>,
-    /// How often it has asked since there last was an answer.
+    /// Number of requests since the last response.
     questions: u32,
-    /// The last command that others said to be issued.
+    /// The highest index that a peer has reported as committed.
     heard: LogIndex,
 }
 
 impl CatchUp {
-    /// How many commands are missing, if this one is the last that is here.
+    /// Returns the number of commands missing after `last`, the last command committed locally.
     pub(super) fn behind(&self, last: LogIndex) -> u64 {
         self.heard.0.saturating_sub(last.0)
     }
 }
 
-/// The time between two questions is doubled so often at most.
+/// Maximum number of times that the interval between catch-up requests is doubled.
 const DOUBLED_MAX: u32 = 5;
 
 impl Executive {
-    /// Step 6: everything up to here is issued; the commands are those that this device proposed or
-    /// voted for.
+    /// Step 6: all commands up to `frontier` are committed. Takes them from this replica's own
+    /// proposals or votes if possible, and requests them otherwise.
     pub(super) fn handle_success(
         &mut self,
         from: ReplicaId,
@@ -59,7 +60,7 @@ impl Executive {
                 self.commit_chosen(out);
                 return;
             }
-            // A quorum has gone on without this leader.
+            // A quorum has committed a command that is not among this leader's proposals.
             self.step_down(out);
         }
         match self.votes_up_to(frontier) {
@@ -69,7 +70,8 @@ impl Executive {
         self.candidate_progresses(out);
     }
 
-    /// The unissued commands up to this one, if this device voted for each of them.
+    /// Returns the commands from the end of the committed log up to `frontier`, if this replica has
+    /// voted for each of them.
     fn votes_up_to(&self, frontier: Frontier) -> Option<Vec<Arc<Command>>> {
         let mut id = frontier.id;
         let mut commands = Vec::new();
@@ -85,7 +87,7 @@ impl Executive {
         (id == self.log.last()).then_some(commands)
     }
 
-    /// Enters those of these issued commands that come next.
+    /// Appends those of the committed `commands` that continue the log.
     pub(super) fn learn_all(&mut self, commands: Vec<Arc<Command>>, out: &mut Vec<Output>) {
         for command in commands {
             if command.log_index() == self.log.next() {
@@ -95,7 +97,7 @@ impl Executive {
         self.vote_for_early(out);
     }
 
-    /// Enters the next issued command.
+    /// Applies and appends the next committed command.
     fn learn(&mut self, command: Arc<Command>, out: &mut Vec<Output>) {
         if let RoleState::Leading(leader) = &self.role {
             if leader.proposes(command.id) {
@@ -106,7 +108,7 @@ impl Executive {
         }
         self.check(
             command.precedent == self.log.last(),
-            "issued commands are a dependent sequence",
+            "each committed command follows its precedent",
         );
         let voted = self
             .prev_vote
@@ -125,10 +127,14 @@ impl Executive {
         self.enter_committed(command, out);
     }
 
-    /// Enters a command whose executions are settled into the list and the table.
+    /// Adds a committed command to the log and the session table. Its undo records must already
+    /// have been discarded.
     pub(super) fn enter_committed(&mut self, command: Arc<Command>, out: &mut Vec<Output>) {
         let log_index = command.log_index();
-        self.check(log_index == self.log.next(), "commands are issued in order");
+        self.check(
+            log_index == self.log.next(),
+            "commands are committed in order",
+        );
         for entry in &command.entries {
             self.sessions
                 .committed(log_index, entry, self.config.sessions);
@@ -142,7 +148,8 @@ impl Executive {
         self.take_snapshot_if_due(out);
     }
 
-    /// Asks a device for what comes after the issued list, unless it has just asked somebody.
+    /// Requests the commands after the committed log from a replica, unless a request was sent
+    /// recently to any replica.
     pub(super) fn ask_for_committed(&mut self, replica_id: ReplicaId, out: &mut Vec<Output>) {
         let beat = self.config.heartbeat;
         let link = self.election.link(replica_id);
@@ -164,7 +171,7 @@ impl Executive {
         self.send(replica_id, &Message::CatchUp { first }, out);
     }
 
-    /// Catch-up, at the one who is asked.
+    /// Serves a catch-up request.
     pub(super) fn handle_catch_up(
         &mut self,
         from: ReplicaId,
@@ -176,7 +183,7 @@ impl Executive {
         }
     }
 
-    /// Sends issued commands from a number on, or a snapshot if they were compacted.
+    /// Sends the committed commands from `first` on, or a snapshot if they have been compacted.
     pub(super) fn send_committed(&mut self, to: ReplicaId, first: LogIndex, out: &mut Vec<Output>) {
         if first <= self.log.base() {
             self.send_snapshot(to, (LogIndex::default(), 0, 0), out);
@@ -187,7 +194,7 @@ impl Executive {
         self.send(to, &Message::Commands { commands, frontier }, out);
     }
 
-    /// Catch-up, at the one who asked; also steps 3 and 5 with commands in full.
+    /// Handles a catch-up response, or commands that were sent in full in step 3 or 5.
     pub(super) fn handle_commands(
         &mut self,
         from: ReplicaId,
@@ -207,13 +214,14 @@ impl Executive {
         self.candidate_progresses(out);
     }
 
-    /// A snapshot is on its way or has come: ask again at once if need be.
+    /// Resets the backoff after progress, so that the next catch-up request may be sent
+    /// immediately.
     pub(super) fn may_ask_again(&mut self) {
         self.catch_up.asked = None;
         self.catch_up.questions = 0;
     }
 
-    /// The moment of the last question, for the pieces of a snapshot.
+    /// Records that a request for a snapshot piece is being sent now.
     pub(super) fn asked_now(&mut self) {
         self.catch_up.asked = Some(self.now);
         self.catch_up.questions = 0;

@@ -1,9 +1,10 @@
-//! How long answers take: round trips to the others, and writes. What a device waits for follows
-//! from it, so that far hosts and slow disks find a leader too.
+//! Measures round-trip times and write latencies, and derives the timeouts from them, so that
+//! groups with distant hosts or slow disks can also elect a leader.
 //!
-//! Each heartbeat carries the time at which it was sent, and that of the receiver's last one with
-//! the time that has passed since it came: what remains is the round trip. No clock is compared
-//! with another. The settings are the least that a device waits, and [`PATIENCE_MAX`] is the most.
+//! Each heartbeat carries its send time. It also echoes the send time of the receiver's last
+//! heartbeat, together with the time elapsed since that one arrived. Subtracting both from the
+//! current time gives the round-trip time, without comparing the clocks of different hosts. The
+//! configured timeouts are lower bounds, and [`PATIENCE_MAX`] is the upper bound.
 
 #[cfg(test)]
 mod tests;
@@ -16,36 +17,36 @@ use super::heartbeat::Timing;
 use crate::clock::Time;
 use crate::protocol::ReplicaId;
 
-/// Nobody waits longer for a single answer, whatever was measured.
+/// Maximum time to wait for a single response, regardless of the measurements.
 pub(super) const PATIENCE_MAX: Duration = Duration::from_secs(10);
 
-/// What a slow disk adds to the time after which a message is sent again is no more than this.
+/// Maximum amount that a slow disk adds to the retransmission timeout.
 const WRITE_MAX: Duration = Duration::from_secs(1);
 
-/// The next round trip changes what is taken for usual by one in so many parts.
+/// Each new sample has weight `1 / SMOOTHING` in the moving average of the round-trip time.
 const SMOOTHING: u32 = 8;
 
-/// After so many failed ballots the next ones are not given more time.
+/// Number of failed ballots after which the ballot timeout stops growing.
 const FAILURES_MAX: u32 = 5;
 
-/// What a device knows of the way to another.
+/// Latency measurements for the link to one peer.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Link {
-    /// When the other's last heartbeat was sent, by its clock, and when it came.
+    /// The send time of the peer's last heartbeat by the peer's clock, and its local arrival time.
     latest: Option<(Time, Time)>,
-    /// When the last of this device's heartbeats was sent that the other has answered.
+    /// The send time of the latest local heartbeat that the peer has echoed.
     answered: Option<Time>,
     round_trip: Duration,
-    /// How long the other's writes take.
+    /// The peer's write latency.
     writes: Duration,
-    /// The time in which a quorum answers the other, if it may lead.
+    /// The peer's round-trip time to a quorum, if the peer may lead.
     pub(super) quorum: Option<Duration>,
-    /// When something was last sent to it again.
+    /// The time of the last retransmission to the peer.
     repeated: Time,
 }
 
 impl Link {
-    /// One on which nothing was sent.
+    /// A link without any measurements.
     pub(super) const NEW: Link = Link {
         latest: None,
         answered: None,
@@ -55,7 +56,8 @@ impl Link {
         repeated: Time::ZERO,
     };
 
-    /// A heartbeat of the other came; `since` is when this device sent its first.
+    /// Updates the measurements from a heartbeat of the peer. `since` is the time of this replica's
+    /// first heartbeat.
     pub(super) fn heard(&mut self, timing: &Timing, since: Time, now: Time) {
         self.latest = Some((timing.sent, now));
         self.writes = timing.writes.min(PATIENCE_MAX);
@@ -63,7 +65,8 @@ impl Link {
         let Some((sent, held)) = timing.answers else {
             return;
         };
-        // Clocks may have been set while this device was down.
+        // Ignore echoes that are old or from before a restart: the clock may have been adjusted
+        // while this replica was down.
         if sent < since || sent > now || self.answered.is_some_and(|answered| sent <= answered) {
             return;
         }
@@ -75,23 +78,23 @@ impl Link {
         self.answered = Some(sent);
     }
 
-    /// What the next heartbeat answers.
+    /// Returns the echo to include in the next heartbeat.
     pub(super) fn answers(&self, now: Time) -> Option<(Time, Duration)> {
         self.latest.map(|(sent, came)| (sent, now.since(came)))
     }
 
-    /// How long messages to the other and back take; none before that was measured.
+    /// Returns the smoothed round-trip time, or `None` before the first measurement.
     pub(super) fn round_trip(&self) -> Option<Duration> {
         self.answered.map(|_| self.round_trip)
     }
 
-    /// A device that was silent for longer than this is taken to be gone.
+    /// Returns the time without messages after which the peer is considered unreachable.
     pub(super) fn silence(&self, least: Duration) -> Duration {
         least.max(self.round_trip * 2).min(PATIENCE_MAX)
     }
 
-    /// The time after which there is an answer to what takes the other a write; `own` is what one
-    /// takes here, as long as nothing is known of the other's.
+    /// Returns the expected response time for a request that requires a write on the peer. The
+    /// local write latency `own` is used as long as the peer's is unknown.
     fn answer(&self, own: Duration) -> Duration {
         let writes = if self.writes.is_zero() {
             own
@@ -101,7 +104,7 @@ impl Link {
         self.round_trip + writes
     }
 
-    /// The time after which something that is not answered is sent again.
+    /// Returns the retransmission timeout.
     pub(super) fn patience(&self, beat: Duration) -> Duration {
         self.patience_if(self.round_trip, beat)
     }
@@ -111,9 +114,9 @@ impl Link {
         answers.clamp(beat, PATIENCE_MAX.max(beat))
     }
 
-    /// Whether something that was sent to a device of the group at this time, and is not answered,
-    /// is to be sent again. What waits on a slow link only grows if more is added, so answers to
-    /// heartbeats that are late count as well.
+    /// Whether an unanswered message that was sent to a member at time `sent` should be resent.
+    /// Retransmissions only lengthen the backlog on a congested link, so overdue heartbeat echoes
+    /// also extend the timeout.
     fn is_due_again(&self, sent: Time, beat: Duration, now: Time) -> bool {
         let late = self.answered.map_or(Duration::ZERO, |answered| {
             now.since(answered).saturating_sub(beat * 4)
@@ -122,20 +125,20 @@ impl Link {
         now.since(sent.max(self.repeated)) >= patience
     }
 
-    /// Something is sent to it again.
+    /// Records a retransmission to the peer.
     pub(super) fn repeats(&mut self, now: Time) {
         self.repeated = now;
     }
 }
 
 impl Executive {
-    /// Whether a device should have answered by now what was sent to it then.
+    /// Whether a replica's response to a message sent at time `sent` is overdue.
     pub(super) fn is_late(&self, replica_id: ReplicaId, sent: Time) -> bool {
         let link = self.election.link(replica_id);
         link.is_some_and(|link| link.is_due_again(sent, self.config.heartbeat, self.now))
     }
 
-    /// The others that should have answered by now what was sent to them then.
+    /// Returns the peers whose response to a message sent at time `sent` is overdue.
     pub(super) fn late_replicas(&self, sent: Time) -> Vec<ReplicaId> {
         let replica_ids = self.configuration().replica_ids().iter();
         let others = replica_ids.filter(|replica_id| **replica_id != self.config.replica_id);
@@ -143,8 +146,8 @@ impl Executive {
         late.copied().collect()
     }
 
-    /// The time in which a quorum has answered, this device included, if each other takes so long;
-    /// none as long as there is no quorum of which that is known.
+    /// Returns the time until a quorum has responded, if this replica needs `own` and each peer
+    /// needs `takes`. Returns `None` until there are measurements for a quorum.
     fn quorum_answers(&self, own: Duration, takes: impl Fn(&Link) -> Duration) -> Option<Duration> {
         let connected = self.election.connected(&self.config, self.now);
         let replica_ids = self.configuration().replica_ids().iter().enumerate();
@@ -166,30 +169,30 @@ impl Executive {
         })
     }
 
-    /// Notes the round trip to a quorum, which every request and every vote needs.
+    /// Updates the round-trip time to a quorum. It is cached because every request and every vote
+    /// needs it.
     pub(super) fn measure_round_trip(&mut self) {
         self.election.round_trip = self.quorum_answers(Duration::ZERO, |link| link.round_trip);
     }
 
-    /// The round trip to a quorum.
     pub(super) fn quorum_round_trip(&self) -> Option<Duration> {
         self.election.round_trip
     }
 
-    /// How long this device's writes take.
+    /// Returns the local write latency.
     pub(super) fn own_writes(&self) -> Duration {
         self.stable.takes(self.now).min(PATIENCE_MAX)
     }
 
-    /// The time in which a quorum has written something and said so.
+    /// Returns the time that a quorum needs to persist a record and acknowledge it.
     pub(super) fn quorum_writes(&self) -> Duration {
         let own = self.own_writes();
         self.quorum_answers(own, |link| link.answer(own))
             .unwrap_or(own)
     }
 
-    /// The least and the most time without a leader after which one stands. Whoever stands is heard
-    /// by the others a while later, so the range grows with the distance.
+    /// Returns the minimum and maximum election timeout. The range grows with the round-trip time,
+    /// because a candidate's messages take that much longer to reach its peers.
     pub(super) fn election_range(&self) -> (Duration, Duration) {
         let round_trip = self.quorum_round_trip().unwrap_or_default();
         let least = self.config.election_min.max(round_trip);
@@ -197,7 +200,8 @@ impl Executive {
         (least.min(PATIENCE_MAX), most.min(PATIENCE_MAX))
     }
 
-    /// How long a ballot that is begun now may go without progress; longer after others failed.
+    /// Returns the time for which a new ballot may run without progress. It grows with each failed
+    /// ballot.
     pub(super) fn ballot_patience(&mut self) -> Duration {
         let (least, most) = self.election_range();
         let drawn = self.random.between(least, most);
@@ -206,7 +210,7 @@ impl Executive {
         (drawn + needs * (1 << failures)).min(PATIENCE_MAX)
     }
 
-    /// How long a candidate waits for the next answer.
+    /// Returns the time for which a candidate waits for the next response.
     pub(super) fn answer_patience(&self) -> Duration {
         let needs = self.quorum_writes() * 2;
         self.config.election_min.max(needs).min(PATIENCE_MAX)

@@ -1,5 +1,5 @@
-//! The issued list L: a contiguous prefix of the dependent sequence, kept in memory as far as peers
-//! may ask for it.
+//! The committed log L: a contiguous sequence of commands, each the precedent of the next. Recent
+//! commands stay in memory so that peers can request them.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,22 +9,22 @@ use super::message::Frontier;
 use crate::clock::Time;
 use crate::protocol::LogIndex;
 
-/// L, without what was compacted away.
+/// The part of the committed log that has not been compacted.
 #[derive(Debug, Clone)]
 pub struct Log {
     /// The last command that is not in memory.
     base: CommandId,
     commands: VecDeque<Arc<Command>>,
-    /// Size of `commands`.
+    /// Size of `commands`, in bytes.
     bytes: usize,
     last: CommandId,
     last_time: Time,
-    /// Size of the commands issued since the last snapshot.
+    /// Size of the commands committed since the last snapshot, in bytes.
     bytes_since_snapshot: usize,
 }
 
 impl Log {
-    /// The list whose last command is this one, none of it in memory.
+    /// Returns a log that ends with command `base` and has no commands in memory.
     #[must_use]
     pub fn starting_after(base: CommandId, time: Time) -> Log {
         Log {
@@ -37,19 +37,19 @@ impl Log {
         }
     }
 
-    /// The last issued command.
+    /// Returns the id of the last committed command.
     #[must_use]
     pub fn last(&self) -> CommandId {
         self.last
     }
 
-    /// The time of the last issued command.
+    /// Returns the time of the last committed command.
     #[must_use]
     pub fn last_time(&self) -> Time {
         self.last_time
     }
 
-    /// The last issued command, as it is told to others.
+    /// Returns the last committed command in the form sent to peers.
     #[must_use]
     pub fn frontier(&self) -> Frontier {
         Frontier {
@@ -58,19 +58,19 @@ impl Log {
         }
     }
 
-    /// The first number that is not known issued.
+    /// Returns the first index that is not known to be committed.
     #[must_use]
     pub fn next(&self) -> LogIndex {
         self.last.log_index.next()
     }
 
-    /// The last number that is not in memory.
+    /// Returns the last index that is not in memory.
     #[must_use]
     pub fn base(&self) -> LogIndex {
         self.base.log_index
     }
 
-    /// Appends the next issued command.
+    /// Appends the next committed command.
     pub fn push(&mut self, command: Arc<Command>) {
         self.last = command.id;
         self.last_time = self.last_time.max(command.time);
@@ -80,14 +80,15 @@ impl Log {
         self.commands.push_back(command);
     }
 
-    /// The command issued under a number, if it is in memory.
+    /// Returns the command at `log_index`, if it is in memory.
     #[must_use]
     pub fn command(&self, log_index: LogIndex) -> Option<&Arc<Command>> {
         let at = log_index.0.checked_sub(self.base.log_index.0 + 1)?;
         self.commands.get(usize::try_from(at).ok()?)
     }
 
-    /// The commands from `first` on, at least one if there is one, until `bytes_max` are reached.
+    /// Returns the commands from `first` on, until their total size reaches `bytes_max`. The result
+    /// is empty only if `first` is not in memory or `bytes_max` is 0.
     #[must_use]
     pub fn from(&self, first: LogIndex, bytes_max: usize) -> Vec<Arc<Command>> {
         let Some(skip) = first.0.checked_sub(self.base.log_index.0 + 1) else {
@@ -95,7 +96,7 @@ impl Log {
         };
         let mut bytes = 0;
         let skip = usize::try_from(skip).unwrap_or(usize::MAX);
-        // `range` rather than `skip`, which would walk over all that came before.
+        // Uses `range` because `skip` would iterate over all earlier commands.
         let commands = self.commands.range(skip.min(self.commands.len())..);
         commands
             .take_while(|command| {
@@ -107,13 +108,12 @@ impl Log {
             .collect()
     }
 
-    /// Size of what was issued since the last snapshot.
     #[must_use]
     pub fn bytes_since_snapshot(&self) -> usize {
         self.bytes_since_snapshot
     }
 
-    /// Notes that a snapshot is being taken of the state after the last command.
+    /// Records that a snapshot of the state after the last command is being taken.
     pub fn snapshot_begins(&mut self) {
         self.bytes_since_snapshot = 0;
     }
@@ -123,12 +123,12 @@ impl Log {
         while self.commands.len() > keep && self.drop_first(log_index) {}
     }
 
-    /// Drops commands up to `log_index` from memory until the rest has at most `keep_bytes`.
+    /// Drops commands up to `log_index` from memory until at most `keep_bytes` remain.
     pub fn trim(&mut self, log_index: LogIndex, keep_bytes: usize) {
         while self.bytes > keep_bytes && self.drop_first(log_index) {}
     }
 
-    /// Drops the oldest command unless it comes after `log_index`; returns whether it did.
+    /// Drops the oldest command unless it comes after `log_index`. Returns whether it was dropped.
     fn drop_first(&mut self, log_index: LogIndex) -> bool {
         let Some(first) = self
             .commands
@@ -141,13 +141,14 @@ impl Log {
         true
     }
 
-    /// Size of the commands in memory.
+    /// Returns the size of the commands in memory.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Whether the list is what it should be; for assertions, in constant time.
+    /// Whether the commands in memory span exactly from `base` to `last`. Takes constant time, for
+    /// use in assertions.
     #[must_use]
     pub fn is_sound(&self) -> bool {
         self.base.log_index.0 + self.commands.len() as u64 == self.last.log_index.0
@@ -163,7 +164,7 @@ mod tests {
     use super::*;
     use crate::protocol::executive::bench::command;
 
-    /// The list of the first five commands.
+    /// Returns a log of the first five commands.
     fn log() -> Log {
         let mut log = Log::starting_after(CommandId::NULL, Time::ZERO);
         (1..=5).for_each(|log_index| log.push(command(log_index)));
@@ -179,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_asked_for_is_given_from_there_on_until_it_is_enough() {
+    fn from_returns_commands_until_size_limit() {
         let mut log = log();
         let size = command(1).size();
         assert_eq!(numbers(&log, 1, usize::MAX), [1, 2, 3, 4, 5]);
@@ -199,11 +200,15 @@ mod tests {
     }
 
     #[test]
-    fn some_stay_in_memory_whatever_a_snapshot_covers() {
+    fn compact_keeps_requested_number_of_commands() {
         for (log_index, keep, base) in [(5, 2, 3), (5, 5, 0), (5, 9, 0), (2, 0, 2), (2, 4, 1)] {
             let mut log = log();
             log.compact(LogIndex(log_index), keep);
-            assert_eq!(log.base(), LogIndex(base), "up to {log_index}, but {keep}");
+            assert_eq!(
+                log.base(),
+                LogIndex(base),
+                "compacted up to {log_index}, keeping {keep}"
+            );
             assert!(log.is_sound());
         }
     }
@@ -221,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_committed_since_a_snapshot_is_measured() {
+    fn bytes_since_snapshot_restarts_at_each_snapshot() {
         let mut log = log();
         assert_eq!(log.bytes_since_snapshot(), 5 * command(1).size());
         log.snapshot_begins();
@@ -231,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_with_a_gap_is_not_sound() {
+    fn log_with_gap_is_not_sound() {
         assert!(log().is_sound());
         let mut short = log();
         short.commands.pop_front();

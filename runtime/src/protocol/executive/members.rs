@@ -1,21 +1,23 @@
-//! Changing who the devices of the group are.
+//! Membership changes.
 //!
-//! A change is a command: the devices are those of the last such command that is issued. The leader
-//! proposes it when nothing else is unissued, and proposes nothing after it until it is issued, so
-//! that each number is governed by one configuration, which everyone who proposes for it knows. It
-//! needs a quorum of the former devices. Then the leader goes on if a quorum of the new ones has
-//! joined its ballot and the change was first proposed in it; otherwise it begins another among
-//! them.
+//! A change is a command, and the members are those in the last such command that is committed. The
+//! leader proposes a change only when nothing else is uncommitted, and proposes nothing after it
+//! until it is committed. Each log index is thus governed by a single configuration, which is known
+//! to every replica that proposes for that index. The change needs a quorum of the old members.
+//! Afterwards the leader keeps its ballot if a quorum of the new members has joined that ballot and
+//! the change was first proposed in it. Otherwise it starts a new ballot among the new members.
 //!
-//! That is enough. Whoever leads later with promises of former devices finds the change among their
-//! votes or is told of it, issues it again and stops there, because the new ones may have gone on.
-//! A leader that proposed the change itself need not ask what they voted for: no lower ballot can
-//! have issued anything behind it.
+//! This is sufficient for safety. A later leader that was elected with promises of the old members
+//! either finds the change among their votes or learns that it is committed. It commits the change
+//! again and stops there, because the new members may have committed further commands. A leader
+//! that proposed the change itself need not collect the votes of the new members, because no lower
+//! ballot can have committed anything after the change.
 //!
-//! A new device holds nothing and is asked for nothing. It hears from the others what is issued,
-//! and becomes one of the group once it knows what was issued when the leader first heard it: so a
-//! change never makes a group wait for a copy. A device that was left out learns that, too: what is
-//! issued is told to anyone who asks.
+//! A new replica starts empty, as a *learner*, and is asked for no promises or votes. It fetches
+//! the committed commands from the others, and becomes a member once it has everything that was
+//! committed when it first contacted the leader. A change therefore never makes the group wait for
+//! a copy of the state. A removed replica learns of its removal in the same way, because committed
+//! commands are sent to any replica that requests them.
 
 #[cfg(test)]
 mod tests;
@@ -30,39 +32,38 @@ use super::{Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::{LogIndex, Output, Reason, ReplicaId};
 
-/// What a device knows of a change to come.
+/// The state of a pending membership change.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Members {
-    /// The devices that the group is to have.
+    /// The target membership.
     wanted: Option<Configuration>,
-    /// Those that were heard and are not of the group.
+    /// The non-members that have contacted this replica.
     learners: BTreeMap<ReplicaId, Learner>,
 }
 
-/// A device that learns.
+/// The catch-up progress of a non-member.
 #[derive(Debug, Clone, Copy)]
 struct Learner {
     heard: Time,
-    /// The last command that it knows issued.
+    /// The last index that the learner knows to be committed.
     knows: LogIndex,
-    /// The one that it must know to become one of the group.
+    /// The index that the learner must reach to become a member.
     needs: LogIndex,
 }
 
 impl Executive {
-    /// Whether this device is one of the group.
     pub(super) fn is_member(&self) -> bool {
         self.configuration()
             .position(self.config.replica_id)
             .is_some()
     }
 
-    /// Whether it may promise and vote.
+    /// Whether this replica may promise and vote.
     pub(super) fn votes(&self) -> bool {
         self.config.voter && self.is_member()
     }
 
-    /// The driver says who is to be of the group.
+    /// Sets the target membership.
     pub(super) fn handle_members(
         &mut self,
         replica_ids: BTreeSet<ReplicaId>,
@@ -72,7 +73,8 @@ impl Executive {
         self.change_again(out);
     }
 
-    /// The devices that a learner turns to: those that it knows of the group, and those to come.
+    /// Returns the replicas that a learner contacts: the known members, the target members and the
+    /// configured contacts.
     pub(super) fn others_to_ask(&self) -> BTreeSet<ReplicaId> {
         let wanted = self.members.wanted.iter();
         let replica_ids = wanted.chain([self.configuration()]);
@@ -83,7 +85,7 @@ impl Executive {
         replica_ids
     }
 
-    /// Those that are not of the group and were heard lately.
+    /// Returns the reachable non-members.
     pub(super) fn learners(&self) -> impl Iterator<Item = ReplicaId> + '_ {
         let silence = self.config.election_max;
         let learners = self.members.learners.iter();
@@ -93,9 +95,9 @@ impl Executive {
             .map(|(replica_id, _)| *replica_id)
     }
 
-    /// A message of a device that is not of this group, as far as is known here: who is new, was
-    /// left out, or knows more. What is issued is told and learnt; promises and votes are for the
-    /// group alone.
+    /// Handles a message from a replica that is not in the local configuration: a new replica, a
+    /// removed one, or a member of a later configuration. Committed commands are exchanged with any
+    /// replica, but promises and votes only between members.
     pub(super) fn handle_stranger(
         &mut self,
         from: ReplicaId,
@@ -157,7 +159,8 @@ impl Executive {
         }
     }
 
-    /// The devices that the group is to have instead of those that it has, once they can go on.
+    /// Returns the target membership if it differs from the current one and is ready: all new
+    /// replicas have caught up, and a quorum of the target members is reachable.
     fn change_to_make(&self) -> Option<&Configuration> {
         let wanted = self.members.wanted.as_ref()?;
         if wanted == self.configuration() {
@@ -186,7 +189,8 @@ impl Executive {
         (all_know && ready >= wanted.quorum()).then_some(wanted)
     }
 
-    /// Who can be of the group depends on who is heard: looks again, and goes on if that is nobody.
+    /// Re-evaluates a pending change, since its readiness depends on which replicas are reachable.
+    /// Resumes execution if the change is not possible now.
     pub(super) fn change_again(&mut self, out: &mut Vec<Output>) {
         let wanted = self.members.wanted.as_ref();
         if wanted.is_some_and(|wanted| wanted != self.configuration()) {
@@ -194,12 +198,12 @@ impl Executive {
         }
     }
 
-    /// Whether nothing more is executed until the group has changed.
+    /// Whether execution is paused until the membership has changed.
     pub(super) fn is_about_to_change(&self) -> bool {
         matches!(self.role, RoleState::Leading(_)) && self.change_to_make().is_some()
     }
 
-    /// Proposes the change that is to be made, once nothing else is unissued.
+    /// Proposes the pending change, if it is ready and nothing else is uncommitted.
     pub(super) fn propose_members(&mut self, out: &mut Vec<Output>) {
         let RoleState::Leading(leader) = &self.role else {
             return;
@@ -207,7 +211,8 @@ impl Executive {
         if leader.has_proposals() || self.executor.has_batch() {
             return;
         }
-        // A method that runs may have begun, and been told the time, before this.
+        // A method that is still running may have started, and been given its time, before this
+        // command.
         let time = leader.tail_time();
         if let Some(wanted) = self.change_to_make() {
             let entry = Entry::members(wanted.clone());
@@ -215,13 +220,13 @@ impl Executive {
         }
     }
 
-    /// What an issued command does to the group.
+    /// Applies the membership change in a committed command, if it has one.
     pub(super) fn members_committed(&mut self, command: &Command, out: &mut Vec<Output>) {
         if let Some(configuration) = command.members() {
             let others = self.others_to_ask();
             self.follow_configuration(configuration.clone(), command.id.ballot, out);
             if matches!(self.role, RoleState::Leading(_)) {
-                // Also those who were left out are told at once.
+                // Notify all replicas immediately, including the removed ones.
                 let frontier = Frontier {
                     log_index: command.log_index(),
                     id: command.id,
@@ -235,7 +240,7 @@ impl Executive {
         }
     }
 
-    /// The group has these devices from the next number on.
+    /// Switches to a configuration that governs the log from the next index on.
     pub(super) fn follow_configuration(
         &mut self,
         configuration: Configuration,
@@ -246,17 +251,19 @@ impl Executive {
             return;
         }
         if matches!(self.role, RoleState::Trying(_)) {
-            // Its promises are those of the former group.
+            // The candidate's promises came from the old membership.
             self.abandon(out);
         }
         self.recover_configuration(configuration);
         if proposed_in <= self.peer_state && self.config.voter && self.is_member() {
-            // It asked the former group what it had forgotten, and may have answered this one.
+            // Recovery from stale storage consulted only the old members, but this replica may also
+            // have sent promises or votes to the new ones.
             self.forgets(out);
         }
     }
 
-    /// The group has these devices: before anything else is said or done.
+    /// Sets the configuration without producing any output. Must precede all other actions under
+    /// the new membership.
     pub(super) fn recover_configuration(&mut self, configuration: Configuration) {
         self.election.follow(&configuration);
         let members = &configuration;
@@ -265,8 +272,9 @@ impl Executive {
         self.config.configuration = configuration;
     }
 
-    /// After the leader has issued a change, which was first proposed in that ballot: goes on,
-    /// begins another ballot, or leaves.
+    /// Continues after the leader has committed a change that was first proposed in ballot
+    /// `proposed_in`. The leader keeps its ballot, starts a new one, or steps down if it was
+    /// removed.
     pub(super) fn lead_changed_group(&mut self, proposed_in: Ballot, out: &mut Vec<Output>) {
         let configuration = self.configuration().clone();
         let RoleState::Leading(leader) = &mut self.role else {
@@ -279,7 +287,10 @@ impl Executive {
         let is_own = proposed_in == leader.ballot();
         let goes_on = is_own && leader.joined.len() >= configuration.quorum();
         let is_last = !leader.has_proposals();
-        self.check(is_last, "nothing is proposed behind a change");
+        self.check(
+            is_last,
+            "no proposal follows an uncommitted membership change",
+        );
         if !self.is_member() {
             self.step_down(out);
         } else if !goes_on {

@@ -1,7 +1,7 @@
-//! What devices say to each other.
+//! The messages that replicas exchange.
 //!
-//! The names are the patent's. Decoding accepts any bytes and answers with an error rather than a
-//! panic.
+//! The names come from the patent. Decoding accepts arbitrary bytes, and returns an error instead
+//! of panicking.
 
 use std::sync::Arc;
 
@@ -11,119 +11,101 @@ use super::stale_recovery::{Answered, PeerState};
 use crate::protocol::{Bytes, LogIndex};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// The last issued command that a device knows; piggy-backed wherever it helps.
+/// The last command that a replica knows to be committed. It is piggybacked on messages wherever
+/// that is useful.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frontier {
-    /// Its number; everything up to it is issued and known to the sender.
+    /// All commands up to this index are committed and known to the sender.
     pub log_index: LogIndex,
-    /// Its identity.
     pub id: CommandId,
 }
 
-/// One message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Message {
-    /// Step 1: the sender wants to lead in this ballot and knows all issued commands below `first`.
+    /// Step 1: the sender campaigns in `ballot`. It has all committed commands below `first`.
     NextBallot {
-        /// The ballot.
         ballot: Ballot,
-        /// The first number whose command the sender does not know.
+        /// The first index for which the sender lacks the committed command.
         first: LogIndex,
     },
-    /// Step 2: the sender's promise, with what it knows. The numbers below `first` that it lacks
-    /// (the patent's X) are those above its frontier.
+    /// Step 2: the sender promises `ballot` and reports its state. The indexes below `first` that
+    /// it lacks (X in the patent) are those above its frontier.
     BallotInfo {
-        /// The promised ballot.
         ballot: Ballot,
-        /// D: issued commands from `first` on, as many as fit.
+        /// D in the patent: the committed commands from `first` on, as many as fit.
         committed: Vec<Arc<Command>>,
-        /// V: its latest votes for unissued numbers.
+        /// V in the patent: the sender's latest votes for uncommitted indexes.
         votes: Vec<Vote>,
-        /// The last issued command that it knows.
         frontier: Frontier,
     },
-    /// Steps 2 and 4: the sender promised a higher ballot.
+    /// Steps 2 and 4: a rejection, because the sender has promised a higher ballot.
     MyNextBallot {
-        /// That ballot.
+        /// The higher ballot.
         ballot: Ballot,
-        /// Whether the sender has lately heard of that ballot's owner as one who leads or tries.
+        /// Whether the sender has recently seen the owner of that ballot act as leader or
+        /// candidate.
         alive: bool,
     },
-    /// Steps 3′ and 3″: vote for this command.
+    /// Steps 3′ and 3″: the leader proposes a command and requests a vote.
     BeginBallot {
-        /// The ballot.
         ballot: Ballot,
-        /// The command, with its number.
         command: Arc<Command>,
-        /// Step 5's Success for everything up to here.
+        /// Serves as the `Success` of step 5 for all commands up to this one.
         frontier: Frontier,
     },
-    /// Step 4: the sender voted.
-    Voted {
-        /// In which ballot.
-        ballot: Ballot,
-        /// For which command.
-        id: CommandId,
-    },
-    /// Step 5: everything up to here is issued.
-    Success {
-        /// The last of them.
-        frontier: Frontier,
-    },
-    /// Steps 5 and 6, and catch-up: issued commands in full, consecutive.
+    /// Step 4: the sender has voted for command `id` in `ballot`.
+    Voted { ballot: Ballot, id: CommandId },
+    /// Step 5: all commands up to `frontier` are committed.
+    Success { frontier: Frontier },
+    /// Steps 5 and 6, and catch-up: consecutive committed commands, in full.
     Commands {
-        /// The commands.
         commands: Vec<Arc<Command>>,
-        /// How far the sender could go on.
+        /// The sender's frontier, which may lie beyond `commands`.
         frontier: Frontier,
     },
-    /// Reads wait for this: has the receiver promised a ballot above this one?
+    /// The leader checks, on behalf of waiting reads, that the receiver has promised no higher
+    /// ballot.
     Confirm {
-        /// The ballot in which the sender leads.
+        /// The leader's ballot.
         ballot: Ballot,
-        /// Which of the leader's questions it is, so that an answer serves no read that came after
-        /// it.
+        /// Number of the confirmation round. It prevents a response from confirming a read that
+        /// arrived after the round started.
         round: u64,
     },
-    /// The sender has not promised a higher ballot; otherwise it answers with MyNextBallot.
-    Confirmed {
-        /// The ballot.
-        ballot: Ballot,
-        /// The question.
-        round: u64,
-    },
-    /// Who is there, in which ballot, and how well connected.
+    /// Response to `Confirm`: the sender has promised no higher ballot. Otherwise it responds with
+    /// `MyNextBallot`.
+    Confirmed { ballot: Ballot, round: u64 },
+    /// Reports the sender's liveness, ballot and connectivity.
     Heartbeat(Heartbeat),
-    /// Catch-up (claim 4): send what is issued from this number on.
+    /// Catch-up (claim 4): requests the committed commands from `first` on.
     CatchUp {
-        /// The first number that the sender lacks.
+        /// The first index that the sender lacks.
         first: LogIndex,
     },
-    /// Catch-up: a piece of a snapshot, because the commands asked for were compacted.
+    /// Catch-up: a piece of a snapshot, sent because the requested commands have been compacted.
     Snapshot {
-        /// Number of the last command in the snapshot.
+        /// The last command in the snapshot.
         log_index: LogIndex,
-        /// Where the piece begins.
+        /// Byte offset of the piece within the snapshot.
         offset: u64,
-        /// How long the snapshot is.
+        /// Size of the whole snapshot, in bytes.
         total: u64,
-        /// The piece.
         piece: Bytes,
     },
-    /// Catch-up: send the next piece of that snapshot.
+    /// Catch-up: requests the next piece of a snapshot.
     MoreSnapshot {
-        /// Number of the last command in the snapshot.
+        /// The last command in the snapshot.
         log_index: LogIndex,
-        /// Where the piece begins.
+        /// Byte offset of the requested piece.
         offset: u64,
-        /// The checksum of what the sender has, which ends there.
+        /// Checksum of the first `offset` bytes, which the sender already has.
         sum: u32,
     },
-    /// The sender may have forgotten what it answered: what does the receiver hold?
+    /// The sender may have lost promises or votes, and requests the receiver's state.
     StaleRecovery,
-    /// What the sender holds.
+    /// Response to `StaleRecovery`.
     PeerState(PeerState),
-    /// The receiver once answered this, and seems not to know it any more.
+    /// The receiver once sent this promise or vote, and appears to have lost it.
     Answered(Answered),
 }
 
@@ -133,7 +115,7 @@ impl Message {
     /// The first byte of an encoded heartbeat.
     pub const HEARTBEAT: u8 = 8;
 
-    /// The byte with which it begins.
+    /// Returns the first byte of the encoding.
     const fn tag(&self) -> u8 {
         match self {
             Message::NextBallot { .. } => Message::NEXT_BALLOT,
@@ -180,7 +162,7 @@ fn read_command(from: &mut Reader<'_>) -> Result<Arc<Command>, WireError> {
     Command::read(from).map(Arc::new)
 }
 
-/// Appends where a piece of a snapshot begins.
+/// Encodes the position of a snapshot piece.
 fn write_place(to: &mut Writer, log_index: LogIndex, offset: u64) {
     to.varint(log_index.0);
     to.varint(offset);
@@ -368,7 +350,7 @@ mod tests {
         }
     }
 
-    /// Heartbeats of all kinds.
+    /// Returns heartbeats of all kinds.
     fn heartbeats() -> Vec<Message> {
         let heartbeat = |stands, leader_age: Option<Duration>, advice| {
             Message::Heartbeat(Heartbeat {
@@ -402,7 +384,7 @@ mod tests {
         ]
     }
 
-    /// One of each other kind.
+    /// Returns one message of each kind, except for heartbeats and stale recovery.
     fn messages() -> Vec<Message> {
         let (ballot, log_index, round) = (ballot(1 << 40), LogIndex(1 << 20), 77);
         let command = Arc::new(command());
@@ -456,7 +438,7 @@ mod tests {
         ]
     }
 
-    /// One of each kind about forgotten answers.
+    /// Returns one message of each kind used by stale recovery.
     fn is_recovering() -> Vec<Message> {
         let (promised, command) = (ballot(7), Arc::new(command()));
         let (log_index, id) = (command.id.log_index, command.id);
@@ -477,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_come_back_and_cuts_are_errors() {
+    fn messages_round_trip_and_truncated_ones_are_rejected() {
         let all = [messages(), heartbeats(), is_recovering()].concat();
         for message in all {
             let bytes = message.to_bytes();
@@ -493,10 +475,10 @@ mod tests {
         );
     }
 
-    /// A count is refused by the least length of what is counted: none may be shorter than it says,
-    /// and it should say no less than it could.
+    /// The decoder uses `BYTES_MIN` to reject impossible element counts. No encoding may be shorter
+    /// than `BYTES_MIN`, and the bound should be tight.
     #[test]
-    fn what_is_counted_is_as_short_as_it_says() {
+    fn bytes_min_matches_shortest_encoding() {
         let nothing = CommandId::NULL;
         let first = CommandId {
             log_index: LogIndex(1),

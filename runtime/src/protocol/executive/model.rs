@@ -1,10 +1,10 @@
-//! What a model checker needs of a device: elections without a clock, and equal devices where
-//! nothing tells them apart.
+//! Support for the model checker: elections without a clock, and normalisation of replicas that
+//! behave identically.
 //!
-//! With a clock that stands still and every duration of the [`Config`](super::Config) zero, no
-//! patience lasts and nobody counts as heard lately: each decision that depends on time falls one
-//! way, and no random number is drawn. What then remains of times and counts in a device decides
-//! nothing.
+//! If the clock is frozen and every duration in the [`Config`](super::Config) is zero, every
+//! timeout expires immediately and no peer counts as reachable. Each time-dependent decision then
+//! has a fixed outcome, and no random number is generated. The timestamps and counters that remain
+//! in a replica have no effect on its behaviour.
 
 use super::election::Election;
 use super::{Ballot, Executive, RoleState};
@@ -12,21 +12,20 @@ use crate::clock::Time;
 use crate::protocol::{Output, Reason};
 
 impl Executive {
-    /// The time to stand has come, whatever the clock says and whoever leads.
+    /// Starts a ballot immediately, regardless of the clock and of any current leader.
     pub fn stand_now(&mut self, out: &mut Vec<Output>) {
         self.stand(Reason::Silence, out);
         self.end_step(false, out);
     }
 
-    /// The highest ballot that it promised.
+    /// Returns the highest ballot promised.
     #[must_use]
     pub fn promise(&self) -> Ballot {
         self.next_ballot
     }
 
-    /// Writes what it would write with the next write, and forgets what decides nothing while time
-    /// stands still: when and whom it heard, how often something happened, and numbers of writes
-    /// and executions that are over.
+    /// Flushes the lazy records, and resets the state that has no effect while the clock is frozen:
+    /// peer contact times, event counters, and the numbers of completed writes and executions.
     pub fn forget_incidentals(&mut self, out: &mut Vec<Output>) {
         self.stable.flush_lazy();
         self.stable.end_step(self.now, out);

@@ -1,10 +1,13 @@
-//! Before step 1: a device asks whether a quorum would promise, and begins a ballot only then.
+//! Pre-vote: before step 1, a replica checks that a quorum would promise, and starts a ballot only
+//! then.
 //!
-//! Whoever knows of a leader, or of somebody who tries, does not consent, and neither does one that
-//! has just consented to another. So a slow follower, or one that comes back after a pause or a
-//! cut, deposes nobody. Nothing is written for this, and no ballot rises. Questions and answers are
-//! part of heartbeats; the question is repeated with each, and silence is a no. Of two that ask at
-//! the same time, the first in their order goes on.
+//! A replica does not grant a pre-vote if it knows of an active leader or candidate, or if it has
+//! just granted one to another replica. A follower that is slow, or that returns after a pause or a
+//! partition, therefore deposes no leader. A pre-vote writes nothing and raises no ballot.
+//!
+//! Requests and grants travel in heartbeats. The request is repeated in every heartbeat, and no
+//! response means refusal. If two replicas request pre-votes at the same time, the one with the
+//! lower id proceeds.
 
 #[cfg(test)]
 mod tests;
@@ -14,34 +17,33 @@ use super::{Eligibility, Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::{Output, Reason, ReplicaId};
 
-/// Whom a device asks and whom it has answered.
+/// A replica's own pre-vote request, and the last request that it granted.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct PreVote {
-    /// Since when it asks, if it does.
+    /// The start time of the request in progress, if any.
     asks: Option<Time>,
-    /// To whom it last consented, and when.
+    /// The replica that was last granted a pre-vote, and the time of the grant.
     given: Option<(ReplicaId, Time)>,
 }
 
 impl PreVote {
-    /// Whether the device asks.
+    /// Whether a pre-vote request is in progress.
     pub(super) fn is_asking(&self) -> bool {
         self.asks.is_some()
     }
 
-    /// It asks from now on.
     pub(super) fn begin(&mut self, now: Time) {
         self.asks = Some(now);
     }
 
-    /// It does not ask any more.
     pub(super) fn stop(&mut self) {
         self.asks = None;
     }
 }
 
 impl Executive {
-    /// Asks the others whether this device may stand; one that is a quorum alone asks nobody.
+    /// Requests pre-votes from the peers. A replica that is a quorum on its own campaigns
+    /// immediately.
     pub(super) fn ask_to_stand(&mut self, out: &mut Vec<Output>) {
         if self.is_quorum(self.only_me()) {
             self.stand(Reason::Silence, out);
@@ -53,7 +55,7 @@ impl Executive {
         self.tell_all(out);
     }
 
-    /// Another device asks.
+    /// Handles a peer's pre-vote request.
     pub(super) fn handle_question(&mut self, from: ReplicaId, out: &mut Vec<Output>) {
         if !self.pre_votes(from) {
             return;
@@ -62,14 +64,14 @@ impl Executive {
             asks: None,
             given: Some((from, self.now)),
         };
-        // It gets the time to succeed, and to be heard from where it is.
+        // Give the peer time to win the election, plus a round trip for its messages to arrive.
         self.start_election_timer();
         let round_trip = self.quorum_round_trip().unwrap_or_default();
         self.election.put_off(round_trip);
         self.tell(from, Advice::MayStand, out);
     }
 
-    /// Whether this device would promise a ballot of that one.
+    /// Whether this replica would promise a ballot of replica `to`.
     fn pre_votes(&self, to: ReplicaId) -> bool {
         let (patience, _) = self.election_range();
         let leads_or_tries =
@@ -84,7 +86,7 @@ impl Executive {
             && !self.election.knows_a_leader(patience, self.now)
     }
 
-    /// Another device consents; a quorum of them lets this one stand.
+    /// Handles a granted pre-vote, and campaigns once a quorum has granted one.
     pub(super) fn handle_pre_vote(
         &mut self,
         from: ReplicaId,
@@ -104,7 +106,7 @@ impl Executive {
         }
     }
 
-    /// What a heartbeat says of who should lead.
+    /// Handles the pre-vote request, pre-vote grant or handover request in a heartbeat.
     pub(super) fn handle_advice(
         &mut self,
         from: ReplicaId,

@@ -1,19 +1,18 @@
-//! The only randomness of a device: a generator whose seed the driver passes in.
+//! A replica's only source of randomness: a generator that the driver seeds.
 
 use std::time::Duration;
 
-/// SplitMix64: small, and good enough to keep candidates apart.
+/// SplitMix64, which is small and good enough to stagger election timeouts.
 #[derive(Debug, Clone)]
 pub struct Random(u64);
 
 impl Random {
-    /// The generator of this seed.
     #[must_use]
     pub fn new(seed: u64) -> Random {
         Random(seed)
     }
 
-    /// The next 64 bits.
+    /// Returns the next 64 bits.
     pub fn bits(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -22,20 +21,19 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// A number below `bound`, which is not zero.
+    /// Returns a number below `bound`, which must not be zero.
     pub fn below(&mut self, bound: u64) -> u64 {
-        assert!(bound > 0, "nothing is below zero");
-        // The bias of 2⁻⁶⁴ × bound does not matter for what this is used for.
+        assert!(bound > 0, "the bound must not be zero");
+        // The bias of 2⁻⁶⁴ × bound is irrelevant for these uses.
         ((u128::from(self.bits()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// True once in `n` draws, on average.
+    /// Returns `true` with probability `1 / n`.
     pub fn one_in(&mut self, n: u64) -> bool {
         self.below(n) == 0
     }
 
-    /// A duration from `least` up to, but not including, `most` (or `least` itself if that range is
-    /// empty).
+    /// Returns a duration in `least..most`, or `least` if that range is empty.
     pub fn between(&mut self, least: Duration, most: Duration) -> Duration {
         let width = u64::try_from(most.saturating_sub(least).as_nanos()).unwrap_or(u64::MAX);
         if width == 0 {
@@ -49,9 +47,9 @@ impl Random {
 mod tests {
     use super::*;
 
-    /// The first numbers of SplitMix64 for seed 0, as its authors' program gives them.
+    /// The expected values are the output of the reference implementation for seed 0.
     #[test]
-    fn the_generator_is_the_one_it_says() {
+    fn output_matches_splitmix64() {
         let mut random = Random::new(0);
         let numbers = [(); 3].map(|()| random.bits());
         let expected = [
@@ -63,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_below_a_bound_is_as_likely_as_any_other() {
+    fn bounded_numbers_are_uniform() {
         let mut random = Random::new(7);
         let mut same = random.clone();
         assert_eq!(random.below(1 << 63), same.bits() >> 1);

@@ -1,17 +1,22 @@
-//! Requests that only read: run on the leader state like all others, and answered without a
+//! Read-only requests, which run on the leader state like any other but are answered without a
 //! command.
 //!
-//! They stand outside the sequence of their session and enter no table, so that one may be executed
-//! again. Each is taken back as soon as it is executed. Its answer leaves once every command of the
-//! state that it saw is issued (H included) *and* a quorum has said, in a round of Confirm begun
-//! after the read arrived, that it promised no ballot above the leader's. Whoever leads in a higher
-//! ballot had that quorum's promises after the read was made, so what was issued before it is in
-//! the leader state. One round serves all reads that wait when it begins; none begins while none
-//! waits.
+//! Reads are outside the sequence of their session and are not entered in the session table, so a
+//! read may be executed more than once. Each read is rolled back as soon as it has been executed.
+//! Its reply is sent once both of these conditions hold:
+//! - Every command in the state that the read saw is committed, including the initial history H.
+//! - A quorum has confirmed, in a `Confirm` round that started after the read arrived, that it has
+//!   promised no ballot above the leader's.
 //!
-//! What cannot be answered this way is refused: an execution that changed something or was about to
-//! call another server, because it was not to be a read, and one whose precondition failed, because
-//! others may yet make it hold. As a request in the session's sequence it gets its answer.
+//! Any leader of a higher ballot needs a promise from a member of that quorum, and can have
+//! obtained it only after the read was submitted. Everything committed before the read is therefore
+//! in the leader state. One round serves all reads that are waiting when it starts, and no round
+//! starts unless a read is waiting.
+//!
+//! A request that cannot be answered this way is refused. That applies to an execution that changed
+//! the state or was about to call another server, since it is not a read after all, and to one
+//! whose precondition failed, since other requests may yet satisfy it. The client gets its reply by
+//! resubmitting it as a sequenced request.
 
 #[cfg(test)]
 mod tests;
@@ -27,29 +32,30 @@ use crate::protocol::{
     Bytes, Execution, LogIndex, Output, Refusal, ReplicaId, Request, RequestId, Ticket, Verdict,
 };
 
-/// The reads of one tenure.
+/// The reads received during one period of leadership.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Reads {
-    /// In the order of arrival.
+    /// Reads waiting for execution, in order of arrival.
     arrived: VecDeque<Arrived>,
-    /// How many bytes their calls have.
+    /// Total size of the calls in `arrived`, in bytes.
     arrived_bytes: usize,
     executing: Option<Executing>,
-    /// Executed and not answered, in order; what they wait for never falls from one to the next.
+    /// Reads that are executed but not answered, in order. Their `round` and `state` never decrease
+    /// along the queue.
     executed: VecDeque<Executed>,
-    /// How many bytes their answers are.
+    /// Total size of the replies in `executed`, in bytes.
     held_bytes: usize,
-    /// How many were executed since requests in sequence last had their turn.
+    /// Number of reads executed since sequenced requests last had their turn.
     in_a_row: usize,
-    /// The last round that was begun.
+    /// The last round started.
     begun: u64,
-    /// The last round that a read waits for.
+    /// The highest round that a read is waiting for.
     wanted: u64,
     /// The last round that a quorum confirmed.
     confirmed: u64,
-    /// Who has confirmed the round in progress.
+    /// The replicas that have confirmed the round in progress.
     by: ReplicaSet,
-    /// When it was last asked for.
+    /// The time at which `Confirm` was last sent.
     asked: Time,
 }
 
@@ -57,7 +63,7 @@ pub(super) struct Reads {
 struct Arrived {
     id: RequestId,
     call: Bytes,
-    /// The first round that begins after it arrived.
+    /// The first round that starts after the read arrived.
     round: u64,
 }
 
@@ -66,9 +72,9 @@ struct Executing {
     ticket: Ticket,
     id: RequestId,
     round: u64,
-    /// The last command of the state that it sees.
+    /// The last command in the state that the read sees.
     state: LogIndex,
-    /// It was about to call another server, as no read does.
+    /// Whether the method tried to call another server, which a read must not do.
     calls: bool,
 }
 
@@ -81,17 +87,16 @@ struct Executed {
 }
 
 impl Reads {
-    /// How many wait.
+    /// Returns the number of unanswered reads.
     pub(super) fn len(&self) -> usize {
         self.arrived.len() + usize::from(self.executing.is_some()) + self.executed.len()
     }
 
-    /// Whether the service is executing one.
     pub(super) fn is_executing(&self) -> bool {
         self.executing.is_some()
     }
 
-    /// Everything that waits.
+    /// Returns the ids of all unanswered reads.
     pub(super) fn ids(&self) -> impl Iterator<Item = RequestId> + '_ {
         let executed = self.executed.iter().map(|read| read.id);
         let executing = self.executing.iter().map(|read| read.id);
@@ -100,7 +105,8 @@ impl Reads {
             .chain(self.arrived.iter().map(|read| read.id))
     }
 
-    /// The next one that may be answered when everything up to this number is issued.
+    /// Removes and returns the next reply that may be sent, given that all commands up to
+    /// `committed` are committed.
     fn next_answer(&mut self, committed: LogIndex) -> Option<(RequestId, Bytes)> {
         let confirmed = self.confirmed;
         let read = self
@@ -110,25 +116,24 @@ impl Reads {
         Some((read.id, read.reply))
     }
 
-    /// Size of the reads that wait for their execution.
+    /// Returns the total size of the reads waiting for execution.
     pub(super) fn bytes(&self) -> usize {
         self.arrived_bytes
     }
 
-    /// Forgets who confirmed the round in progress: the group has changed.
+    /// Discards the confirmations of the round in progress, because the membership has changed.
     pub(super) fn begin_anew(&mut self) {
         self.by = ReplicaSet::default();
         self.asked = Time::ZERO;
     }
 
-    /// Whether a read waits for a round that is not begun, and none is in progress.
+    /// Whether a read is waiting for a round that has not started, and no round is in progress.
     fn wants_round(&self) -> bool {
         self.begun == self.confirmed && self.wanted > self.begun
     }
 }
 
 impl Executive {
-    /// A read arrived here.
     pub(super) fn handle_read(&mut self, request: Request, out: &mut Vec<Output>) {
         let (id, call) = (request.id, request.call);
         let hint = self.leader_hint();
@@ -157,7 +162,8 @@ impl Executive {
         self.run_waiting(out);
     }
 
-    /// Whether so many reads were executed in a row that others have to come first; says so once.
+    /// Whether so many consecutive reads have run that sequenced requests must go first. Resets the
+    /// count when it returns `true`.
     pub(super) fn reads_had_their_turn(&mut self) -> bool {
         let RoleState::Leading(leader) = &mut self.role else {
             return false;
@@ -169,8 +175,8 @@ impl Executive {
         had
     }
 
-    /// Begins to execute the next read, if one may be: never while a batch is open, so that the
-    /// state is one after a command. Says whether it does.
+    /// Starts executing the next read if possible, and returns whether it did. Must not be called
+    /// while a batch is open, so that a read always sees the state at a command boundary.
     pub(super) fn run_read(&mut self, out: &mut Vec<Output>) -> bool {
         let RoleState::Leading(leader) = &mut self.role else {
             return false;
@@ -195,10 +201,10 @@ impl Executive {
             calls: false,
         };
         let before = reads.executing.replace(executing);
-        self.check(before.is_none(), "one read is executed at a time");
+        self.check(before.is_none(), "only one read is executed at a time");
         self.check(
             self.executor.unproposed() == 0,
-            "a read sees the state after a command",
+            "a read sees the state at a command boundary",
         );
         out.push(Output::Execute {
             ticket,
@@ -208,13 +214,13 @@ impl Executive {
             journaled: None,
             stamped: None,
         });
-        // It leaves nothing behind, whatever it does.
+        // A read leaves no trace in the state, whatever its method does.
         out.push(Output::Undo);
         true
     }
 
-    /// A method is about to call other servers. If it is that of a read, it will be told that there
-    /// is no journal for it.
+    /// Records that a method is about to call other servers, if it belongs to a read. A read has no
+    /// journal, so the execution is then cancelled.
     pub(super) fn note_step_of_read(&mut self, ticket: Ticket) {
         if let RoleState::Leading(leader) = &mut self.role
             && let Some(read) = &mut leader.reads.executing
@@ -223,7 +229,8 @@ impl Executive {
         }
     }
 
-    /// The driver performed an execution; says whether it was that of a read of this tenure.
+    /// Handles a finished execution if it is a read of the current period of leadership. Returns
+    /// whether it was.
     pub(super) fn handle_read_executed(
         &mut self,
         ticket: Ticket,
@@ -259,7 +266,7 @@ impl Executive {
         true
     }
 
-    /// Answers the reads whose state is issued and whose round is confirmed.
+    /// Answers the reads whose state is committed and whose round is confirmed.
     pub(super) fn answer_reads(&mut self, out: &mut Vec<Output>) {
         let committed = self.log.last().log_index;
         let RoleState::Leading(leader) = &mut self.role else {
@@ -270,7 +277,7 @@ impl Executive {
         }
     }
 
-    /// Begins the round that reads wait for, unless one is in progress.
+    /// Starts the round that reads are waiting for, unless a round is in progress.
     fn begin_round(&mut self, out: &mut Vec<Output>) {
         let (me, now) = (self.only_me(), self.now);
         let alone = self.is_quorum(me);
@@ -293,7 +300,8 @@ impl Executive {
         self.broadcast(&Message::Confirm { ballot, round }, out);
     }
 
-    /// Asks those again who have not confirmed the round in progress, if they have had the time.
+    /// Resends `Confirm` to the replicas that have not confirmed the current round within a
+    /// heartbeat interval.
     pub(super) fn confirm_again(&mut self, out: &mut Vec<Output>) {
         let (now, patience) = (self.now, self.config.heartbeat);
         let RoleState::Leading(leader) = &mut self.role else {
@@ -314,7 +322,7 @@ impl Executive {
         }
     }
 
-    /// A leader asks whether this device has promised a higher ballot.
+    /// Responds to a leader that is checking whether this replica has promised a higher ballot.
     pub(super) fn handle_confirm(
         &mut self,
         from: ReplicaId,
@@ -334,7 +342,8 @@ impl Executive {
         self.send(from, &Message::Confirmed { ballot, round }, out);
     }
 
-    /// A device had promised no higher ballot after the round began.
+    /// Handles a peer's confirmation that, after the round started, it had promised no higher
+    /// ballot.
     pub(super) fn handle_confirmed(
         &mut self,
         from: ReplicaId,

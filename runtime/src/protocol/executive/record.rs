@@ -1,27 +1,28 @@
-//! What a device writes to stable storage.
+//! The records that a replica writes to stable storage.
 //!
-//! Reading records back in the order of writing gives the stable state again; reading one twice, or
-//! one that a later snapshot covers, changes nothing.
+//! Replaying the records in the order of writing restores the persistent state. Replaying a record
+//! twice, or replaying one that a later snapshot covers, has no effect.
 
 use std::sync::Arc;
 
 use super::command::{Ballot, Command, CommandId, Vote};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// One record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Record {
-    /// Step 1: the device began a ballot of its own, and promised it.
+    /// Step 1: the replica started a ballot of its own, and promised it.
     Tried(Ballot),
-    /// Step 2: it promised a ballot.
+    /// Step 2: the replica promised a ballot.
     Promised(Ballot),
-    /// Step 4: it voted, and so promised the vote's ballot.
+    /// Step 4: the replica voted, which also promises the vote's ballot.
     Voted(Vote),
-    /// Steps 5 and 6: everything up to this command is issued; the commands are those of its votes.
+    /// Steps 5 and 6: all commands up to this one are committed. Their contents are in the
+    /// replica's votes.
     Committed(CommandId),
-    /// Step 6: this command is issued; it did not vote for it.
+    /// Step 6: this command is committed, and the replica has no vote for it.
     Learnt(Arc<Command>),
-    /// It holds what all others held, who had promised nothing higher than this ballot.
+    /// Recovery from stale storage is complete: the replica has adopted the state of all its peers,
+    /// none of which had promised a ballot above this one.
     PeerState(Ballot),
 }
 

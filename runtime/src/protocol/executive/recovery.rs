@@ -1,8 +1,8 @@
-//! Coming back from stable storage.
+//! Restarting a replica from stable storage.
 //!
-//! A snapshot and the records written since give the stable state; records that the snapshot covers
-//! change nothing. A marker of issued commands whose votes did not survive is skipped: it says
-//! nothing that the others do not know.
+//! A snapshot and the records written after it restore the persistent state. Records that the
+//! snapshot covers have no effect. A `Committed` record whose votes did not survive is skipped,
+//! because the other replicas have the same information.
 
 #[cfg(test)]
 mod tests;
@@ -20,11 +20,12 @@ use crate::protocol::Output;
 use crate::wire::Wire;
 
 impl Executive {
-    /// A device that comes back with what it had made stable. `out` receives what brings the
-    /// service, which is in its initial state, to the last issued command.
+    /// Restores a replica from its durable state. `out` receives the actions that bring the service
+    /// from its initial state to the last committed command.
     ///
     /// # Errors
-    /// If the bytes are not what such a device writes. The replica must not vote then.
+    /// Fails if the data cannot have been written by a replica. The replica must not vote in that
+    /// case.
     pub fn recover(
         config: Config,
         seed: u64,
@@ -44,7 +45,7 @@ impl Executive {
         }
         replica_id.forget_old_votes();
         if !recovered.records.is_empty() || recovered.snapshot.is_some() {
-            // Others may be leading: listen first.
+            // There may already be a leader, so wait for its heartbeats before campaigning.
             replica_id.start_election_timer();
         }
         replica_id.invariants();
@@ -61,7 +62,7 @@ impl Executive {
             peer_state,
         } = saved;
         if last_tried > next_ballot {
-            let what = format!("ballot {last_tried} was tried and not promised");
+            let what = format!("ballot {last_tried} was started but never promised");
             return Err(Damaged { what });
         }
         let parts = shared.parts();
@@ -127,7 +128,8 @@ impl Executive {
         }
     }
 
-    /// The commands up to this one are issued: those that the device voted for.
+    /// Replays a `Committed` record: commits the commands up to `id`, taking them from this
+    /// replica's votes.
     fn recover_marker(&mut self, id: CommandId, out: &mut Vec<Output>) -> Result<(), Damaged> {
         let mut wanted = id;
         let mut commands: Vec<Arc<Command>> = Vec::new();
@@ -156,7 +158,10 @@ impl Executive {
             return Ok(());
         }
         if !self.journal.takes_all(&command.entries) {
-            let what = format!("command {} leaves a request open", command.id);
+            let what = format!(
+                "command {} executes a request while another is still open",
+                command.id
+            );
             return Err(Damaged { what });
         }
         let log_index = command.log_index();
@@ -176,7 +181,7 @@ impl Executive {
         Ok(())
     }
 
-    /// Votes for numbers that turned out issued are of no use.
+    /// Drops the votes for indexes that turned out to be committed.
     fn forget_old_votes(&mut self) {
         let last = self.log.last().log_index;
         self.prev_vote.retain(|log_index, _| *log_index > last);

@@ -1,54 +1,55 @@
-//! Requests that wait at the leader, and the order in which it turns to them.
+//! The requests waiting on the leader, and the order in which they are executed.
 //!
-//! The leader takes what waits as one *intake group*. Within it, a request whose precondition fails
-//! is tried again after the others; its failure becomes final at the end of the group. The requests
-//! of one session are never reversed: a place in the queue belongs to the session, and whoever's
-//! turn it is, the session's lowest number goes.
+//! The leader takes all waiting requests as one *request group*. In the group's first round, a
+//! request whose precondition fails is deferred. The second round retries it after the others, and
+//! a failure there is final.
+//!
+//! The requests of one session are never reordered. A *slot* in the queue belongs to a session, not
+//! to a request, and when a slot reaches the front, the session's request with the lowest sequence
+//! number runs.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::protocol::{Request, RequestId};
 
-/// What waits of one session.
+/// The waiting requests of one session.
 #[derive(Debug, Clone, Default)]
 struct Waiting {
-    /// By their numbers.
+    /// Keyed by sequence number.
     requests: BTreeMap<u64, Request>,
-    /// The session has given up all up to this number.
+    /// The client has given up on all requests up to this sequence number.
     acknowledged: u64,
 }
 
-/// What waits.
 #[derive(Debug, Clone, Default)]
 pub struct RequestQueue {
-    /// Everything that waits, by session.
+    /// All waiting requests, by session.
     waiting: BTreeMap<u128, Waiting>,
     count: usize,
-    /// How many bytes their calls have.
+    /// Total size of the waiting calls, in bytes.
     bytes: usize,
-    /// Places of sessions in the order of arrival; there may be more than requests, never fewer
-    /// than requests that can run.
+    /// The slots, as session ids in order of arrival. There may be more slots than requests, but
+    /// never fewer slots than runnable requests.
     queue: VecDeque<u128>,
-    /// The places of the group in progress.
+    /// The slots of the current group.
     group: VecDeque<u128>,
-    /// Places put off to the end of the group.
+    /// The slots deferred to the end of the group.
     deferred: Vec<u128>,
     deferred_sessions: BTreeSet<u128>,
-    /// Sessions whose lowest request could not run when it was its turn, and that got no place
-    /// since.
+    /// Sessions whose lowest request could not run when its turn came, and that have not received a
+    /// slot since.
     stuck: BTreeSet<u128>,
-    /// The group has come to its deferred requests: failures are final.
+    /// Whether the group is retrying its deferred requests, so that failures are final.
     second_round: bool,
 }
 
 impl RequestQueue {
-    /// How many requests wait.
     #[must_use]
     pub fn len(&self) -> usize {
         self.count
     }
 
-    /// How many bytes the calls have that wait.
+    /// Returns the total size of the waiting calls.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.bytes
@@ -64,7 +65,7 @@ impl RequestQueue {
         self.bytes -= request.call.len();
     }
 
-    /// Whether no place is left in any queue: nothing can run.
+    /// Whether there are no slots at all, so that nothing can run.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.queue.is_empty() && !self.is_in_group()
@@ -76,16 +77,17 @@ impl RequestQueue {
         !self.group.is_empty() || !self.deferred.is_empty()
     }
 
-    /// Whether a failing precondition is final now.
+    /// Whether a failed precondition is now final.
     #[must_use]
     pub fn is_final(&self) -> bool {
         self.second_round
     }
 
-    /// Adds a request at the end; a repetition replaces the one that waits, and gets a place
-    /// because it may say that those before it were given up. Gives the requests that are dropped
-    /// because their session has given them up: a late copy of one must not stand before the
-    /// others.
+    /// Appends a request. A retry replaces the waiting copy and still gets a slot, because it may
+    /// report that earlier requests have been given up.
+    ///
+    /// Returns the requests that are dropped because the client has given up on them. A late copy
+    /// of such a request must not block the later ones.
     pub fn push(&mut self, request: Request) -> Vec<RequestId> {
         let id = request.id;
         self.came(&request);
@@ -107,8 +109,7 @@ impl RequestQueue {
         dropped.into_values().map(|request| request.id).collect()
     }
 
-    /// Gives a session another place, because one of its requests that could not run before can
-    /// now.
+    /// Gives a session another slot, because one of its requests may have become runnable.
     pub fn wake(&mut self, session: u128) {
         if self.waiting.contains_key(&session) {
             self.queue.push_back(session);
@@ -116,36 +117,43 @@ impl RequestQueue {
         }
     }
 
-    /// Makes everything that has a place the next group.
+    /// Starts a new group from all queued slots.
     pub fn begin_group(&mut self) {
-        assert!(!self.is_in_group(), "the group before is done");
+        assert!(
+            !self.is_in_group(),
+            "the previous request group has not finished"
+        );
         std::mem::swap(&mut self.group, &mut self.queue);
         self.deferred_sessions.clear();
         self.second_round = false;
     }
 
-    /// Whether the group has only deferred requests left, and they are to be tried a last time.
+    /// Whether only deferred requests remain in the group, awaiting their final attempt.
     #[must_use]
     pub fn is_first_round_over(&self) -> bool {
         self.group.is_empty() && !self.deferred.is_empty()
     }
 
-    /// Takes what has come since into the group; false if that is nothing.
+    /// Adds the slots that have arrived since the group started to the group. Returns `false` if
+    /// there are none.
     pub fn absorb(&mut self) -> bool {
         self.group.append(&mut self.queue);
         !self.group.is_empty()
     }
 
-    /// Turns to the deferred requests: failures are final now.
+    /// Starts retrying the deferred requests. Failures are final from now on.
     pub fn begin_second_round(&mut self) {
-        assert!(self.is_first_round_over(), "the others have had their turn");
+        assert!(
+            self.is_first_round_over(),
+            "the first round of the request group has not finished"
+        );
         self.group = std::mem::take(&mut self.deferred).into();
         self.deferred_sessions.clear();
         self.second_round = true;
     }
 
-    /// The lowest request of the session whose turn it is, still waiting; none at the end of the
-    /// round.
+    /// Returns, without removing it, the lowest request of the session whose turn it is. Returns
+    /// `None` at the end of the round.
     pub fn next(&mut self) -> Option<&Request> {
         while let Some(session) = self.group.front().copied() {
             if self.deferred_sessions.contains(&session) {
@@ -158,13 +166,13 @@ impl RequestQueue {
         None
     }
 
-    /// Uses up the place at the front without running anything: its session's lowest request cannot
-    /// run yet.
+    /// Consumes the front slot without running anything, because the session's lowest request
+    /// cannot run yet.
     pub fn skip(&mut self) {
         self.stuck.extend(self.group.pop_front());
     }
 
-    /// Takes the request that [`RequestQueue::next`] showed.
+    /// Removes and returns the request that [`RequestQueue::next`] returned.
     pub fn take(&mut self) -> Option<Request> {
         let session = self.group.pop_front()?;
         let requests = &mut self.waiting.get_mut(&session)?.requests;
@@ -176,9 +184,12 @@ impl RequestQueue {
         Some(request)
     }
 
-    /// Puts a request whose precondition failed off to the end of the group.
+    /// Defers a request whose precondition failed to the end of the group.
     pub fn defer(&mut self, request: Request) {
-        assert!(!self.second_round, "a request is put off once");
+        assert!(
+            !self.second_round,
+            "a request cannot be deferred in the second round"
+        );
         let session = request.id.session;
         self.came(&request);
         let waiting = self.waiting.entry(session).or_default();
@@ -188,7 +199,6 @@ impl RequestQueue {
         self.deferred_sessions.insert(session);
     }
 
-    /// Whether this request waits.
     #[must_use]
     pub fn contains(&self, id: RequestId) -> bool {
         self.waiting
@@ -196,8 +206,8 @@ impl RequestQueue {
             .is_some_and(|waiting| waiting.requests.contains_key(&id.sequence))
     }
 
-    /// Takes out the requests of sessions that are stuck: they wait for one that comes before them
-    /// and may never come.
+    /// Removes the requests of stuck sessions, which are waiting for an earlier request that may
+    /// never arrive.
     pub fn drain_stuck(&mut self) -> Vec<RequestId> {
         let sessions = std::mem::take(&mut self.stuck).into_iter();
         let waiting = sessions.filter_map(|session| self.waiting.remove(&session));
@@ -208,7 +218,7 @@ impl RequestQueue {
         stuck.into_iter().map(|request| request.id).collect()
     }
 
-    /// Ends the group in progress where it stands; what waits goes on waiting.
+    /// Aborts the current group. Its remaining requests return to the queue.
     pub fn abandon_group(&mut self) {
         let mut places = std::mem::take(&mut self.group);
         places.extend(std::mem::take(&mut self.deferred));
@@ -218,7 +228,7 @@ impl RequestQueue {
         self.second_round = false;
     }
 
-    /// Takes everything out.
+    /// Removes all requests and returns their ids.
     pub fn drain(&mut self) -> Vec<RequestId> {
         let all = std::mem::take(&mut self.waiting);
         *self = RequestQueue::default();
@@ -253,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_of_one_session_are_never_reversed() {
+    fn requests_of_one_session_are_never_reordered() {
         let mut request_queue = RequestQueue::default();
         for (session, sequence) in [(1, 2), (2, 1), (1, 1)] {
             request_queue.push(request(session, sequence));
@@ -265,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_precondition_goes_behind_the_others_with_its_session() {
+    fn failed_precondition_defers_the_whole_session() {
         let mut request_queue = RequestQueue::default();
         for (session, sequence) in [(1, 1), (1, 2), (2, 1)] {
             request_queue.push(request(session, sequence));
@@ -284,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_copy_of_a_request_that_was_given_up_is_dropped() {
+    fn late_copy_of_abandoned_request_is_dropped() {
         let mut request_queue = RequestQueue::default();
         request_queue.push(request(1, 2));
         let later = Request {
@@ -302,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_without_a_place_can_be_cleared_out() {
+    fn stuck_requests_can_be_drained() {
         let mut request_queue = RequestQueue::default();
         request_queue.push(request(1, 2));
         request_queue.push(request(2, 1));
@@ -318,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_that_got_another_place_are_not_cleared_out() {
+    fn session_with_new_slot_is_not_stuck() {
         let mut request_queue = RequestQueue::default();
         request_queue.push(request(1, 2));
         request_queue.begin_group();
@@ -332,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_that_is_broken_off_goes_on_waiting() {
+    fn aborted_group_returns_to_the_queue() {
         let mut request_queue = RequestQueue::default();
         for session in 1..=3 {
             request_queue.push(request(session, 1));

@@ -1,8 +1,9 @@
-//! Snapshots: compaction of the issued list.
+//! Snapshots, which compact the committed log.
 //!
-//! A snapshot holds issued commands only: the driver takes the service's settled state, and the
-//! request table is that of the same number. What a device *saves* has its ballots, its votes and
-//! what was issued since appended, so that everything written before can be dropped.
+//! A snapshot contains only committed commands: the driver captures the service's committed state,
+//! and the session table is taken at the same log index. When a replica *saves* a snapshot, it
+//! appends its ballots, its votes and the commands committed since, so that all earlier records can
+//! be dropped.
 
 #[cfg(test)]
 mod tests;
@@ -22,26 +23,24 @@ use crate::protocol::sessions::Sessions;
 use crate::protocol::{LogIndex, Output, ReplicaId, WriteSequence};
 use crate::wire::{Part, Reader, Wire, WireError, Writer};
 
-/// The part of a snapshot that is equal at all replicas.
+/// The part of a snapshot that is identical on all replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Shared {
-    /// The last command in it.
+    /// The last command in the snapshot.
     pub(super) last: CommandId,
-    /// That command's time.
+    /// The time of that command.
     pub(super) time: Time,
-    /// The exactly-once table.
     pub(super) sessions: Sessions,
-    /// The journal of nested calls.
     pub(super) journal: Journal,
-    /// The devices of the group; none in a snapshot of the first release, whose groups never
+    /// The membership. `None` in snapshots of the first release, in which the membership never
     /// changed.
     pub(super) configuration: Option<Configuration>,
     /// The service's state.
     pub(super) state: Part,
 }
 
-/// Stands before a snapshot that says who the devices are. No command has this identity, with
-/// which those of the first release begin.
+/// Marker at the start of a snapshot that includes the membership. Snapshots of the first release
+/// start with a command id instead, and no command has this id.
 const WITH_CONFIGURATION: CommandId = CommandId {
     ballot: Ballot {
         round: 0,
@@ -50,7 +49,7 @@ const WITH_CONFIGURATION: CommandId = CommandId {
     log_index: LogIndex(0),
 };
 
-/// What a device saves.
+/// A snapshot as saved to stable storage: the shared part and the replica's own persistent state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Saved {
     pub(super) shared: Shared,
@@ -58,21 +57,21 @@ pub(super) struct Saved {
     pub(super) next_ballot: Ballot,
     pub(super) votes: Vec<Vote>,
     pub(super) committed: Vec<Arc<Command>>,
-    /// The highest ballot that it promised when it recalled what it had forgotten; zero if it never
-    /// had to.
+    /// The ballot promised on the last recovery from stale storage, or zero if there has been none.
     pub(super) peer_state: Ballot,
 }
 
-/// The snapshots of one device.
+/// The snapshot state of one replica.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Snapshots {
-    /// The one that the driver is taking.
+    /// The snapshot that the driver is taking.
     pending: Option<Pending>,
-    /// Those for peers.
+    /// The snapshots available to peers.
     pub(super) offered: Offered,
-    /// The one that is being received.
+    /// The snapshot being received.
     pub(super) incoming: Option<Incoming>,
-    /// Its own program cannot take a snapshot, so it compacts its log with one of the leader.
+    /// Whether the local program cannot take a snapshot, so that the log is to be compacted with a
+    /// snapshot from the leader.
     pub(super) borrows: bool,
 }
 
@@ -86,7 +85,7 @@ struct Pending {
 }
 
 impl Shared {
-    /// Its encoding. The state, which ends it, is not copied.
+    /// Encodes the snapshot. The service's state, which comes last, is not copied.
     pub(super) fn parts(&self) -> [Part; 2] {
         let mut to = Writer::new();
         if let Some(configuration) = &self.configuration {
@@ -101,7 +100,7 @@ impl Shared {
         [to.into_bytes().into(), self.state.clone()]
     }
 
-    /// What these bytes encode, and no fewer of them.
+    /// Decodes a snapshot, rejecting trailing bytes.
     pub(super) fn from_part(bytes: &Part) -> Result<Self, WireError> {
         let mut from = Reader::new(bytes);
         let shared = Shared::read(bytes, &mut from)?;
@@ -109,7 +108,8 @@ impl Shared {
         Ok(shared)
     }
 
-    /// Takes it from these bytes, which `from` reads.
+    /// Decodes a snapshot with `from`, which must be a reader over `bytes`. The service's state is
+    /// sliced from `bytes` without copying.
     fn read(bytes: &Part, from: &mut Reader<'_>) -> Result<Self, WireError> {
         let first = CommandId::read(from)?;
         let (last, configuration) = if first == WITH_CONFIGURATION {
@@ -134,7 +134,7 @@ impl Shared {
 }
 
 impl Saved {
-    /// Its encoding. The state is not copied.
+    /// Encodes the snapshot. The service's state is not copied.
     pub(super) fn parts(&self) -> Vec<Part> {
         let mut to = Writer::new();
         self.last_tried.write(&mut to);
@@ -149,7 +149,7 @@ impl Saved {
         self.shared.parts().into_iter().chain([own]).collect()
     }
 
-    /// What these bytes encode, and no fewer of them.
+    /// Decodes a snapshot, rejecting trailing bytes.
     pub(super) fn from_part(bytes: &Part) -> Result<Self, WireError> {
         let mut from = Reader::new(bytes);
         let mut saved = Saved {
@@ -170,24 +170,24 @@ impl Saved {
 }
 
 impl Snapshots {
-    /// Whether the driver is taking one.
+    /// Whether the driver is taking a snapshot.
     pub(super) fn is_being_taken(&self) -> bool {
         self.pending.is_some()
     }
 
-    /// The latest one, as peers get it.
+    /// Returns the latest snapshot in the form in which peers receive it.
     pub(super) fn latest(&self) -> Option<(LogIndex, Vec<Part>)> {
         self.offered.latest()
     }
 
-    /// Keeps what all replicas share of a snapshot for peers: its first two parts.
+    /// Keeps the shared portion of a snapshot, which is its first two parts, for peers.
     pub(super) fn keep(&mut self, log_index: LogIndex, parts: &[Part], now: Time) {
         self.offered.keep(log_index, parts, now);
     }
 }
 
 impl Executive {
-    /// Asks the driver for a snapshot when enough was issued since the last one.
+    /// Requests a snapshot from the driver if enough has been committed since the last one.
     pub(super) fn take_snapshot_if_due(&mut self, out: &mut Vec<Output>) {
         let last_bytes = self.snapshots.offered.bytes();
         let due = self.log.bytes_since_snapshot() >= self.config.snapshot_bytes.max(last_bytes);
@@ -196,7 +196,7 @@ impl Executive {
         }
     }
 
-    /// Asks the driver for a snapshot of what is issued by now.
+    /// Requests a snapshot of everything committed so far from the driver.
     pub(super) fn take_snapshot(&mut self, out: &mut Vec<Output>) {
         self.log.snapshot_begins();
         self.snapshots.pending = Some(Pending {
@@ -210,8 +210,9 @@ impl Executive {
         out.push(Output::TakeSnapshot { log_index });
     }
 
-    /// The driver cannot take a snapshot. Without one the log would grow for ever, so this device
-    /// asks the leader for its latest. If that is lost, it asks again when the next one is due.
+    /// Handles a driver that cannot take a snapshot. The log would grow without bound, so this
+    /// replica requests the leader's latest snapshot instead. If the request is lost, it is
+    /// repeated when the next snapshot is due.
     pub(super) fn handle_snapshot_skipped(&mut self, out: &mut Vec<Output>) {
         self.snapshots.pending = None;
         let leader = self
@@ -234,14 +235,15 @@ impl Executive {
         }
     }
 
-    /// Whether it can use another device's snapshot of this command: to catch up, or to compact.
+    /// Whether a peer's snapshot at `log_index` is useful, either for catching up or for
+    /// compaction.
     pub(super) fn can_use_snapshot(&self, log_index: LogIndex) -> bool {
         let compacts = self.snapshots.borrows && log_index > self.snapshots.offered.log_index();
         log_index > self.log.last().log_index || compacts
     }
 
-    /// Replaces the commands that a snapshot covers. Nothing depends on it: they are stable
-    /// already.
+    /// Replaces the commands that a snapshot covers with the snapshot. Nothing waits for this
+    /// write, because those commands are already durable.
     pub(super) fn compact_with(&mut self, shared: Shared, out: &mut Vec<Output>) {
         let log_index = shared.last.log_index;
         self.snapshots.pending = None;
@@ -250,14 +252,13 @@ impl Executive {
         self.log.trim(log_index, self.config.log_keep_bytes);
     }
 
-    /// The driver has taken a snapshot.
     pub(super) fn handle_snapshot_taken(
         &mut self,
         log_index: LogIndex,
         state: Part,
         out: &mut Vec<Output>,
     ) {
-        // One that a transferred snapshot overtook is of no use.
+        // Ignore a snapshot that one received from a peer has superseded.
         let Some(pending) = self
             .snapshots
             .pending
@@ -276,7 +277,8 @@ impl Executive {
         self.compact_with(shared, out);
     }
 
-    /// Makes a snapshot, with everything else that is stable, the beginning of stable storage.
+    /// Saves a snapshot, together with all other persistent state, as the new start of stable
+    /// storage.
     fn save(
         &mut self,
         shared: Shared,
@@ -286,7 +288,7 @@ impl Executive {
         let log_index = shared.last.log_index;
         self.check(
             log_index <= self.log.last().log_index,
-            "a snapshot holds issued commands only",
+            "a snapshot contains only committed commands",
         );
         let saved = Saved {
             shared,
@@ -306,7 +308,7 @@ impl Executive {
         });
     }
 
-    /// Goes to the state of a snapshot that is ahead.
+    /// Installs a snapshot that is ahead of the committed log.
     pub(super) fn install(&mut self, shared: Shared, out: &mut Vec<Output>) {
         if matches!(self.role, RoleState::Leading(_)) {
             self.step_down(out);
@@ -314,7 +316,7 @@ impl Executive {
         let last = shared.last;
         self.check(
             last.log_index > self.log.last().log_index,
-            "a snapshot never takes a device back",
+            "an installed snapshot is ahead of the committed log",
         );
         self.log = Log::starting_after(last, shared.time);
         self.sessions = shared.sessions.clone();
@@ -329,7 +331,8 @@ impl Executive {
             log_index: last.log_index,
             state: shared.state.clone(),
         });
-        // Nothing of this step may count as covered by the snapshot's token.
+        // Emit this step's records first, so that none of them counts as covered by the snapshot's
+        // write sequence number.
         self.stable.end_step(self.now, out);
         self.stable.covered_by_snapshot();
         let write_sequence = self.stable.write_sequence(self.now);

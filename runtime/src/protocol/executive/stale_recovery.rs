@@ -1,15 +1,16 @@
-//! A device whose stable storage may be older than what it answered: a copy of its data, or an
-//! image of its disk from an earlier day.
+//! Recovery of a replica whose stable storage may be older than the promises and votes that it has
+//! sent, for example a copied data folder or an earlier disk image.
 //!
-//! It may have promised ballots and cast votes that it does not know any more, so it has no vote at
-//! first. It asks all others what they hold. Whatever it promised or voted for was asked of it by
-//! one of them, and each answer is sent only when the sender's own ballots and votes are stable. So
-//! it is safe to vote again above the highest ballot that they promised, with their latest votes as
-//! its own, once it knows all that they know issued. One answer may not be missing: that device
-//! could be the only other one that voted for an issued command.
+//! Such a replica may have lost promises and votes, so it does not vote at first. It requests the
+//! state of all other members. Every ballot that it promised and every proposal that it voted for
+//! came from one of them, and each of them responds only once its own ballots and votes are
+//! durable. It is therefore safe for the replica to vote again once it has every command that they
+//! know to be committed, has promised the highest ballot that any of them promised, and has adopted
+//! their latest votes as its own. Not a single response may be missing, because that member could
+//! be the only other replica that voted for a committed command.
 //!
-//! A device that does not know how old its storage is learns it from the others: they remember its
-//! latest answer, and a heartbeat that is behind it betrays the loss.
+//! A replica that is unaware that its storage is stale finds out from its peers. They remember its
+//! latest promise and vote, and a heartbeat that reports less reveals the loss.
 
 #[cfg(test)]
 mod tests;
@@ -24,40 +25,39 @@ use super::record::Record;
 use crate::protocol::{LogIndex, Output, ReplicaId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// What the other devices hold, as far as they have said.
+/// The peer states received so far.
 #[derive(Debug, Clone, Default)]
 pub(super) struct StaleRecovery {
     answers: BTreeMap<ReplicaId, PeerState>,
 }
 
-/// What a device holds.
+/// The state that a replica reports to a recovering peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerState {
-    /// The highest ballot that it promised.
+    /// The highest ballot promised.
     pub promised: Ballot,
-    /// Its latest votes for unissued numbers.
+    /// The latest votes for uncommitted indexes.
     pub votes: Vec<Vote>,
-    /// The last issued command that it knows.
     pub frontier: Frontier,
 }
 
-/// The latest thing that a device answered after it was stable there.
+/// The high-water mark of the promises and votes that a replica has sent, each of which was durable
+/// before it was sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Answered {
-    /// The highest ballot that it promised or voted in.
+    /// The highest ballot promised or voted in.
     pub ballot: Ballot,
-    /// The highest number that it voted for.
+    /// The highest index voted for.
     pub log_index: LogIndex,
 }
 
 impl Answered {
-    /// Nothing.
     pub const NOTHING: Answered = Answered {
         ballot: Ballot::ZERO,
         log_index: LogIndex(0),
     };
 
-    /// Takes an answer in.
+    /// Raises the mark to include one more promise or vote.
     pub(super) fn with(self, ballot: Ballot, log_index: LogIndex) -> Answered {
         Answered {
             ballot: self.ballot.max(ballot),
@@ -65,7 +65,7 @@ impl Answered {
         }
     }
 
-    /// Whether a device that holds this knows of all that was answered.
+    /// Whether a replica with this mark still has everything in `answered`.
     pub(super) fn covers(self, answered: Answered) -> bool {
         self.ballot >= answered.ballot && self.log_index >= answered.log_index
     }
@@ -106,7 +106,7 @@ impl Wire for Answered {
 }
 
 impl Executive {
-    /// What this device holds of its own answers.
+    /// Returns the high-water mark of the promises and votes in this replica's current state.
     pub(super) fn holds(&self) -> Answered {
         let voted = self.prev_vote.keys().next_back().copied();
         Answered {
@@ -115,7 +115,7 @@ impl Executive {
         }
     }
 
-    /// Asks those again who have not said what they hold.
+    /// While recovering, requests the state of the members that have not responded yet.
     pub(super) fn request_state_again(&mut self, out: &mut Vec<Output>) {
         if !self.config.is_recovering {
             return;
@@ -129,7 +129,8 @@ impl Executive {
         self.remember(out);
     }
 
-    /// Somebody asks what this device holds. One that lost its storage does not know.
+    /// Responds to a request for this replica's state. A replica that has lost its storage has
+    /// nothing reliable to report, and does not respond.
     pub(super) fn handle_state_request(&mut self, from: ReplicaId) {
         if !self.config.voter && !self.config.is_recovering {
             return;
@@ -142,7 +143,6 @@ impl Executive {
         self.send_when_stable(from, &Message::PeerState(peer_state));
     }
 
-    /// Another device says what it holds.
     pub(super) fn handle_peer_state(
         &mut self,
         from: ReplicaId,
@@ -155,7 +155,7 @@ impl Executive {
         }
     }
 
-    /// Holds what the others hold, once all have said it and nothing issued is missing.
+    /// Adopts the state of the peers, once all have responded and no committed command is missing.
     fn remember(&mut self, out: &mut Vec<Output>) {
         let (me, group) = (self.config.replica_id, self.config.configuration.clone());
         let is_other =
@@ -192,7 +192,8 @@ impl Executive {
         self.config.is_recovering = false;
     }
 
-    /// Takes another device's vote for one of its own, unless it holds one of a later ballot.
+    /// Adopts a peer's vote as this replica's own, unless this replica has a vote for that index in
+    /// the same or a higher ballot.
     fn adopt(&mut self, vote: Vote) {
         let log_index = vote.command.log_index();
         let cast = self.prev_vote.get(&log_index);
@@ -204,14 +205,15 @@ impl Executive {
         }
     }
 
-    /// What the others hold is stable here: this device votes from now on.
+    /// Resumes voting, now that the adopted state is durable.
     pub(super) fn remembers(&mut self, out: &mut Vec<Output>) {
         self.config.voter = true;
         out.push(Output::Votes { again: true });
         self.start_election_timer();
     }
 
-    /// A device says what it holds: tells it if that is less than it answered here.
+    /// Notifies a peer if the state that it reports lacks a promise or vote that it sent to this
+    /// replica earlier.
     pub(super) fn compare_answers(
         &mut self,
         from: ReplicaId,
@@ -224,7 +226,8 @@ impl Executive {
         }
     }
 
-    /// Another device has an answer of this one. If it is not known here, storage went back.
+    /// Handles a peer's record of this replica's promises and votes. If the local state lacks any
+    /// of them, storage is stale.
     pub(super) fn handle_answered(&mut self, answered: Answered, out: &mut Vec<Output>) {
         if !self.config.voter || self.holds().covers(answered) {
             return;
@@ -232,8 +235,8 @@ impl Executive {
         self.forgets(out);
     }
 
-    /// This device may have answered what it does not know: it has no vote until all others have
-    /// said what they hold.
+    /// Starts recovery, because this replica may have lost promises or votes. It does not vote
+    /// until all other members have reported their state.
     pub(super) fn forgets(&mut self, out: &mut Vec<Output>) {
         self.depose(out);
         self.config.voter = false;

@@ -1,4 +1,4 @@
-//! What a device says of itself, and what it does not take from others.
+//! Tests of a replica's status, its invariants and its handling of invalid messages.
 
 use super::bench::{Bench, command, frontier, id, read, receivers};
 use super::{Ballot, Executive, Message, Stands, Vote};
@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 #[test]
-fn what_cannot_be_read_and_who_is_not_known_is_counted_and_left_alone() {
+fn undecodable_messages_and_unknown_senders_are_counted_and_ignored() {
     let mut bench = Bench::new(3);
     let message = Message::MyNextBallot {
         ballot: Ballot {
@@ -23,7 +23,7 @@ fn what_cannot_be_read_and_who_is_not_known_is_counted_and_left_alone() {
         };
         assert_eq!(bench.step(unreadable), []);
         assert_eq!(bench.replica_id.status().garbage, 2 * count - 1);
-        // A stranger, and the device itself.
+        // The sender is a non-member, or the replica itself.
         let from = if count == 2 { 0 } else { 7 };
         assert_eq!(bench.says(from, &message), []);
         assert_eq!(bench.replica_id.status().garbage, 2 * count);
@@ -42,9 +42,9 @@ fn reads_that_wait_for_a_quorum_count_as_waiting() {
     assert_eq!(bench.replica_id.status().waiting, 0);
 }
 
-/// Another leader counts, the same one in a higher ballot does not.
+/// A different leader counts as a change. The same leader in a higher ballot does not.
 #[test]
-fn changes_of_the_leader_are_counted() {
+fn leader_changes_are_counted() {
     let mut bench = Bench::new(3);
     let mut changes = Vec::new();
     for (round, leader) in [(1, 1), (2, 1), (3, 2), (4, 2), (5, 1)] {
@@ -54,7 +54,7 @@ fn changes_of_the_leader_are_counted() {
             replica_id: ReplicaId(leader),
         };
         let Message::Heartbeat(mut heartbeat) = bench.heartbeat() else {
-            panic!("a heartbeat is one")
+            panic!("expected a heartbeat")
         };
         (heartbeat.promised, heartbeat.alive, heartbeat.stands) = (ballot, true, Stands::Leads);
         heartbeat.leader_age = Some(Duration::ZERO);
@@ -67,14 +67,14 @@ fn changes_of_the_leader_are_counted() {
     assert_eq!(changes, [0, 0, 1, 1, 2]);
 }
 
-/// Whether a step stops at an assertion once this has been done to the device.
+/// Whether a step fails an assertion after `damage` has been applied to the replica.
 fn stops(mut bench: Bench, damage: fn(&mut Executive)) -> bool {
     damage(&mut bench.replica_id);
     catch_unwind(AssertUnwindSafe(|| bench.step(Input::Tick))).is_err()
 }
 
 #[test]
-fn a_replica_stops_when_an_invariant_does_not_hold() {
+fn replica_panics_when_an_invariant_is_violated() {
     let begin: [fn() -> Bench; 3] = [|| Bench::new(3), || Bench::trying(3), Bench::leading];
     let following: [fn(&mut Executive); 3] = [
         |replica_id| replica_id.last_tried = replica_id.next_ballot.above(ReplicaId(0)),
@@ -103,10 +103,9 @@ fn a_replica_stops_when_an_invariant_does_not_hold() {
     }
 }
 
-/// What is proposed is sent again, after the time of a heartbeat and to those alone that have not
-/// voted.
+/// A proposal is resent after a heartbeat interval, and only to the replicas that have not voted.
 #[test]
-fn a_leader_asks_those_again_who_have_not_voted() {
+fn leader_resends_proposals_to_replicas_that_have_not_voted() {
     let mut bench = Bench::leading();
     bench.now = bench.now + Duration::from_millis(50);
     bench.step(Input::Tick);
@@ -142,7 +141,7 @@ fn a_leader_asks_those_again_who_have_not_voted() {
 }
 
 #[test]
-fn reads_are_numbered_above_all_others() {
+fn read_sequence_numbers_are_above_all_others() {
     assert!(!id(RequestId::READS).is_read());
     assert!(read(1).is_read() && !id(1).is_read());
 }

@@ -1,8 +1,9 @@
-//! Snapshots on their way to a device that lags behind what was compacted.
+//! Snapshot transfer to a replica that needs commands which have been compacted.
 //!
-//! The receiver asks for one piece after the other, and says what it has: where that ends, and its
-//! checksum. So any device that has the same snapshot can go on with it: the one that began, when
-//! it is back, or another one. Nothing of a snapshot counts before all of it is there.
+//! The receiver requests one piece at a time, and reports the length and checksum of the prefix
+//! that it already has. Any replica with the same snapshot can therefore resume the transfer: the
+//! original sender once it is back, or another replica. A snapshot has no effect until it is
+//! complete.
 
 use super::Executive;
 use super::message::Message;
@@ -11,29 +12,30 @@ use crate::protocol::offered::SNAPSHOT_BYTES_MAX;
 use crate::protocol::{Bytes, LogIndex, Output, ReplicaId};
 use crate::wire::checksum_from;
 
-/// After so many questions without an answer, a transfer is begun anew.
+/// Number of unanswered requests after which a transfer starts over.
 pub(super) const QUESTIONS_MAX: u32 = 20;
 
-/// After so many, another device is asked.
+/// Number of unanswered requests after which the receiver tries another replica.
 const QUESTIONS_EACH: u32 = 5;
 
 /// A snapshot that is being received.
 #[derive(Debug, Clone)]
 pub(super) struct Incoming {
-    /// Who sent the last piece.
+    /// The sender of the last piece.
     from: ReplicaId,
-    /// Who is asked for the next one.
+    /// The replica from which the next piece is requested.
     asked: ReplicaId,
     log_index: LogIndex,
     total: u64,
     bytes: Vec<u8>,
-    /// Of the bytes.
+    /// Checksum of `bytes`.
     sum: u32,
     questions: u32,
 }
 
 impl Executive {
-    /// Sends a piece of the latest snapshot, or of one that was being sent when that was taken.
+    /// Sends a piece of the latest snapshot, or of an earlier one whose transfer was in progress
+    /// when the latest was taken.
     pub(super) fn send_snapshot(
         &mut self,
         to: ReplicaId,
@@ -53,9 +55,10 @@ impl Executive {
         self.send(to, &message, out);
     }
 
-    /// Asks for the next piece of the snapshot in transfer; false if there is none.
+    /// Requests the next piece of the incoming snapshot. Returns `false` if no transfer is in
+    /// progress.
     pub(super) fn ask_for_snapshot(&mut self, out: &mut Vec<Output>) -> bool {
-        // Before a device is one of the group, it learns from all that it knows of.
+        // A replica that is not a member yet may fetch from any replica that it knows of.
         let others = self.others_to_ask();
         let Some(incoming) = &mut self.snapshots.incoming else {
             return false;
@@ -84,7 +87,7 @@ impl Executive {
         true
     }
 
-    /// A piece of a snapshot arrived.
+    /// Handles a piece of a snapshot.
     pub(super) fn handle_snapshot(
         &mut self,
         from: ReplicaId,
@@ -107,7 +110,8 @@ impl Executive {
                 && incoming.bytes.len() as u64 == offset
         });
         let replaces = current.as_ref().is_none_or(|incoming| {
-            // Whoever is asked may have an earlier one than whoever began, and is gone.
+            // The replica now being asked may have an older snapshot than the original sender,
+            // which is unreachable.
             incoming.log_index < log_index || (is_from(incoming) && incoming.log_index != log_index)
         });
         if offset == 0 && replaces {
@@ -138,7 +142,7 @@ impl Executive {
         self.candidate_progresses(out);
     }
 
-    /// The last piece has come.
+    /// Decodes and uses the incoming snapshot after its last piece has arrived.
     fn receive_snapshot(&mut self, out: &mut Vec<Output>) {
         let Some(incoming) = self.snapshots.incoming.take() else {
             return;
