@@ -1,5 +1,4 @@
-//! What a device promises and votes for, and what it does not, by one device whose others the test
-//! plays.
+//! Tests of when a replica promises and votes, and when it refuses to.
 
 use super::*;
 use crate::protocol::executive::bench::{self, Bench, command, frontier, messages, up_to};
@@ -26,13 +25,13 @@ fn proposes(ballot: Ballot, log_index: u64) -> Message {
     }
 }
 
-/// What a device says to this: everything but heartbeats.
+/// Delivers a message and returns the responses, excluding heartbeats.
 fn said(bench: &mut Bench, from: u16, message: &Message) -> Vec<Message> {
     let out = bench.says(from, message);
     messages(out, |message| !matches!(message, Message::Heartbeat(_)))
 }
 
-/// The numbers of the votes in what was said.
+/// Returns the log indexes of the votes among the messages.
 fn votes(said: &[Message]) -> Vec<u64> {
     let numbers = said.iter().filter_map(|message| match message {
         Message::Voted { id, .. } => Some(id.log_index.0),
@@ -41,7 +40,7 @@ fn votes(said: &[Message]) -> Vec<u64> {
     numbers.collect()
 }
 
-/// A device that knows the first two commands issued.
+/// Returns a replica that has committed the first two commands.
 fn knowing_two() -> Bench {
     let mut bench = Bench::new(3);
     let commands = vec![command(1), command(2)];
@@ -52,21 +51,21 @@ fn knowing_two() -> Bench {
 }
 
 #[test]
-fn what_is_asked_in_the_name_of_another_is_left_alone() {
+fn ballot_not_owned_by_the_sender_is_ignored() {
     let mut bench = Bench::new(3);
     let (ballot, round) = (ballot(1, 1), 1);
     assert_eq!(said(&mut bench, 2, &asks(ballot)), []);
     assert_eq!(said(&mut bench, 2, &Message::Confirm { ballot, round }), []);
     assert_eq!(said(&mut bench, 2, &proposes(ballot, 1)), []);
     assert_eq!(bench.replica_id.status().garbage, 1);
-    // Nobody proposes again what a later ballot made.
+    // A ballot cannot propose a command that a later ballot created.
     assert_eq!(said(&mut bench, 1, &proposes(self::ballot(0, 1), 1)), []);
     assert_eq!(bench.replica_id.status().garbage, 2);
     assert_eq!(bench.replica_id.next_ballot, Ballot::ZERO);
 }
 
 #[test]
-fn who_has_no_vote_promises_votes_and_confirms_nothing() {
+fn non_voter_never_promises_votes_or_confirms() {
     let mut bench = Bench::new(3);
     bench.replica_id.config.voter = false;
     let (ballot, round) = (ballot(1, 1), 1);
@@ -84,7 +83,7 @@ fn who_has_no_vote_promises_votes_and_confirms_nothing() {
 }
 
 #[test]
-fn a_lower_ballot_is_told_the_promise() {
+fn lower_ballot_is_rejected_with_the_promised_ballot() {
     let mut bench = Bench::new(3);
     assert_eq!(said(&mut bench, 1, &asks(ballot(5, 1))).len(), 1);
     let refusal = Message::MyNextBallot {
@@ -95,7 +94,7 @@ fn a_lower_ballot_is_told_the_promise() {
     for asked in [asks(lower), proposes(lower, 1)] {
         assert_eq!(said(&mut bench, 2, &asked), std::slice::from_ref(&refusal));
     }
-    // The same one again is promised again.
+    // A repeated request for the same ballot gets the promise again.
     let again = said(&mut bench, 1, &asks(ballot(5, 1)));
     assert!(matches!(again[..], [Message::BallotInfo { .. }]));
     let message = asks(ballot(5, 1)).to_bytes();
@@ -112,21 +111,21 @@ fn a_lower_ballot_is_told_the_promise() {
 }
 
 #[test]
-fn votes_wait_for_those_before_them() {
+fn vote_waits_for_the_precedent() {
     let mut bench = Bench::new(3);
     let ballot = ballot(1, 1);
     assert_eq!(said(&mut bench, 1, &proposes(ballot, 3)), []);
     assert_eq!(said(&mut bench, 1, &proposes(ballot, 2)), []);
     let out = said(&mut bench, 1, &proposes(ballot, 1));
     assert_eq!(votes(&out), [1, 2, 3]);
-    // Asked again, it says so again.
+    // A repeated proposal gets the vote again.
     let out = said(&mut bench, 1, &proposes(ballot, 2));
     assert_eq!(votes(&out), [2]);
 }
 
-/// A vote in another ballot for the precedent does not do.
+/// A vote for the precedent in a different ballot is not sufficient.
 #[test]
-fn votes_wait_for_those_before_them_in_the_same_ballot() {
+fn vote_waits_for_the_precedent_in_the_same_ballot() {
     let mut bench = Bench::new(3);
     assert_eq!(votes(&said(&mut bench, 1, &proposes(ballot(1, 1), 1))), [1]);
     assert_eq!(said(&mut bench, 1, &proposes(ballot(2, 1), 2)), []);
@@ -135,7 +134,7 @@ fn votes_wait_for_those_before_them_in_the_same_ballot() {
 }
 
 #[test]
-fn what_comes_far_too_early_is_not_kept() {
+fn proposal_too_far_ahead_is_not_kept() {
     let mut bench = knowing_two();
     let ballot = ballot(1, 1);
     for log_index in [2 + EARLY_MAX, 3 + EARLY_MAX] {
@@ -156,9 +155,9 @@ fn early_proposals_are_bounded_in_bytes() {
     assert_eq!(kept, [LogIndex(4), LogIndex(5)]);
 }
 
-/// What waits is forgotten once it is issued, or its ballot is over.
+/// An early proposal is dropped once its index is committed or its ballot is superseded.
 #[test]
-fn what_waits_in_vain_is_forgotten() {
+fn obsolete_early_proposal_is_dropped() {
     let mut bench = Bench::new(3);
     let old = ballot(1, 1);
     assert_eq!(said(&mut bench, 1, &proposes(old, 2)), []);
@@ -170,7 +169,7 @@ fn what_waits_in_vain_is_forgotten() {
 }
 
 #[test]
-fn who_proposes_what_is_committed_is_told_so() {
+fn proposal_for_committed_index_gets_the_committed_command() {
     let mut bench = knowing_two();
     let frontier = up_to(2);
     let same = said(&mut bench, 1, &proposes(ballot(1, 1), 1));
@@ -188,7 +187,7 @@ fn who_proposes_what_is_committed_is_told_so() {
 }
 
 #[test]
-fn a_promise_tells_what_was_committed_and_voted_for() {
+fn promise_reports_committed_commands_and_votes() {
     let mut bench = knowing_two();
     said(&mut bench, 1, &proposes(ballot(1, 1), 3));
     let out = said(
@@ -212,9 +211,9 @@ fn a_promise_tells_what_was_committed_and_voted_for() {
     assert_eq!(*votes, [Vote { ballot, command }]);
 }
 
-/// A candidate gives up when it votes in a higher ballot for what it kept.
+/// A candidate abandons its ballot when it votes for an early proposal of a higher ballot.
 #[test]
-fn who_votes_for_what_waited_does_not_go_on_trying() {
+fn candidate_that_votes_for_early_proposal_becomes_follower() {
     let mut bench = Bench::trying(3);
     let higher = bench.ballot().above(ReplicaId(2));
     assert_eq!(said(&mut bench, 2, &proposes(higher, 2)), []);

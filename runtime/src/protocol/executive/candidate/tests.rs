@@ -1,12 +1,12 @@
-//! When a candidate leads, asks again and gives up, by one device whose others the test plays.
+//! Tests of when a candidate becomes leader, resends its request or gives up.
 
 use super::*;
 use crate::protocol::executive::bench::{Bench, command, frontier, receivers, up_to};
 use crate::protocol::{Input, Protocol, Role};
 use std::time::Duration;
 
-/// Lets time go on, a millisecond a step, until something is so; gives how many milliseconds that
-/// took.
+/// Advances the clock one millisecond at a time until `is_so` holds. Returns the elapsed
+/// milliseconds.
 fn until(bench: &mut Bench, is_so: impl Fn(&Bench) -> bool) -> u64 {
     let before = bench.now;
     while !is_so(bench) {
@@ -18,7 +18,7 @@ fn until(bench: &mut Bench, is_so: impl Fn(&Bench) -> bool) -> u64 {
 }
 
 #[test]
-fn a_candidate_asks_those_again_who_have_not_answered() {
+fn candidate_resends_to_replicas_that_have_not_promised() {
     let mut bench = Bench::trying(5);
     bench.promises(3, frontier());
     bench.now = bench.now + Duration::from_millis(50);
@@ -29,8 +29,8 @@ fn a_candidate_asks_those_again_who_have_not_answered() {
     assert_eq!(asked, [1, 2, 4]);
 }
 
-/// It gives up after a time that is drawn, and as long as something comes not within the least of
-/// it.
+/// The candidate gives up after a randomised timeout, but not within the minimum timeout of its
+/// last progress.
 #[test]
 fn a_candidate_without_a_quorum_gives_up() {
     let is_following = |bench: &Bench| bench.replica_id.status().role == Role::Following;
@@ -57,7 +57,7 @@ fn is_question(message: &Message) -> bool {
 }
 
 #[test]
-fn a_candidate_leads_once_it_knows_all_that_a_quorum_knows() {
+fn candidate_leads_once_it_has_caught_up_with_its_quorum() {
     let mut bench = Bench::trying(5);
     assert_eq!(bench.promises(1, up_to(2)), []);
     let out = bench.promises(3, up_to(3));
@@ -91,9 +91,9 @@ fn promises_of_other_ballots_do_not_count() {
     assert_eq!(bench.replica_id.status().role, Role::Leading);
 }
 
-/// Who promises is told what it lacks, and nothing else.
+/// A replica that promises receives the committed commands that it lacks, and no others.
 #[test]
-fn who_promises_is_told_what_it_lacks() {
+fn promising_replica_receives_the_commands_it_lacks() {
     let tells = |message: &Message| matches!(message, Message::Commands { .. });
     let mut bench = Bench::trying(5);
     let (commands, frontier) = (vec![command(1), command(2)], up_to(2));
@@ -106,9 +106,10 @@ fn who_promises_is_told_what_it_lacks() {
     assert_eq!(told, [Message::Commands { commands, frontier }]);
 }
 
-/// Who hears of a higher ballot gives way to its owner, or goes above it if that is gone.
+/// A replica that sees a higher ballot yields to its owner, or starts an even higher ballot if the
+/// owner is inactive.
 #[test]
-fn a_higher_ballot_ends_the_own_one() {
+fn higher_ballot_deposes_candidate_and_leader() {
     for begin in [|| Bench::trying(3), Bench::leading as fn() -> Bench] {
         let mut bench = begin();
         let own = bench.ballot();
@@ -120,7 +121,7 @@ fn a_higher_ballot_ends_the_own_one() {
         assert_ne!(role, Role::Following);
         let higher = own.above(ReplicaId(2));
         assert_eq!(told(higher, true), (Role::Following, own));
-        // One that does not stand has nothing to give up.
+        // A follower has no ballot to abandon.
         assert_eq!(told(higher, false), (Role::Following, own));
         let mut bench = begin();
         let (ballot, alive) = (higher, false);
@@ -128,7 +129,7 @@ fn a_higher_ballot_ends_the_own_one() {
         assert_eq!(bench.replica_id.status().role, Role::Trying);
         assert_eq!(bench.ballot(), higher.above(ReplicaId(0)));
     }
-    // Without a quorum there is no use in that.
+    // Without a quorum, a higher ballot would be pointless.
     let mut bench = Bench::trying(5);
     bench.now = bench.now + bench.replica_id.config.election_min;
     let (ballot, alive) = (bench.ballot().above(ReplicaId(2)), false);
@@ -136,9 +137,8 @@ fn a_higher_ballot_ends_the_own_one() {
     assert_eq!(bench.replica_id.status().role, Role::Following);
 }
 
-/// All are told at once who leads.
 #[test]
-fn who_leads_says_so() {
+fn new_leader_announces_itself_immediately() {
     let mut bench = Bench::trying(3);
     let out = bench.promises(1, frontier());
     let leads = |message: &Message| {

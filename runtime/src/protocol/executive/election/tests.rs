@@ -1,12 +1,12 @@
-//! Whom a device takes for connected and for the leader, and when it stands, by one device whose
-//! others the test plays.
+//! Tests of connectivity, leader detection and election timeouts.
 
 use super::*;
 use crate::protocol::executive::bench::{Bench, frontier};
 use crate::protocol::executive::{Advice, Message, Timing};
 use crate::protocol::{Input, Protocol, Role};
 
-/// What device 1 says that leads, or another that had word of a leader so long ago.
+/// Returns a heartbeat from replica 1 as leader, or from a peer whose last contact with the leader
+/// was `leader_age` milliseconds ago.
 fn heartbeat(stands: Stands, leader_age: Option<u64>) -> Heartbeat {
     Heartbeat {
         promised: leader(),
@@ -23,12 +23,12 @@ fn heartbeat(stands: Stands, leader_age: Option<u64>) -> Heartbeat {
     }
 }
 
-/// The ballot in which device 1 leads.
+/// Returns the ballot in which replica 1 leads.
 fn leader() -> Ballot {
     Ballot::ZERO.above(ReplicaId(1))
 }
 
-/// The same with consent to what was asked now or before.
+/// Makes the heartbeat grant any pre-vote requested up to now.
 fn granting(bench: &Bench, mut word: Heartbeat) -> Message {
     word.timing.answers = Some((bench.now, Duration::ZERO));
     word.advice = Advice::MayStand;
@@ -44,7 +44,8 @@ fn reachable(bench: &mut Bench, replica_ids: &[u16]) {
     bench.step(Input::Reachable { replica_ids });
 }
 
-/// A device at some time, which has just heard that device 1 leads, and device 2.
+/// Returns a follower that has just received heartbeats from replica 2 and from the leader, replica
+/// 1.
 fn led() -> Bench {
     let mut bench = Bench::new(3);
     pass(&mut bench, 1000);
@@ -53,8 +54,8 @@ fn led() -> Bench {
     bench
 }
 
-/// After how many milliseconds it stands, while device 2 tells that there is nothing new, and
-/// consents.
+/// Returns the milliseconds until the replica campaigns, while replica 2 reports no recent leader
+/// and grants pre-votes.
 fn stands_after(bench: &mut Bench) -> u64 {
     let before = bench.now;
     while bench.replica_id.status().role == Role::Following {
@@ -69,7 +70,7 @@ fn stands_after(bench: &mut Bench) -> u64 {
 }
 
 #[test]
-fn who_is_not_heard_for_a_while_or_hears_nothing_is_not_connected() {
+fn silent_peer_or_one_way_link_is_not_connected() {
     let mut bench = Bench::new(3);
     pass(&mut bench, 1000);
     let mut deaf = heartbeat(Stands::No, None);
@@ -92,7 +93,7 @@ fn who_is_not_heard_for_a_while_or_hears_nothing_is_not_connected() {
 }
 
 #[test]
-fn a_leader_is_named_for_a_while_after_it_was_heard() {
+fn leader_hint_expires_without_contact() {
     let mut bench = led();
     assert_eq!(bench.replica_id.leader_hint(), Some(ReplicaId(1)));
     let heard = bench.now;
@@ -104,7 +105,7 @@ fn a_leader_is_named_for_a_while_after_it_was_heard() {
 }
 
 #[test]
-fn a_leader_that_only_others_hear_is_not_named_and_not_disturbed() {
+fn indirectly_reachable_leader_is_neither_hinted_nor_deposed() {
     let mut bench = Bench::new(3);
     pass(&mut bench, 1000);
     let before = bench.now;
@@ -117,9 +118,9 @@ fn a_leader_that_only_others_hear_is_not_named_and_not_disturbed() {
     }
 }
 
-/// Whoever tries gets the time for it, as long as a quorum hears it.
+/// A candidate is given time to win, as long as it is connected to a quorum.
 #[test]
-fn who_tries_is_not_disturbed() {
+fn connected_candidate_is_not_disrupted() {
     for (connected, undisturbed) in [(true, true), (false, false)] {
         let mut bench = Bench::new(3);
         pass(&mut bench, 1000);
@@ -139,7 +140,7 @@ fn who_tries_is_not_disturbed() {
 }
 
 #[test]
-fn the_owner_of_a_ballot_is_alive_for_a_while_after_it_was_heard() {
+fn ballot_owner_counts_as_alive_until_the_timeout() {
     let mut bench = led();
     let first = crate::protocol::LogIndex(1);
     let ballot = leader();
@@ -153,10 +154,10 @@ fn the_owner_of_a_ballot_is_alive_for_a_while_after_it_was_heard() {
     assert!(!bench.replica_id.owner_is_alive());
 }
 
-/// Without word of a leader a device stands after 150 to 300 ms; if the leader is known to be gone,
-/// after one to two heartbeats.
+/// Without contact with a leader, a replica campaigns after 150 to 300 ms. If the leader is
+/// reported unreachable, it campaigns after one to two heartbeat intervals.
 #[test]
-fn who_is_told_that_the_leader_is_gone_stands_soon() {
+fn unreachable_leader_shortens_the_election_timeout() {
     let mut bench = led();
     let took = stands_after(&mut bench);
     assert!((150..=300).contains(&took), "{took} ms");
@@ -170,8 +171,8 @@ fn who_is_told_that_the_leader_is_gone_stands_soon() {
 }
 
 #[test]
-fn another_that_is_gone_changes_nothing_but_who_is_connected() {
-    // Whether a device is in reach of itself is not asked.
+fn unreachable_follower_affects_only_connectivity() {
+    // It does not matter whether the set includes the replica itself.
     for alive in [&[0, 1][..], &[1]] {
         let mut bench = led();
         reachable(&mut bench, alive);
@@ -186,9 +187,10 @@ fn another_that_is_gone_changes_nothing_but_who_is_connected() {
     assert_eq!(bench.replica_id.status().connected.len(), 3);
 }
 
-/// Word from before the leader was gone does not count; word from after does.
+/// Evidence from before the leader was reported unreachable is disregarded, but later evidence
+/// counts.
 #[test]
-fn others_may_still_hear_a_leader_that_is_gone_for_one() {
+fn peer_contact_with_suspected_leader_delays_the_election() {
     for age in [0, 10] {
         let mut bench = led();
         reachable(&mut bench, &[0, 2]);
@@ -206,9 +208,10 @@ fn others_may_still_hear_a_leader_that_is_gone_for_one() {
     assert!((140..=300).contains(&took), "{took} ms");
 }
 
-/// Who leads or tries goes on whoever is gone, as long as there is a quorum.
+/// A leader or candidate keeps its ballot when peers become unreachable, as long as a quorum
+/// remains.
 #[test]
-fn who_leads_does_not_stand_again() {
+fn leader_with_a_quorum_keeps_its_ballot() {
     let mut bench = Bench::leading();
     let ballot = bench.ballot();
     reachable(&mut bench, &[0, 1]);
@@ -221,10 +224,10 @@ fn who_leads_does_not_stand_again() {
     assert_eq!(bench.ballot(), ballot);
 }
 
-/// A leader without a quorum stops after the most time that an election takes, and not if it has
-/// one again before.
+/// A leader without a quorum steps down after the maximum election timeout, unless it regains a
+/// quorum first.
 #[test]
-fn a_lonely_leader_stops() {
+fn leader_without_a_quorum_steps_down() {
     let mut bench = Bench::leading();
     let before = bench.now;
     let silence = Duration::from_millis(150);
@@ -251,7 +254,7 @@ fn a_lonely_leader_stops() {
 }
 
 #[test]
-fn who_stands_goes_above_all_that_others_promised() {
+fn new_ballot_exceeds_all_promises_of_peers() {
     let mut bench = Bench::new(3);
     let mut word = heartbeat(Stands::No, None);
     word.promised.round = 7;
@@ -260,10 +263,10 @@ fn who_stands_goes_above_all_that_others_promised() {
     assert_eq!(bench.ballot().round, 8);
 }
 
-/// The first of new devices stands after one to two heartbeats, the others wait longer, as do all
-/// that come back; one alone does not wait.
+/// In a new group, the first replica campaigns after one to two heartbeat intervals. The others
+/// wait longer, as does any restarted replica. A sole member does not wait.
 #[test]
-fn new_replicas_leave_the_first_ballot_to_the_first_of_them() {
+fn first_replica_of_a_new_group_campaigns_first() {
     let waits = |replica_ids: u16, replica_id: u16, promised: Ballot| {
         let range = (0..50).map(|seed| {
             let configuration =

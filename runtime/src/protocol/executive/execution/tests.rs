@@ -1,5 +1,4 @@
-//! What is executed when, and what is refused, by one device that leads and whose others the test
-//! plays.
+//! Tests of when the leader executes requests and when it refuses them.
 
 use super::*;
 use crate::protocol::executive::bench::{
@@ -29,7 +28,7 @@ fn executed(bench: &mut Bench, asked: &[Output], delta: usize, reply: usize) -> 
     bench.step(Input::Executed { ticket, execution })
 }
 
-/// Which requests' executions are in the commands that are proposed.
+/// Returns the sequence numbers of the requests in each proposed command.
 fn proposed(out: &[Output]) -> Vec<Vec<u64>> {
     let sequences = |command: Arc<Command>| {
         let entries = command.entries.iter();
@@ -38,13 +37,13 @@ fn proposed(out: &[Output]) -> Vec<Vec<u64>> {
     proposals(out).into_iter().map(sequences).collect()
 }
 
-/// Which requests are to be executed.
+/// Returns the sequence numbers of the requests to be executed.
 fn executes(out: &[Output]) -> Vec<u64> {
     let ids = bench::executes(out).into_iter();
     ids.map(|id| id.sequence).collect()
 }
 
-/// When the device wants to be called after this.
+/// Delivers an event and returns the requested wake-up time.
 fn wake(bench: &mut Bench, input: Input<'_>) -> Time {
     let mut out = Vec::new();
     bench.replica_id.step(input, bench.now, &mut out);
@@ -56,7 +55,7 @@ fn wake(bench: &mut Bench, input: Input<'_>) -> Time {
 }
 
 #[test]
-fn what_is_too_large_is_refused() {
+fn oversized_call_or_result_is_refused() {
     let mut bench = Bench::leading();
     bench.replica_id.config.command_bytes_max = 10;
     let why = Refusal::TooLarge;
@@ -79,7 +78,7 @@ fn what_is_too_large_is_refused() {
 }
 
 #[test]
-fn no_more_wait_than_may() {
+fn queue_length_is_limited() {
     let mut bench = Bench::leading();
     bench.replica_id.config.waiting_max = 2;
     let busy = Refusal::Busy;
@@ -89,13 +88,13 @@ fn no_more_wait_than_may() {
     }
     assert_eq!(bench.replica_id.status().waiting, 2);
     assert_eq!(bench.ask(id(4)), [refused(id(4), busy)]);
-    // One that waits already may be asked again.
+    // A retry of a queued request is accepted.
     assert_eq!(bench.ask(id(3)), []);
     assert_eq!(bench.replica_id.status().waiting, 2);
 }
 
 #[test]
-fn no_more_bytes_wait_than_may() {
+fn queue_size_in_bytes_is_limited() {
     for ask in [id as fn(u64) -> RequestId, read] {
         let mut bench = Bench::leading();
         bench.replica_id.config.waiting_bytes_max = 10;
@@ -103,7 +102,7 @@ fn no_more_bytes_wait_than_may() {
             let busy = refused(ask(sequence), Refusal::Busy);
             asks(&mut bench, ask(sequence), call).contains(&busy)
         };
-        // The first does not wait.
+        // The first request runs immediately and is not queued.
         assert!(!is_refused(1, "ten bytes!"));
         assert!(!is_refused(2, "seven b"));
         assert!(is_refused(3, "four"));
@@ -112,7 +111,7 @@ fn no_more_bytes_wait_than_may() {
 }
 
 #[test]
-fn what_waits_for_what_may_never_come_makes_room() {
+fn full_queue_evicts_stuck_requests() {
     let mut bench = Bench::leading();
     bench.replica_id.config.waiting_max = 2;
     for sequence in [3, 4] {
@@ -125,7 +124,7 @@ fn what_waits_for_what_may_never_come_makes_room() {
 }
 
 #[test]
-fn reads_that_wait_are_counted_alike() {
+fn queue_limit_also_applies_to_reads() {
     let mut bench = Bench::leading();
     bench.replica_id.config.waiting_max = 2;
     for number in 1..=2 {
@@ -135,9 +134,9 @@ fn reads_that_wait_are_counted_alike() {
     assert_eq!(bench.ask(read(3)), [refused(read(3), busy)]);
 }
 
-/// Who asks again for what is under way waits for that; who comes too early waits for those before.
+/// A retry waits for the original request, and an early request waits for its predecessors.
 #[test]
-fn each_request_is_executed_once_and_in_its_turn() {
+fn each_request_is_executed_once_and_in_order() {
     let mut bench = Bench::leading();
     let first = bench.ask(id(1));
     assert_eq!(bench.ask(id(1)), []);
@@ -148,15 +147,14 @@ fn each_request_is_executed_once_and_in_its_turn() {
     assert_eq!(bench.ask(id(1)), []);
     let asked = bench.ask(id(2));
     assert_eq!(executes(&asked), [2]);
-    // What was executed before is not what is executed now.
+    // A result with the ticket of an earlier execution is ignored.
     assert_eq!(bench.executed(&first, "change", Verdict::Completed), []);
     let out = bench.executed(&asked, "change", Verdict::Completed);
     assert_eq!(executes(&out), [3]);
 }
 
-/// What waits for no step is not told that one is issued.
 #[test]
-fn only_who_waits_for_a_step_goes_on_with_it() {
+fn committed_step_resumes_only_a_waiting_execution() {
     let mut bench = Bench::leading();
     bench.ask(id(1));
     for sequence in 1..=2 {
@@ -167,9 +165,9 @@ fn only_who_waits_for_a_step_goes_on_with_it() {
     }
 }
 
-/// Whoever does not lead answers what it knows and sends the others away.
+/// A follower answers from its session table and redirects all other requests.
 #[test]
-fn who_does_not_lead_executes_nothing() {
+fn follower_executes_nothing() {
     let mut bench = Bench::new(3);
     let nobody = Refusal::NotLeader { hint: None };
     for sequence in [1, 2] {
@@ -191,10 +189,10 @@ fn who_does_not_lead_executes_nothing() {
     assert_eq!(bench.ask(id(2)), [refused(id(2), nobody)]);
 }
 
-/// What is executed is broken off and taken back, with all that is not issued; clients are sent to
-/// others.
+/// The execution in progress is cancelled, all uncommitted executions are rolled back, and the
+/// clients are redirected.
 #[test]
-fn a_deposed_leader_breaks_off_what_it_executes() {
+fn deposed_leader_cancels_and_rolls_back() {
     let mut bench = Bench::leading();
     bench.replica_id.config.window = 1;
     let asked = bench.ask(id(1));
@@ -215,9 +213,9 @@ fn a_deposed_leader_breaks_off_what_it_executes() {
     assert_eq!(refused.collect::<Vec<_>>(), [1, 2, 3]);
 }
 
-/// What is executed does not wait longer than it may for what is not.
+/// Finished executions wait at most `batch_delay` for the one in progress.
 #[test]
-fn a_slow_execution_does_not_hold_up_those_before_it() {
+fn slow_execution_does_not_delay_finished_ones() {
     let mut bench = Bench::leading();
     let asked = bench.ask(id(1));
     for sequence in 2..=4 {
@@ -241,9 +239,9 @@ fn a_slow_execution_does_not_hold_up_those_before_it() {
     assert_eq!(bench.step(Input::Tick), []);
 }
 
-/// A failed precondition has a moment in which others may make it hold.
+/// Other requests have `group_delay` in which to satisfy a failed precondition.
 #[test]
-fn a_failed_precondition_is_final_after_a_moment() {
+fn failed_precondition_is_final_after_group_delay() {
     let mut bench = Bench::leading();
     let asked = bench.ask(id(1));
     let failed = Verdict::PreconditionFailed;
@@ -259,9 +257,9 @@ fn a_failed_precondition_is_final_after_a_moment() {
     assert_eq!(proposed(&out), [[1]]);
 }
 
-/// What a read holds up goes on when that is executed, not before.
+/// Work that is blocked by a read resumes when the read finishes, not before.
 #[test]
-fn a_read_that_is_executed_holds_up_what_would_be_due() {
+fn executing_read_suspends_deadlines() {
     let mut bench = Bench::leading();
     let asked = bench.ask(id(1));
     bench.executed(&asked, "", Verdict::PreconditionFailed);
@@ -275,14 +273,13 @@ fn a_read_that_is_executed_holds_up_what_would_be_due() {
     assert!(at > due);
 }
 
-/// A batch is closed when it has so many executions, or so many bytes.
 #[test]
-fn a_batch_has_an_end() {
+fn batch_is_closed_at_count_or_size_limit() {
     type Limit = fn(&mut Config);
     let limits: [(Limit, &[&[u64]]); 3] = [
         (|_| (), &[&[1], &[2, 3, 4, 5]]),
         (|config| config.batch_max = 2, &[&[1], &[2, 3], &[4, 5]]),
-        // An execution counts 64 bytes besides "change" and "answer".
+        // An execution counts as 64 bytes plus "change" and "answer".
         (
             |config| config.command_bytes_max = 2 * (64 + 12),
             &[&[1], &[2, 3], &[4, 5]],
@@ -304,13 +301,13 @@ fn a_batch_has_an_end() {
     }
 }
 
-/// Beyond the window nothing is proposed, and executions wait.
+/// While the window is full, nothing is proposed and requests stay queued.
 #[test]
-fn the_window_is_kept() {
+fn full_window_blocks_execution() {
     for by_bytes in [false, true] {
         let mut bench = Bench::leading();
         if by_bytes {
-            // A command counts 64 bytes besides its execution.
+            // A command counts as 64 bytes plus its execution.
             bench.replica_id.config.window_bytes = 2 * (64 + 64 + 12);
         } else {
             bench.replica_id.config.window = 2;
@@ -333,8 +330,8 @@ fn the_window_is_kept() {
 }
 
 #[test]
-#[should_panic(expected = "there is an execution to take back")]
-fn nothing_is_taken_back_that_was_not_done() {
+#[should_panic(expected = "there is an execution to roll back")]
+fn rollback_without_an_execution_panics() {
     let mut bench = Bench::leading();
     let asked = bench.ask(id(1));
     bench.replica_id.executor.ahead = 0;

@@ -1,4 +1,4 @@
-//! When a leader gives way, by one device whose others the test plays.
+//! Tests of leadership transfer.
 
 use super::*;
 use crate::protocol::executive::bench::{Bench, receivers};
@@ -13,8 +13,8 @@ fn asks_to_lead(message: &Message) -> bool {
     matches!(message, Message::Heartbeat(heartbeat) if heartbeat.advice == Advice::Lead)
 }
 
-/// Whom a leader asks to lead in its place, and after how long first, within some time in which
-/// messages to the others take so long, and those between device 2 and the rest that long.
+/// Runs the leader for ten seconds with round-trip time `own`, while replica 2 reports `other` and
+/// replica 1 twice that. Returns the recipient and the elapsed time of each handover request.
 fn successors(bench: &mut Bench, own: Duration, other: Duration) -> Vec<(u16, Duration)> {
     let before = bench.now;
     let mut named = Vec::new();
@@ -38,30 +38,30 @@ fn successors(bench: &mut Bench, own: Duration, other: Duration) -> Vec<(u16, Du
 }
 
 #[test]
-fn a_leader_with_much_slower_links_gives_way_to_the_best() {
+fn slow_leader_hands_over_to_best_connected_peer() {
     let mut bench = Bench::leading();
     let named = successors(&mut bench, ms(80), ms(1));
     let (replica_id, after) = named[0];
     assert!(named.iter().all(|(named, _)| *named == replica_id));
     assert_eq!(replica_id, 2);
     assert!((LASTING..LASTING * 2).contains(&after), "{after:?}");
-    // If that one does not lead, it is not asked for ever.
+    // If the successor does not take over, the leader stops asking.
     assert!(named.last().unwrap().1 < LASTING * 4);
-    // What a device had as a leader it tells later, whatever its links are when it rests.
+    // The replica keeps reporting its round-trip time as leader, however fast its idle links are.
     assert!(bench.replica_id.round_trip_as_leader() > Some(ms(70)));
     successors(&mut bench, ms(1), ms(1));
     assert!(bench.replica_id.round_trip_as_leader() > Some(ms(70)));
 }
 
 #[test]
-fn a_leader_that_is_hardly_slower_goes_on() {
+fn slightly_slower_leader_does_not_hand_over() {
     for (own, other) in [(ms(80), ms(20)), (ms(5), Duration::from_micros(100))] {
         assert_eq!(successors(&mut Bench::leading(), own, other), []);
     }
 }
 
 #[test]
-fn who_is_asked_by_the_leader_leads() {
+fn handover_request_is_accepted_only_from_the_leader() {
     for (from, role) in [(1, Role::Trying), (2, Role::Following)] {
         let mut bench = Bench::new(3);
         bench.now = bench.now + ms(1_000);
@@ -81,7 +81,7 @@ fn who_is_asked_by_the_leader_leads() {
 }
 
 #[test]
-fn a_leader_whose_host_stops_asks_the_best_at_once_and_does_not_wait_for_ever() {
+fn stopping_leader_hands_over_immediately_and_times_out() {
     let mut bench = Bench::leading();
     successors(&mut bench, ms(1), ms(1));
     let out = bench.step(Input::MayLead(MayLead::HandOver));

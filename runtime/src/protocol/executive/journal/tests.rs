@@ -1,5 +1,5 @@
-//! What the journal keeps of methods that call other servers, and when their calls leave, by one
-//! device whose others the test plays.
+//! Tests of what the journal stores for methods that call other servers, and of when their calls
+//! are sent.
 
 use super::*;
 use crate::protocol::executive::bench::{Bench, bytes, executes, id, messages, proposals, ticket};
@@ -17,7 +17,7 @@ fn step(session: u128, calls: &[(u64, u64)], recorded_values: &str) -> Step {
     }
 }
 
-/// The entry of a step of this request.
+/// Returns the entry for a step of request `sequence`.
 fn journals(sequence: u64, step: Step) -> Entry {
     Entry {
         id: id(sequence),
@@ -29,7 +29,7 @@ fn journals(sequence: u64, step: Step) -> Entry {
     }
 }
 
-/// The entry of this request's end.
+/// Returns the entry for the result of request `sequence`.
 fn ends(sequence: u64) -> Entry {
     Entry {
         id: id(sequence),
@@ -42,7 +42,7 @@ fn ends(sequence: u64) -> Entry {
 }
 
 #[test]
-fn while_a_request_is_open_nothing_else_is_entered() {
+fn open_request_excludes_other_executions() {
     let mut journal = Journal::default();
     assert!(journal.takes(&ends(1)));
     let opens = journals(1, step(7, &[(2, 1)], "first"));
@@ -58,7 +58,7 @@ fn while_a_request_is_open_nothing_else_is_entered() {
 }
 
 #[test]
-fn the_last_number_for_each_server_stays_and_the_draws_leave_with_the_request() {
+fn finished_request_keeps_sequence_numbers_and_drops_recorded_values() {
     let mut journal = Journal::default();
     assert_eq!(journal.tell(id(1)), None);
     journal.enter(&journals(1, step(7, &[(2, 5), (3, 1)], "first")));
@@ -77,18 +77,18 @@ fn the_last_number_for_each_server_stays_and_the_draws_leave_with_the_request() 
     let told = journal.tell(id(2)).unwrap();
     assert_eq!(*told.last, BTreeMap::from([(2, 5), (3, 2)]));
     assert_eq!(told.recorded_values, [] as [Bytes; 0]);
-    // A new session begins to count anew.
+    // A new session restarts the sequence numbers.
     journal.enter(&journals(2, step(8, &[(3, 1)], "")));
     let told = journal.tell(id(2)).unwrap();
     assert_eq!((told.session, (*told.last).clone()), (8, [(3, 1)].into()));
 }
 
 #[test]
-fn what_is_counted_is_as_short_as_it_says() {
+fn bytes_min_matches_empty_journal() {
     assert_eq!(Journal::default().to_bytes().len(), Journal::BYTES_MIN);
 }
 
-/// The other votes for the command with this number.
+/// Delivers a peer's vote for the command at `log_index`.
 fn voted(bench: &mut Bench, log_index: u64) -> Vec<Output> {
     let ballot = bench.ballot();
     let id = CommandId {
@@ -104,7 +104,7 @@ fn goes_on(out: &[Output]) -> bool {
 }
 
 #[test]
-fn calls_leave_when_their_step_is_committed_with_what_was_executed_before() {
+fn calls_are_sent_once_their_step_and_earlier_executions_commit() {
     let mut bench = Bench::leading();
     let asked = bench.ask(id(1));
     for sequence in 2..=3 {
@@ -120,7 +120,7 @@ fn calls_leave_when_their_step_is_committed_with_what_was_executed_before() {
     let out = bench.step(journal("first"));
     assert!(!goes_on(&out));
     let [command] = &proposals(&out)[..] else {
-        panic!("one command");
+        panic!("expected exactly one proposal");
     };
     let sequences: Vec<u64> = command
         .entries
@@ -131,10 +131,10 @@ fn calls_leave_when_their_step_is_committed_with_what_was_executed_before() {
     assert!(!goes_on(&voted(&mut bench, 1)));
     let out = voted(&mut bench, 2);
     assert!(out.contains(&Output::Journaled { ticket }));
-    // The next step says no more what was called.
+    // Later steps omit the request's call.
     let out = bench.step(journal("second"));
     let [command] = &proposals(&out)[..] else {
-        panic!("one command");
+        panic!("expected exactly one proposal");
     };
     let What::Journal { call, step } = &command.entries[0].what else {
         panic!("{command:?}");
@@ -147,7 +147,7 @@ fn calls_leave_when_their_step_is_committed_with_what_was_executed_before() {
 }
 
 #[test]
-fn a_step_of_what_is_executed_no_more_is_told_so() {
+fn step_of_finished_execution_is_cancelled() {
     let mut bench = Bench::leading();
     let asked = bench.ask(id(1));
     let ticket = ticket(&asked);
@@ -157,9 +157,9 @@ fn a_step_of_what_is_executed_no_more_is_told_so() {
     assert_eq!(told, [Output::Cancel { ticket }]);
 }
 
-/// Without room in the window a step waits, and with it the calls.
+/// While the window is full, a step waits, and so do its calls.
 #[test]
-fn a_step_waits_for_room() {
+fn step_waits_for_room_in_the_window() {
     let mut bench = Bench::leading();
     bench.replica_id.config.window = 1;
     let first = bench.ask(id(1));
@@ -177,8 +177,8 @@ fn a_step_waits_for_room() {
     assert_eq!(proposals(&out).len(), 1);
 }
 
-/// Who leads after the leader of an open request executes that first, once its steps are issued,
-/// with what it had drawn.
+/// A new leader executes the open request first, once its steps are committed, and replays its
+/// recorded values.
 #[test]
 fn an_open_request_is_executed_before_all_others() {
     let mut bench = Bench::trying(3);
@@ -212,8 +212,8 @@ fn an_open_request_is_executed_before_all_others() {
     });
     let journaled = told.unwrap();
     assert_eq!(journaled.recorded_values, [bytes("first")]);
-    // It is not tried again if its precondition fails, nor refused if it is large: its calls have
-    // left.
+    // The request is neither retried for a failed precondition nor refused for its size, because
+    // its calls have been sent.
     let ticket = ticket(&out);
     let execution = Execution {
         delta: Bytes::from(vec![0; bench.replica_id.config.answer_bytes_max()]),
@@ -222,7 +222,7 @@ fn an_open_request_is_executed_before_all_others() {
     };
     let out = bench.step(Input::Executed { ticket, execution });
     assert_eq!(proposals(&out).len(), 1);
-    // Then the others have their turn, and it is not among them.
+    // The other requests run next, and the formerly open request is not among them.
     assert_eq!(bench.replica_id.status().waiting, 1);
     let out = voted(&mut bench, 2);
     assert_eq!(executes(&out), [id(2)]);

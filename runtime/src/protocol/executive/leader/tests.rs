@@ -1,11 +1,10 @@
-//! What a leader holds, and what it does with votes that it did not ask for, by one device whose
-//! others the test plays.
+//! Tests of a leader's proposals and of its handling of unexpected votes.
 
 use super::*;
 use crate::protocol::Verdict;
 use crate::protocol::executive::bench::{Bench, id, messages};
 
-/// A leader with one command issued and three proposed.
+/// Returns a leader with one committed command and three proposals.
 fn proposing() -> Bench {
     let mut bench = Bench::leading();
     for sequence in 1..=4 {
@@ -23,12 +22,12 @@ fn proposing() -> Bench {
 fn leader(bench: &Bench) -> &Leader {
     match &bench.replica_id.role {
         RoleState::Leading(leader) => leader,
-        RoleState::Following | RoleState::Trying(_) => panic!("it leads"),
+        RoleState::Following | RoleState::Trying(_) => panic!("expected the replica to be leader"),
     }
 }
 
 #[test]
-fn proposals_with_a_gap_do_not_continue_the_committed_list() {
+fn proposals_with_a_gap_do_not_continue_the_committed_log() {
     let bench = proposing();
     let last = bench.replica_id.log.last();
     let leader = leader(&bench);
@@ -52,7 +51,7 @@ fn proposals_with_a_gap_do_not_continue_the_committed_list() {
 }
 
 #[test]
-fn votes_for_something_else_do_not_count() {
+fn votes_for_other_commands_or_ballots_do_not_count() {
     let mut bench = proposing();
     let ballot = bench.ballot();
     let next = leader(&bench).proposals[0].command.id;
@@ -82,9 +81,9 @@ fn votes_for_something_else_do_not_count() {
     assert_eq!(bench.replica_id.last_committed(), LogIndex(2));
 }
 
-/// What others issue is taken by its leader only if it is what it proposes itself.
+/// If a peer reports a different command as committed, the leader steps down and catches up.
 #[test]
-fn only_what_it_proposes_is_committed_by_word_of_others() {
+fn success_from_peer_commits_only_matching_proposals() {
     let mut bench = proposing();
     let second = leader(&bench).proposals[1].command.id;
     let frontier = crate::protocol::executive::Frontier {
@@ -110,9 +109,9 @@ fn only_what_it_proposes_is_committed_by_word_of_others() {
     assert_eq!(asked, [Message::CatchUp { first }]);
 }
 
-/// What was voted for is known already.
+/// The vote already contains the command, so the commit record holds only its id.
 #[test]
-fn what_is_committed_is_written_once() {
+fn leader_writes_each_command_only_once() {
     let mut bench = proposing();
     let ballot = bench.ballot();
     let id = leader(&bench).proposals[0].command.id;
@@ -121,9 +120,9 @@ fn what_is_committed_is_written_once() {
     assert_eq!(written, [first, id].map(Record::Committed));
 }
 
-/// In full or with what follows: as the configuration says.
+/// A commit is announced in full or piggybacked on a later message, depending on the configuration.
 #[test]
-fn success_is_told_as_was_agreed() {
+fn commit_is_announced_as_configured() {
     for announce in [Announce::Piggybacked, Announce::InFull] {
         let mut bench = proposing();
         bench.replica_id.config.announce = announce;

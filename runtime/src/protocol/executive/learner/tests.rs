@@ -1,12 +1,11 @@
-//! How a device learns what is issued, and whom it asks for what it lacks, by one device whose
-//! others the test plays.
+//! Tests of how a replica learns committed commands and requests missing ones.
 
 use super::*;
 use crate::protocol::executive::bench::{Bench, command, frontier, messages, up_to};
 use crate::protocol::executive::{Ballot, CommandId};
 use std::time::Duration;
 
-/// From which numbers on it asks for what is issued.
+/// Returns the first index of each catch-up request.
 fn asks(out: Vec<Output>) -> Vec<u64> {
     let questions = messages(out, |message| matches!(message, Message::CatchUp { .. }));
     let numbers = questions.iter().filter_map(|message| match message {
@@ -26,7 +25,7 @@ fn tells(numbers: &[u64], last: u64) -> Message {
     }
 }
 
-/// A device that voted for the first three commands.
+/// Returns a replica that has voted for the first three commands.
 fn voted() -> Bench {
     let mut bench = Bench::new(3);
     let ballot = Ballot::ZERO.above(ReplicaId(1));
@@ -43,7 +42,7 @@ fn voted() -> Bench {
 }
 
 #[test]
-fn what_it_voted_for_need_not_be_sent_again() {
+fn voted_commands_are_committed_without_catch_up() {
     let mut bench = voted();
     let frontier = up_to(2);
     let out = bench.says(2, &Message::Success { frontier });
@@ -57,13 +56,13 @@ fn what_it_voted_for_need_not_be_sent_again() {
 }
 
 #[test]
-fn votes_for_others_are_not_what_is_committed() {
+fn votes_for_other_commands_are_not_committed() {
     let mut other = up_to(2);
     other.id.ballot = other.id.ballot.above(ReplicaId(2));
     let mut bench = voted();
     let out = bench.says(2, &Message::Success { frontier: other });
     assert_eq!(asks(out), [1]);
-    // The first one issued is another than it voted for, and so are those that follow.
+    // The first committed command differs from the one voted for, and so do its successors.
     let mut bench = voted();
     let mut first = Command::clone(&command(1));
     first.id.ballot = other.id.ballot;
@@ -80,7 +79,7 @@ fn votes_for_others_are_not_what_is_committed() {
 }
 
 #[test]
-fn what_is_committed_is_written_once() {
+fn follower_writes_each_command_only_once() {
     let frontier = up_to(2);
     let written = voted().writes(2, &Message::Success { frontier });
     let ids: [CommandId; 2] = [1, 2].map(|log_index| command(log_index).id);
@@ -90,10 +89,10 @@ fn what_is_committed_is_written_once() {
 }
 
 #[test]
-fn what_is_missing_is_asked_for_as_long_as_something_comes() {
+fn catch_up_continues_while_responses_make_progress() {
     let mut bench = Bench::new(3);
     assert_eq!(asks(bench.says(1, &tells(&[], 3))), [1]);
-    // What brings nothing does not make it ask more often.
+    // A response without new commands triggers no extra request.
     assert_eq!(asks(bench.says(1, &tells(&[], 3))), [] as [u64; 0]);
     assert_eq!(asks(bench.says(1, &tells(&[1], 3))), [2]);
     assert_eq!(asks(bench.says(1, &tells(&[2, 3], 3))), [] as [u64; 0]);
@@ -101,9 +100,9 @@ fn what_is_missing_is_asked_for_as_long_as_something_comes() {
     assert_eq!(asks(bench.says(2, &tells(&[1], 2))), [] as [u64; 0]);
 }
 
-/// Who is asked for what is missing has the time of a heartbeat to answer.
+/// The peer has one heartbeat interval to respond.
 #[test]
-fn what_is_missing_is_asked_for_again_after_a_while() {
+fn catch_up_request_is_resent_after_a_timeout() {
     let mut bench = Bench::new(3);
     let frontier = up_to(1);
     let asked = |bench: &mut Bench, after: Duration| {

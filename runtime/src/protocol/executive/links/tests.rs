@@ -1,4 +1,4 @@
-//! What a device measures and how long it then waits, by one device whose others the test plays.
+//! Tests of latency measurements and the timeouts derived from them.
 
 use super::*;
 use crate::protocol::executive::Message;
@@ -9,7 +9,7 @@ const fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }
 
-/// Both others answer heartbeats so long after they were sent, and had them for a while.
+/// Makes both peers echo heartbeats with the given round-trip time, after holding each for 20 ms.
 fn answer_late(bench: &mut Bench, round_trip: Duration) {
     let held = ms(20);
     for _ in 0..100 {
@@ -24,7 +24,7 @@ fn answer_late(bench: &mut Bench, round_trip: Duration) {
 }
 
 #[test]
-fn the_time_that_another_had_a_heartbeat_is_not_on_the_way() {
+fn round_trip_excludes_time_held_by_the_peer() {
     let mut bench = Bench::new(3);
     bench.step(Input::Tick);
     bench.now = bench.now + ms(1_000);
@@ -34,7 +34,7 @@ fn the_time_that_another_had_a_heartbeat_is_not_on_the_way() {
 }
 
 #[test]
-fn who_is_far_away_may_be_silent_for_longer() {
+fn distant_peer_gets_a_longer_timeout() {
     for (round_trip, silence) in [(ms(5), ms(150)), (ms(300), ms(600))] {
         let mut bench = Bench::leading();
         answer_late(&mut bench, round_trip);
@@ -47,9 +47,9 @@ fn who_is_far_away_may_be_silent_for_longer() {
     }
 }
 
-/// Otherwise a slow link would carry the same again and again.
+/// Otherwise a slow link would carry the same proposal over and over.
 #[test]
-fn what_is_on_its_way_is_not_sent_again() {
+fn proposal_in_flight_is_not_resent() {
     let proposes = |message: &Message| matches!(message, Message::BeginBallot { .. });
     let mut bench = Bench::leading();
     answer_late(&mut bench, ms(300));

@@ -1,4 +1,4 @@
-//! Groups that change: when the leader proposes it, and what becomes of the leader.
+//! Tests of when the leader proposes a membership change, and of its role afterwards.
 
 use super::*;
 use crate::protocol::executive::bench::{Bench, command, frontier, proposals, receivers, up_to};
@@ -10,13 +10,13 @@ fn group(replica_ids: &[u16]) -> Configuration {
     Configuration::new(replica_ids.iter().copied().map(ReplicaId).collect()).unwrap()
 }
 
-/// Says who is to be of the group.
+/// Sets the target membership.
 fn wants(bench: &mut Bench, replica_ids: &[u16]) -> Vec<Output> {
     let replica_ids = replica_ids.iter().copied().map(ReplicaId).collect();
     bench.step(Input::Members { replica_ids })
 }
 
-/// A heartbeat of a device that knows so much.
+/// Returns the heartbeat of a replica with the given frontier.
 fn heartbeat(frontier: Frontier) -> Message {
     Message::Heartbeat(Heartbeat {
         promised: Ballot::ZERO,
@@ -37,21 +37,21 @@ fn role(bench: &Bench) -> Role {
     bench.replica_id.status().role
 }
 
-/// The changes that are proposed, to two others.
+/// Returns the membership changes proposed to the two peers.
 fn changes(out: &[Output]) -> Vec<Configuration> {
     let proposals = proposals(out);
     let changes = proposals.iter().filter_map(|command| command.members());
     changes.cloned().collect()
 }
 
-/// The others vote for what is proposed.
+/// Delivers the vote of peer `from` for the first proposal in `out`.
 fn voted(bench: &mut Bench, from: u16, out: &[Output]) -> Vec<Output> {
     let (id, ballot) = (proposals(out)[0].id, bench.ballot());
     bench.says(from, &Message::Voted { ballot, id })
 }
 
 #[test]
-fn a_replica_joins_once_it_knows_what_is_committed_and_the_leader_goes_on() {
+fn caught_up_replica_joins_and_leader_keeps_its_ballot() {
     let mut bench = Bench::leading();
     bench.says(1, &heartbeat(frontier()));
     assert_eq!(changes(&wants(&mut bench, &[0, 1, 3])), []);
@@ -65,13 +65,13 @@ fn a_replica_joins_once_it_knows_what_is_committed_and_the_leader_goes_on() {
     let told = voted(&mut bench, 1, &proposed);
     assert_eq!(bench.replica_id.configuration(), &group(&[0, 1, 3]));
     assert_eq!(role(&bench), Role::Leading);
-    // The one that is left out hears it as well.
+    // The removed replica is notified too.
     let committed = receivers(&told, |message| matches!(message, Message::Commands { .. }));
     assert_eq!(committed, [1, 2, 3]);
 }
 
 #[test]
-fn a_leader_that_too_few_of_the_new_replicas_follow_begins_another_ballot() {
+fn leader_without_quorum_of_new_members_starts_new_ballot() {
     let mut bench = Bench::leading();
     bench.says(1, &heartbeat(frontier()));
     bench.says(3, &heartbeat(frontier()));
@@ -83,7 +83,7 @@ fn a_leader_that_too_few_of_the_new_replicas_follow_begins_another_ballot() {
 }
 
 #[test]
-fn a_leader_that_is_left_out_stops() {
+fn removed_leader_steps_down() {
     let mut bench = Bench::leading();
     for other in 1..=3 {
         bench.says(other, &heartbeat(frontier()));
@@ -95,7 +95,7 @@ fn a_leader_that_is_left_out_stops() {
 }
 
 #[test]
-fn nothing_behind_a_change_of_others_is_proposed_before_the_new_group_is_asked() {
+fn inherited_change_is_not_followed_by_proposals_before_new_ballot() {
     let mut bench = Bench::trying(3);
     let mut change = (*command(1)).clone();
     change.entries = vec![Entry::members(group(&[0, 3, 4]))];
@@ -116,7 +116,7 @@ fn nothing_behind_a_change_of_others_is_proposed_before_the_new_group_is_asked()
 }
 
 #[test]
-fn strangers_are_told_what_is_committed_and_get_no_promise() {
+fn non_members_get_committed_commands_but_no_promise() {
     let mut bench = Bench::new(3);
     let commands = vec![command(1), command(2)];
     let frontier = up_to(2);

@@ -1,4 +1,4 @@
-//! Who may stand, by one device whose others the test plays.
+//! Tests of when pre-votes are granted.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ fn pass(bench: &mut Bench, millis: u64) {
     bench.now = bench.now + Duration::from_millis(millis);
 }
 
-/// Whether the device consents when that one asks.
+/// Whether the replica grants a pre-vote request from replica `to`.
 fn pre_votes(bench: &mut Bench, to: u16) -> bool {
     let mut question = bench.beat();
     (question.stands, question.advice) = (Stands::Asks, Advice::None);
@@ -23,7 +23,7 @@ fn pre_votes(bench: &mut Bench, to: u16) -> bool {
 }
 
 #[test]
-fn who_knows_of_a_leader_does_not_pre_vote() {
+fn replica_with_active_leader_refuses_pre_vote() {
     let mut bench = Bench::new(3);
     pass(&mut bench, 1_000);
     let mut leads = bench.beat();
@@ -38,26 +38,26 @@ fn who_knows_of_a_leader_does_not_pre_vote() {
 }
 
 #[test]
-fn who_leads_does_not_pre_vote() {
+fn leader_and_candidate_refuse_pre_vote() {
     assert!(!pre_votes(&mut Bench::leading(), 2));
     assert!(!pre_votes(&mut Bench::trying(3), 2));
 }
 
 #[test]
-fn one_at_a_time_gets_pre_vote() {
+fn pre_vote_is_granted_to_one_replica_at_a_time() {
     let mut bench = Bench::new(3);
     pass(&mut bench, 1_000);
     assert!(pre_votes(&mut bench, 2));
     assert!(!pre_votes(&mut bench, 1));
-    // Its question may come again.
+    // The same replica may repeat its request.
     assert!(pre_votes(&mut bench, 2));
     pass(&mut bench, 150);
     assert!(pre_votes(&mut bench, 1));
 }
 
-/// Whoever hears no leader, and to whom nobody consents, promises and writes nothing.
+/// A replica that has no leader and is granted no pre-vote promises nothing and writes nothing.
 #[test]
-fn without_pre_vote_no_ballot_is_begun() {
+fn no_ballot_starts_without_pre_votes() {
     let mut bench = Bench::new(3);
     let mut asked = 0;
     for _ in 0..100 {
@@ -65,7 +65,7 @@ fn without_pre_vote_no_ballot_is_begun() {
         let mut word = bench.beat();
         word.advice = Advice::None;
         bench.says(1, &Message::Heartbeat(word.clone()));
-        // A consent to an earlier question is none.
+        // A grant for an earlier request does not count.
         word.advice = Advice::MayStand;
         word.timing.answers = Some((Time::ZERO, Duration::ZERO));
         bench.says(2, &Message::Heartbeat(word));

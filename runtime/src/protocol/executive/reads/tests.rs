@@ -1,4 +1,4 @@
-//! When reads are answered, by one device whose others the test plays.
+//! Tests of when reads are answered.
 
 use super::*;
 use crate::protocol::executive::bench::{
@@ -20,7 +20,7 @@ fn rounds(out: Vec<Output>) -> Vec<u64> {
 }
 
 #[test]
-fn a_read_is_taken_back_and_answered_when_a_quorum_confirms() {
+fn read_is_rolled_back_and_answered_when_a_quorum_confirms() {
     let mut bench = Bench::leading();
     let asked = bench.ask(read(1));
     assert!(asked.ends_with(&[Output::Undo]));
@@ -33,7 +33,7 @@ fn a_read_is_taken_back_and_answered_when_a_quorum_confirms() {
 }
 
 #[test]
-fn a_round_serves_the_reads_before_it_and_no_other() {
+fn round_confirms_only_reads_that_arrived_before_it() {
     let mut bench = Bench::leading();
     let first = bench.ask(read(1));
     bench.executed(&first, "", Verdict::Completed);
@@ -48,7 +48,7 @@ fn a_round_serves_the_reads_before_it_and_no_other() {
     assert!(confirmed.contains(&reply(read(1), "answer")));
     assert!(!confirmed.contains(&reply(read(2), "answer")));
     assert_eq!(rounds(confirmed), [2, 2]);
-    // A late answer to the first question is none to the second.
+    // A late response to the first round does not count for the second.
     assert_eq!(bench.confirmed(1, 1), []);
     let answers = [2, 3].map(|number| reply(read(number), "answer"));
     assert_eq!(bench.confirmed(1, 2), answers);
@@ -61,7 +61,7 @@ fn a_round_serves_the_reads_before_it_and_no_other() {
 }
 
 #[test]
-fn a_round_without_an_answer_is_asked_for_again() {
+fn unanswered_round_is_resent() {
     let mut bench = Bench::leading();
     bench.ask(read(1));
     bench.now = bench.now + Duration::from_millis(50);
@@ -70,7 +70,7 @@ fn a_round_without_an_answer_is_asked_for_again() {
 }
 
 #[test]
-fn a_read_waits_for_the_commands_of_the_state_that_it_saw() {
+fn read_waits_until_the_state_it_saw_is_committed() {
     let mut bench = Bench::leading();
     let asked = bench.ask(id(1));
     let proposed = bench.executed(&asked, "change", Verdict::Completed);
@@ -78,7 +78,7 @@ fn a_read_waits_for_the_commands_of_the_state_that_it_saw() {
     bench.executed(&asked, "", Verdict::Completed);
     assert_eq!(bench.confirmed(1, 1), []);
     let [command] = &proposals(&proposed)[..] else {
-        panic!("one command");
+        panic!("expected exactly one proposal");
     };
     let (ballot, id_) = (bench.ballot(), command.id);
     let committed = bench.says(1, &Message::Voted { ballot, id: id_ });
@@ -90,7 +90,7 @@ fn a_read_waits_for_the_commands_of_the_state_that_it_saw() {
 }
 
 #[test]
-fn what_cannot_be_answered_without_a_command_is_refused() {
+fn read_that_needs_a_command_is_refused() {
     let mut bench = Bench::leading();
     let asked = bench.ask(read(1));
     let changed = bench.executed(&asked, "change", Verdict::Completed);
@@ -98,7 +98,7 @@ fn what_cannot_be_answered_without_a_command_is_refused() {
     let asked = bench.ask(read(2));
     let failed = bench.executed(&asked, "", Verdict::PreconditionFailed);
     assert_eq!(failed, [refused(read(2), Refusal::NeedsCommand)]);
-    // A method that would call another server is told to stop.
+    // A method that tries to call another server is cancelled.
     let asked = bench.ask(read(3));
     let ticket = ticket(&asked);
     let step = Step::default();
@@ -106,7 +106,7 @@ fn what_cannot_be_answered_without_a_command_is_refused() {
     assert_eq!(told, [Output::Cancel { ticket }]);
     let stopped = bench.executed(&asked, "", Verdict::Raised);
     assert_eq!(stopped, [refused(read(3), Refusal::NeedsCommand)]);
-    // What it raises by itself is an answer.
+    // An exception that the method raises on its own is a valid reply.
     let asked = bench.ask(read(4));
     bench.executed(&asked, "", Verdict::Raised);
     bench.confirmed(1, 1);
@@ -114,14 +114,14 @@ fn what_cannot_be_answered_without_a_command_is_refused() {
 }
 
 #[test]
-fn who_does_not_lead_answers_no_read() {
+fn follower_refuses_reads() {
     let mut bench = Bench::new(3);
     let nobody = Refusal::NotLeader { hint: None };
     assert_eq!(bench.ask(read(1)), [refused(read(1), nobody)]);
 }
 
 #[test]
-fn a_deposed_leader_refuses_the_reads_that_wait() {
+fn deposed_leader_refuses_waiting_reads() {
     let mut bench = Bench::leading();
     let asked = bench.ask(read(1));
     bench.executed(&asked, "", Verdict::Completed);
@@ -138,14 +138,14 @@ fn a_deposed_leader_refuses_the_reads_that_wait() {
         _ => None,
     });
     assert_eq!(refusals.collect::<Vec<_>>(), [1, 2, 3].map(read));
-    // Nothing was ahead of the issued list.
+    // The service was not ahead of the committed log.
     assert!(!out.contains(&Output::Undo));
     assert_eq!(bench.confirmed(1, 1), []);
     assert_eq!(bench.executed(&executing, "", Verdict::Completed), []);
 }
 
 #[test]
-fn who_promised_a_higher_ballot_does_not_confirm() {
+fn replica_with_higher_promise_does_not_confirm() {
     let mut bench = Bench::leading();
     let (own, round) = (bench.ballot(), 7);
     let higher = own.above(ReplicaId(2));
@@ -174,7 +174,7 @@ fn who_promised_a_higher_ballot_does_not_confirm() {
 }
 
 #[test]
-fn a_group_of_one_replica_asks_nobody() {
+fn single_replica_needs_no_confirmation() {
     let mut bench = Bench::new(1);
     bench.step(Input::Tick);
     let asked = bench.ask(read(1));
@@ -183,7 +183,7 @@ fn a_group_of_one_replica_asks_nobody() {
 }
 
 #[test]
-fn reads_and_changes_take_turns() {
+fn reads_and_writes_take_turns() {
     let mut bench = Bench::new(1);
     bench.replica_id.config.batch_max = 2;
     bench.step(Input::Tick);
@@ -202,7 +202,7 @@ fn reads_and_changes_take_turns() {
 }
 
 #[test]
-fn questions_and_answers_survive_their_encoding() {
+fn confirm_messages_round_trip() {
     let ballot = Ballot {
         round: 3,
         replica_id: ReplicaId(2),
@@ -227,9 +227,9 @@ fn all_reads_that_wait_are_counted() {
     assert_eq!(bench.replica_id.status().waiting, 4);
 }
 
-/// So many bytes of answers wait at most; then reads are not executed before some have left.
+/// Once the held replies reach the size limit, no read is executed until some have been sent.
 #[test]
-fn answers_that_wait_take_no_more_than_they_may() {
+fn held_replies_are_limited_in_size() {
     let mut bench = Bench::leading();
     bench.replica_id.config.window_bytes = 2 * "answer".len();
     for number in 1..=2 {
@@ -243,7 +243,7 @@ fn answers_that_wait_take_no_more_than_they_may() {
 }
 
 #[test]
-fn what_another_ballot_confirms_does_not_count() {
+fn confirmation_for_another_ballot_does_not_count() {
     let mut bench = Bench::leading();
     let asked = bench.ask(read(1));
     bench.executed(&asked, "", Verdict::Completed);
@@ -252,9 +252,9 @@ fn what_another_ballot_confirms_does_not_count() {
     assert_eq!(bench.confirmed(1, 1), [reply(read(1), "answer")]);
 }
 
-/// Who has just asked does not ask again, nor who has no question.
+/// `Confirm` is not resent if it was sent recently, or if no round is in progress.
 #[test]
-fn a_round_has_the_time_of_a_heartbeat() {
+fn round_is_resent_only_after_a_heartbeat_interval() {
     let mut bench = Bench::leading();
     let asked_after = |bench: &mut Bench, millis| {
         bench.now = bench.now + Duration::from_millis(millis);

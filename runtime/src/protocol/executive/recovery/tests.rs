@@ -1,4 +1,4 @@
-//! What a device is after it came back.
+//! Tests of a replica's state after a restart.
 
 use super::*;
 use crate::protocol::Bytes;
@@ -17,7 +17,7 @@ fn ballot(round: u64, replica_id: u16) -> Ballot {
     }
 }
 
-/// This device's vote in a ballot for the command with this number.
+/// Returns a vote in `round` for the command at `log_index`.
 fn vote(round: u64, log_index: u64) -> Vote {
     Vote {
         ballot: ballot(round, 1),
@@ -25,8 +25,8 @@ fn vote(round: u64, log_index: u64) -> Vote {
     }
 }
 
-/// A snapshot up to command 2, by a device that tried and promised these ballots and voted for
-/// command 3.
+/// Returns a snapshot at index 2 from a replica that started `last_tried`, promised `next_ballot`
+/// and voted for command 3.
 fn saved(last_tried: Ballot, next_ballot: Ballot) -> Part {
     let shared = Shared {
         last: command(2).id,
@@ -58,9 +58,9 @@ fn recovers(snapshot: Option<Part>, records: &[Record]) -> Result<Executive, Dam
     Executive::recover(config, 1, Time::ZERO, &recovered, &mut Vec::new())
 }
 
-/// With a snapshot that replaces all records, what was recalled is not forgotten.
+/// The ballot from a stale recovery survives even when a snapshot replaces all records.
 #[test]
-fn what_was_recalled_is_known_after_a_snapshot() {
+fn peer_state_is_restored_from_a_snapshot() {
     for peer_state in [Ballot::ZERO, ballot(3, 0)] {
         let replica_id = recovers(Some(saved(peer_state, ballot(3, 0))), &[]).unwrap();
         assert_eq!(replica_id.peer_state, peer_state);
@@ -68,7 +68,7 @@ fn what_was_recalled_is_known_after_a_snapshot() {
 }
 
 #[test]
-fn what_was_tried_and_promised_is_known_again() {
+fn started_and_promised_ballots_are_restored() {
     let tried = Record::Tried(ballot(3, 0));
     let replica_id = recovers(None, std::slice::from_ref(&tried)).unwrap();
     assert_eq!(replica_id.last_tried, ballot(3, 0));
@@ -85,14 +85,18 @@ fn what_was_tried_and_promised_is_known_again() {
 }
 
 #[test]
-fn what_was_tried_and_not_promised_is_damage() {
+fn started_ballot_above_the_promise_is_damage() {
     let snapshot = saved(ballot(5, 0), ballot(4, 1));
     let damaged = recovers(Some(snapshot), &[]).unwrap_err();
-    assert!(damaged.to_string().contains("was tried and not promised"));
+    assert!(
+        damaged
+            .to_string()
+            .contains("was started but never promised")
+    );
     recovers(Some(saved(ballot(5, 0), ballot(5, 0))), &[]).unwrap();
 }
 
-/// Records from before a snapshot, and votes for what is issued, change nothing.
+/// Records from before a snapshot, and votes for committed indexes, have no effect.
 #[test]
 fn old_records_do_no_harm() {
     let old = [
@@ -116,9 +120,9 @@ fn old_records_do_no_harm() {
     assert_eq!(votes, [&vote(6, 3)]);
 }
 
-/// A mark stands for all commands up to it, if the device voted for them.
+/// A `Committed` record covers all commands up to its id, provided that the replica voted for them.
 #[test]
-fn what_is_marked_as_committed_is_that_of_the_votes() {
+fn committed_record_takes_commands_from_the_votes() {
     let votes = [1, 2, 3].map(|log_index| Record::Voted(vote(1, log_index)));
     let records = |mark| [&votes[..], &[Record::Committed(mark)]].concat();
     let replica_id = recovers(None, &records(command(2).id)).unwrap();
@@ -131,7 +135,7 @@ fn what_is_marked_as_committed_is_that_of_the_votes() {
         let replica_id = recovers(None, &records(unknown)).unwrap();
         assert_eq!(replica_id.last_committed(), LogIndex(0));
     }
-    // What does not follow is left out.
+    // A command that does not continue the log is skipped.
     let mut stranger = Command::clone(&command(2));
     stranger.precedent = other;
     stranger.precedent.log_index = LogIndex(1);
@@ -143,14 +147,14 @@ fn what_is_marked_as_committed_is_that_of_the_votes() {
 }
 
 #[test]
-fn what_is_counted_is_as_short_as_it_says() {
+fn bytes_min_matches_shortest_record() {
     let shortest = Record::Promised(Ballot::ZERO);
     assert_eq!(shortest.to_bytes().len(), Record::BYTES_MIN);
 }
 
-/// Others may lead already: who comes back listens for 150 ms at least.
+/// There may already be a leader, so a restarted replica waits at least 150 ms.
 #[test]
-fn who_comes_back_does_not_stand_at_once() {
+fn restarted_replica_does_not_campaign_immediately() {
     let promised = Record::Promised(ballot(1, 1));
     for replica_id in [
         recovers(None, &[promised]),

@@ -1,4 +1,4 @@
-//! How a snapshot comes in pieces, by one device whose others the test plays.
+//! Tests of taking snapshots and of transferring them in pieces.
 
 use super::*;
 use crate::protocol::executive::bench::{Bench, bytes, command, id, messages, reply, up_to};
@@ -28,7 +28,8 @@ fn encoded(shared: &Shared) -> Vec<u8> {
     shared.parts().concat()
 }
 
-/// A piece of the snapshot up to this number, which has other bytes than those of other numbers.
+/// Returns a piece of the snapshot at `log_index`. Snapshots at different indexes have different
+/// bytes.
 fn piece(log_index: u64, from: usize, to: usize) -> Message {
     let all = encoded(&shared(log_index));
     Message::Snapshot {
@@ -39,7 +40,7 @@ fn piece(log_index: u64, from: usize, to: usize) -> Message {
     }
 }
 
-/// What is asked for: number and offset of each piece.
+/// Returns the log index and offset of each requested piece.
 fn asked(out: Vec<Output>) -> Vec<(u64, u64)> {
     let asked = messages(out, |message| {
         matches!(message, Message::MoreSnapshot { .. })
@@ -60,7 +61,8 @@ fn installs(out: &[Output]) -> bool {
         .any(|output| matches!(output, Output::Install { .. }))
 }
 
-/// A device that has the first ten bytes of the snapshot up to number 5 from device 1.
+/// Returns a replica that has received the first ten bytes of the snapshot at index 5 from replica
+/// 1.
 fn receiving() -> Bench {
     let mut bench = Bench::new(3);
     assert_eq!(asked(bench.says(1, &piece(5, 0, 10))), [(5, 10)]);
@@ -68,7 +70,7 @@ fn receiving() -> Bench {
 }
 
 #[test]
-fn pieces_are_put_together_in_their_order() {
+fn pieces_are_assembled_in_order() {
     let mut bench = receiving();
     assert_eq!(asked(bench.says(1, &piece(5, 10, 20))), [(5, 20)]);
     let out = bench.says(1, &piece(5, 20, usize::MAX));
@@ -78,14 +80,14 @@ fn pieces_are_put_together_in_their_order() {
     };
     assert!(out.contains(&installed), "{out:?}");
     assert_eq!(bench.replica_id.last_committed(), LogIndex(5));
-    // All of it again changes nothing.
+    // Receiving the whole snapshot again has no effect.
     assert_eq!(bench.says(1, &piece(5, 0, usize::MAX)), []);
 }
 
-/// What comes twice, from elsewhere, or belongs to another snapshot is left alone, and the transfer
-/// goes on.
+/// A piece that is a duplicate, comes from another sender or belongs to another snapshot is
+/// ignored, and the transfer continues.
 #[test]
-fn a_piece_that_does_not_follow_is_left_alone() {
+fn out_of_sequence_piece_is_ignored() {
     let total = encoded(&shared(5)).len() as u64;
     let longer = Message::Snapshot {
         log_index: LogIndex(5),
@@ -111,9 +113,9 @@ fn a_piece_that_does_not_follow_is_left_alone() {
     }
 }
 
-/// A later snapshot, or the next one of who sends, takes the place of the one in transfer.
+/// A later snapshot, or a different one from the same sender, replaces the one being transferred.
 #[test]
-fn another_snapshot_begins_anew() {
+fn different_snapshot_restarts_the_transfer() {
     for (from, log_index) in [(1, 6), (2, 6), (1, 4)] {
         let mut bench = receiving();
         assert_eq!(
@@ -128,7 +130,7 @@ fn another_snapshot_begins_anew() {
 }
 
 #[test]
-fn a_transfer_of_what_is_known_or_too_large_ends() {
+fn obsolete_or_oversized_snapshot_aborts_the_transfer() {
     let too_large = Message::Snapshot {
         log_index: LogIndex(6),
         offset: 0,
@@ -150,10 +152,10 @@ fn a_transfer_of_what_is_known_or_too_large_ends() {
     assert_eq!(asked(bench.says(1, &largest)), [(6, 5)]);
 }
 
-/// Who has just asked for the next piece does not ask again; who has a snapshot asks at once for
-/// what follows.
+/// A replica that has just requested a piece sends no second request. Once the snapshot is
+/// complete, it immediately requests the commands that follow.
 #[test]
-fn what_follows_a_snapshot_is_asked_for_when_that_is_there() {
+fn catch_up_resumes_after_the_snapshot_is_installed() {
     let mut bench = receiving();
     let frontier = up_to(9);
     assert_eq!(bench.says(2, &Message::Success { frontier }), []);
@@ -163,9 +165,9 @@ fn what_follows_a_snapshot_is_asked_for_when_that_is_there() {
     assert_eq!(messages(out, |_| true), [Message::CatchUp { first }]);
 }
 
-/// An end that comes too soon, or bytes that are none of a snapshot, install nothing.
+/// A truncated or invalid snapshot is not installed.
 #[test]
-fn a_snapshot_that_cannot_be_read_is_dropped() {
+fn undecodable_snapshot_is_dropped() {
     let mut bench = receiving();
     assert_eq!(bench.says(1, &piece(5, 10, 10)), []);
     assert!(bench.replica_id.snapshots.incoming.is_none());
@@ -175,10 +177,10 @@ fn a_snapshot_that_cannot_be_read_is_dropped() {
 }
 
 #[test]
-fn a_transfer_without_answers_is_begun_anew() {
+fn unanswered_transfer_starts_over() {
     let mut bench = receiving();
     let frontier = up_to(9);
-    // The one that came with the first piece.
+    // Count the request that was sent in response to the first piece.
     let mut questions = 1;
     loop {
         bench.now = bench.now + Duration::from_millis(50);
@@ -196,12 +198,13 @@ fn a_transfer_without_answers_is_begun_anew() {
     assert_eq!(questions, QUESTIONS_MAX);
 }
 
-/// Who is asked for the rest may have an earlier snapshot, and who began may never come back.
+/// The replica that is asked for the rest may have an older snapshot, and the original sender may
+/// never return.
 #[test]
-fn another_replica_may_have_an_earlier_snapshot() {
+fn transfer_can_switch_to_an_older_snapshot_of_another_replica() {
     let mut bench = Bench::new(3);
     assert_eq!(asked(bench.says(1, &piece(6, 0, 10))), [(6, 10)]);
-    // Not asked for it.
+    // Replica 2 has not been asked yet.
     assert_eq!(asked(bench.says(2, &piece(5, 0, 10))), []);
     let frontier = up_to(9);
     let mut begun = Vec::new();
@@ -218,9 +221,9 @@ fn another_replica_may_have_an_earlier_snapshot() {
     }
 }
 
-/// Whoever has the same snapshot goes on where the first sender stopped.
+/// Any replica with the same snapshot resumes where the first sender stopped.
 #[test]
-fn another_replica_is_asked_for_the_rest() {
+fn another_replica_resumes_the_transfer() {
     let mut bench = receiving();
     let (frontier, before) = (up_to(9), bench.now);
     let sum = checksum(&[&encoded(&shared(5))[..10]]);
@@ -253,9 +256,9 @@ fn another_replica_is_asked_for_the_rest() {
     assert!(installs(&bench.says(2, &piece(5, 10, usize::MAX))));
 }
 
-/// What a device has of a snapshot that the sender has otherwise is of no use.
+/// The receiver's prefix is useless if the sender encoded the snapshot differently.
 #[test]
-fn other_bytes_before_a_piece_begin_it_anew() {
+fn checksum_mismatch_restarts_the_transfer() {
     let mut bench = Bench::new(3);
     bench.replica_id.config.piece_bytes = 10;
     let now = bench.now;
@@ -269,7 +272,7 @@ fn other_bytes_before_a_piece_begin_it_anew() {
     assert_eq!(messages(bench.says(1, &more), |_| true), [piece(5, 0, 10)]);
 }
 
-/// A later snapshot does not take away the one that somebody copies.
+/// A newer snapshot does not evict one that a peer is still copying.
 #[test]
 fn a_snapshot_is_kept_while_it_is_copied() {
     let mut bench = Bench::new(3);
@@ -301,7 +304,7 @@ fn a_snapshot_is_kept_while_it_is_copied() {
 }
 
 #[test]
-fn a_snapshot_is_told_from_where_it_is_asked_for() {
+fn piece_starts_at_the_requested_offset() {
     let mut bench = Bench::new(3);
     bench.replica_id.config.piece_bytes = 10;
     let all = encoded(&shared(5));
@@ -333,7 +336,7 @@ fn a_snapshot_is_told_from_where_it_is_asked_for() {
     }
 }
 
-/// The numbers of the snapshots that are to be taken, and of those that are to be saved.
+/// Returns the log indexes of the snapshots to be taken, and of those to be saved.
 fn snapshots(out: &[Output]) -> (Vec<u64>, Vec<u64>) {
     let (mut taken, mut saved) = (Vec::new(), Vec::new());
     for output in out {
@@ -346,7 +349,8 @@ fn snapshots(out: &[Output]) -> (Vec<u64>, Vec<u64>) {
     (taken, saved)
 }
 
-/// A snapshot is due when as much was issued as was agreed and as the last one has, one at a time.
+/// A snapshot is due once the commands committed since the last one reach both the configured size
+/// and the size of that snapshot. Only one is taken at a time.
 #[test]
 fn a_snapshot_is_taken_when_enough_was_committed() {
     let mut bench = Bench::new(3);
@@ -362,23 +366,23 @@ fn a_snapshot_is_taken_when_enough_was_committed() {
     };
     assert_eq!(committed(&mut bench, 1), (vec![], vec![]));
     assert_eq!(committed(&mut bench, 2), (vec![2], vec![]));
-    // Another one is not begun before that is taken, nor is any other one taken for it.
+    // No second snapshot starts while one is pending, and a result for another index is ignored.
     assert_eq!(committed(&mut bench, 3), (vec![], vec![]));
     assert_eq!(committed(&mut bench, 4), (vec![], vec![]));
     assert_eq!(taken(&mut bench, 3, 0), (vec![], vec![]));
     assert_eq!(taken(&mut bench, 2, 200), (vec![], vec![2]));
     assert_eq!(bench.replica_id.log.base(), LogIndex(2));
-    // It has more than 200 bytes, as four commands have.
+    // The snapshot exceeds 200 bytes, so the next one is due after four commands.
     assert_eq!(committed(&mut bench, 5), (vec![], vec![]));
     assert_eq!(committed(&mut bench, 6), (vec![6], vec![]));
     assert_eq!(taken(&mut bench, 6, 0), (vec![], vec![6]));
     assert_eq!(taken(&mut bench, 6, 0), (vec![], vec![]));
 }
 
-/// What was answered before a snapshot is answered by whoever has it, and nothing is executed
-/// twice.
+/// A replica that installs a snapshot can answer retries of the requests in it, so nothing is
+/// executed twice.
 #[test]
-fn answers_come_with_a_snapshot() {
+fn snapshot_includes_the_session_table() {
     let mut shared = shared(5);
     let entry = Entry {
         id: id(1),
@@ -403,7 +407,7 @@ fn answers_come_with_a_snapshot() {
 }
 
 #[test]
-fn a_replica_that_cannot_take_a_snapshot_compacts_with_that_of_the_leader() {
+fn replica_that_cannot_take_a_snapshot_compacts_with_the_leaders() {
     let mut bench = Bench::new(3);
     bench.replica_id.config.log_keep = 0;
     let (commands, frontier) = ((1..=3).map(command).collect(), up_to(3));

@@ -1,4 +1,4 @@
-//! A device that forgot what it answered.
+//! Tests of recovery from stale storage.
 
 use super::*;
 use crate::protocol::executive::bench::{Bench, command, frontier, messages, up_to};
@@ -10,7 +10,7 @@ fn ballot(round: u64, replica_id: u16) -> Ballot {
     }
 }
 
-/// The first of three, whose storage may be old, or is lost.
+/// Returns the first of three replicas, with storage that is stale (if `is_recovering`) or lost.
 fn without_vote(is_recovering: bool) -> Bench {
     let mut bench = Bench::new(3);
     (
@@ -39,14 +39,14 @@ fn next_ballot() -> Message {
 }
 
 #[test]
-fn it_votes_when_all_others_have_said_what_they_hold() {
+fn replica_votes_again_once_all_peers_have_reported() {
     let mut bench = without_vote(true);
     assert_eq!(bench.says(1, &next_ballot()), []);
     assert_eq!(bench.says(1, &peer_state(5, 1, 1)), []);
     assert_eq!(bench.says(1, &peer_state(5, 1, 1)), []);
     let out = bench.says(2, &peer_state(3, 2, 2));
     assert_eq!(out, [Output::Votes { again: true }]);
-    // The highest promise, and the vote of the latest ballot.
+    // The replica adopts the highest promise, and the vote with the highest ballot.
     assert_eq!(bench.replica_id.holds().ballot, ballot(5, 1));
     assert_eq!(
         bench.replica_id.prev_vote[&LogIndex(1)].ballot,
@@ -56,7 +56,7 @@ fn it_votes_when_all_others_have_said_what_they_hold() {
 }
 
 #[test]
-fn it_first_learns_what_is_committed() {
+fn replica_catches_up_before_voting_again() {
     let mut bench = without_vote(true);
     let ahead = Message::PeerState(PeerState {
         promised: ballot(1, 1),
@@ -80,14 +80,14 @@ fn it_first_learns_what_is_committed() {
 }
 
 #[test]
-fn one_that_lost_its_storage_has_nothing_to_say() {
+fn replica_that_lost_its_storage_reports_no_state() {
     assert_eq!(without_vote(false).says(1, &Message::StaleRecovery), []);
     assert_eq!(without_vote(true).says(1, &Message::StaleRecovery).len(), 1);
     assert_eq!(Bench::new(3).says(1, &Message::StaleRecovery).len(), 1);
 }
 
 #[test]
-fn an_answer_that_it_does_not_know_takes_its_vote_away() {
+fn evidence_of_a_lost_vote_starts_recovery() {
     let mut bench = Bench::new(3);
     let answered = |log_index| {
         Message::Answered(Answered {
@@ -102,9 +102,10 @@ fn an_answer_that_it_does_not_know_takes_its_vote_away() {
     assert_eq!(bench.says(1, &answered(1)), []);
 }
 
-/// Only what was stable when it was said: heartbeats tell promises before they are.
+/// Only promises and votes that were durable when sent count as evidence. Heartbeats report
+/// promises before they are durable.
 #[test]
-fn a_heartbeat_behind_an_answer_is_answered() {
+fn heartbeat_behind_an_earlier_vote_triggers_a_notice() {
     let reminds = |message: &Message| matches!(message, Message::Answered(_));
     let mut bench = Bench::new(3);
     let heartbeat = bench.heartbeat();
