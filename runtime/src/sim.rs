@@ -1,3 +1,3 @@
-//! Whole programs in the simulator: what `cmsl sim` runs.
+//! The simulator for whole programs, which `cmsl sim` runs.
 
 pub mod program;

@@ -1,9 +1,10 @@
-//! A whole program, simulated: main, the methods of its servers, the kernels of all hosts, network
-//! and disks, on virtual time, from one seed.
+//! Deterministic simulation of a whole program: `main`, the methods of its servers, the kernels of
+//! all hosts, the network and the disks. A run uses virtual time and is determined by one seed.
 //!
-//! The program is the one that runs in production: only what its threads take from outside is the
-//! simulator's ([`crate::world`]). One thread runs at a time, and the events of the queue say
-//! which; nothing depends on how the operating system schedules them.
+//! The program is the same as in production. The simulator replaces only the environment of its
+//! threads ([`crate::world`]). One thread, the *director*, processes the event queue and runs the
+//! kernels. Only one thread runs at a time, and the events decide which, so nothing depends on the
+//! operating system's scheduler.
 
 mod agreement;
 mod beyond;
@@ -50,80 +51,82 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Runs begin at this time: some day of a year in which nobody expects anything.
+/// Virtual time at the start of every run: an arbitrary day in 2001.
 const BEGIN: Time = Time::from_nanos(1_000_000_000_000_000_000);
-/// After main and the last fault, the replicas have so long to become equal.
+/// Time that the replicas get to converge after `main` has exited.
 const SETTLING: Duration = Duration::from_secs(10);
 
-/// The exit status of a main that embedding Rust code ended by a panic.
+/// Exit status of `main` after a panic in embedded Rust code.
 const PANICKED: i32 = 101;
 
-/// What to simulate.
+/// The parameters of a run.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// All that happens follows from it.
+    /// The seed, which determines the whole run.
     pub seed: u64,
-    /// How many hosts there are.
+    /// Number of hosts.
     pub hosts: u16,
-    /// What fails.
+    /// The faults to inject.
     pub faults: Faults,
-    /// Whether more may fail than the servers' tolerances promise to survive: then the program may
-    /// stop, but not be wrong.
+    /// Whether faults may exceed the servers' tolerances. The program may then stop making
+    /// progress, but must not give wrong results.
     pub beyond: bool,
-    /// Main may take so long, in virtual time.
+    /// Time limit for `main`, in virtual time.
     pub at_most: Duration,
     /// The program's own arguments.
     pub arguments: Vec<String>,
-    /// Whether the report has a picture.
+    /// Whether to include a picture in the report.
     pub recorded_values: bool,
-    /// What stands for what is outside.
+    /// Recordings that replace external network addresses.
     pub outside: Recordings,
-    /// A later text of the program: a host runs it once it was started again.
+    /// A newer version of the program, which each host runs after its first restart.
     pub next: Option<&'static Program>,
 }
 
-/// What fails in a run; never more at a time than the servers' tolerances promise to survive,
-/// unless that is asked for.
+/// The faults to inject in a run. Concurrent faults never exceed the servers' tolerances unless
+/// `Options::beyond` is set.
 #[derive(Clone, Debug)]
 pub enum Faults {
-    /// Nothing.
+    /// No faults.
     None,
-    /// What the seed draws.
+    /// Random faults, derived from the seed.
     Random,
-    /// These.
+    /// A fixed schedule.
     These(Vec<ScheduledFault>),
 }
 
-/// The director.
+/// The state of a run, owned by the director thread.
 struct Simulation {
     program: &'static Program,
     options: Options,
     shared: Arc<Shared>,
     hosts: Vec<SimulatedHost>,
     injected: Vec<InjectedFault>,
-    /// Which of them last.
+    /// Indexes into `injected` of the faults that are still active.
     failing: Vec<usize>,
-    /// What there was to draw when main ended.
+    /// The record and the time when `main` exited, kept for the picture.
     ended: Option<(Record, Time)>,
-    /// When the next fault is drawn.
+    /// Time of the next random fault.
     fault_injection: Time,
-    /// Which disks are struck for good.
+    /// Decides when a fault damages a disk permanently.
     disk_loss: DiskLoss,
-    /// What draws them: of its own, so that the run is the same if they are given instead.
+    /// Generates the random faults. It is separate from the run's generator, so that replaying the
+    /// faults from a file gives the same run.
     chance: Random,
     progress: Progress,
     has_stopped: bool,
-    /// The states that replicas had after which command, and which host's was seen first.
+    /// The first state hash seen for each server and log index, and the host that reported it.
     seen: BTreeMap<(ServerId, u64), (HostId, [u8; 32])>,
     events: u64,
     trace: u64,
     tell: fn(&str),
     steps: Option<Steps>,
-    /// What was issued since it last stopped.
+    /// Commands committed since the step debugger last checked.
     newly: Vec<(ServerId, u64)>,
 }
 
-/// Runs a program; `tell` gets a line for each fault, and `steps` stop it.
+/// Simulates a program. `tell` receives a line for each fault, and `steps` attaches the step
+/// debugger.
 #[must_use]
 pub fn run(
     program: &'static Program,
@@ -133,13 +136,13 @@ pub fn run(
 ) -> Report {
     let mut simulation = Simulation::new(program, options, tell, steps);
     let played = AssertUnwindSafe(|| simulation.begin().and_then(|()| simulation.go_on()));
-    let broken = || Err("an assertion of the runtime failed".to_owned());
+    let broken = || Err("an assertion in the runtime failed".to_owned());
     let violation = catch_unwind(played).unwrap_or_else(|_| broken()).err();
     simulation.report(violation)
 }
 
 impl Simulation {
-    /// Hosts that have just started; this thread becomes their director.
+    /// Starts the hosts, and makes the current thread the director.
     fn new(
         program: &'static Program,
         options: &Options,
@@ -193,11 +196,11 @@ impl Simulation {
         let to_the_end = violation.is_some();
         let found = violation.or_else(|| {
             let status = status.filter(|status| *status != 0 && stopped.is_none())?;
-            Some(format!("main ended with status {status}"))
+            Some(format!("main exited with status {status}"))
         });
         self.stop_at_the_end(match &found {
-            Some(found) => format!("the run is over; found: {found}"),
-            None => "the run is over; nothing was found".to_owned(),
+            Some(found) => format!("the run has finished; found: {found}"),
+            None => "the run has finished; no problem was found".to_owned(),
         });
         Report {
             picture: self
@@ -230,13 +233,13 @@ impl Simulation {
                 connector.end();
                 after.inner().status = Some(status);
             })
-            .map_err(|error| format!("no thread for main: {error}"))?;
+            .map_err(|error| format!("cannot start a thread for main: {error}"))?;
         self.begin_fault();
         self.begin_to_look();
         Ok(())
     }
 
-    /// Performs events until main has ended and all is settled.
+    /// Processes events until `main` has exited and the replicas have had time to converge.
     fn go_on(&mut self) -> Result<(), String> {
         let end = BEGIN + self.options.at_most;
         let mut settled = None;
@@ -247,14 +250,14 @@ impl Simulation {
                 (event, inner.now, inner.status)
             };
             let Some(event) = event else {
-                return Err("nothing is left to happen, and main has not ended".to_owned());
+                return Err("no events are left, but main has not exited".to_owned());
             };
             if self.options.beyond && status.is_none() && (self.has_stopped || now > end) {
                 return self.check_agreement(false);
             }
             if status.is_none() && now > end {
                 let at_most = self.options.at_most.as_secs_f64();
-                return Err(format!("main has not ended after {at_most} s"));
+                return Err(format!("main has not exited after {at_most} s"));
             }
             if status.is_some() {
                 if self.ended.is_none() && self.options.recorded_values {
@@ -333,7 +336,7 @@ impl Simulation {
         }
     }
 
-    /// Until when a host stands still.
+    /// Returns the time until which a host is paused or busy, or `None` if it can run now.
     fn pause_of(&mut self, host: HostId) -> Option<Time> {
         let now = self.shared.inner().now;
         let host = self.host(host)?;
@@ -357,7 +360,7 @@ impl Simulation {
         let Some(host) = self.host(at) else {
             return Ok(());
         };
-        // What came over the network belongs to a connection instead.
+        // Messages from peers have incarnation 0, and are checked against their connection instead.
         if host.core.is_none() || (incarnation != 0 && incarnation != host.incarnation) {
             let mut inner = shared.inner();
             let now = inner.now;
@@ -386,7 +389,7 @@ impl Simulation {
                 .is_some_and(|host| host.peers.contains_key(&b))
         };
         if !up(pair.0) || !up(pair.1) {
-            // Who starts dials.
+            // A host that is down dials again when it restarts.
             return;
         }
         if is_cut || known(pair.0, pair.1) || known(pair.1, pair.0) {
@@ -425,7 +428,7 @@ impl Simulation {
             return;
         };
         if host.core.is_none() || is_cut {
-            let why = LinkEvent::Unreachable("nobody answers".to_owned());
+            let why = LinkEvent::Unreachable("connection failed".to_owned());
             inner.tell_client(ends, link, why);
             inner.dial_again(ends, link);
             return;
@@ -470,7 +473,8 @@ impl Simulation {
         }
     }
 
-    /// The last seconds: until main ended, unless something else was found later.
+    /// Draws the last seconds before `main` exited, or before the end of the run if `to_the_end` is
+    /// set.
     fn picture(&mut self, to_the_end: bool, found: Option<String>) -> String {
         let live = |shared: &Shared| {
             let inner = shared.inner();

@@ -1,12 +1,12 @@
-//! Whether the replicas of each server agree.
+//! Checks that the replicas of each server agree.
 
 use super::Simulation;
 use crate::identity::{HostId, ServerId};
 use std::collections::BTreeMap;
 
 impl Simulation {
-    /// Replicas that have issued the same number have the same state, whenever it is looked; in the
-    /// end all have issued the same.
+    /// Checks that replicas at the same log index have the same state, across all checks of the
+    /// run. With `in_the_end`, also checks that all replicas have reached the same index.
     pub(super) fn check_agreement(&mut self, in_the_end: bool) -> Result<(), String> {
         let mut last: BTreeMap<ServerId, (HostId, u64)> = BTreeMap::new();
         let statuses = self.statuses();
@@ -16,7 +16,8 @@ impl Simulation {
                 let other = last.entry(server).or_insert((status.me, committed));
                 if in_the_end && other.1 != committed {
                     return Err(format!(
-                        "agreement: {server} has issued {} commands on host{} and {committed} on host{}",
+                        "agreement: {server} has committed {} commands on host{} but {committed} \
+                         on host{}",
                         other.1,
                         other.0.0 + 1,
                         status.me.0 + 1
@@ -31,7 +32,8 @@ impl Simulation {
                     .or_insert((status.me, hash));
                 if *known != hash {
                     return Err(format!(
-                        "agreement: after command {committed}, {server} has another state on host{} than on host{}",
+                        "agreement: after command {committed}, the state of {server} differs \
+                         between host{} and host{}",
                         other.0 + 1,
                         status.me.0 + 1
                     ));

@@ -1,5 +1,5 @@
-//! Runs in which more fails than the tolerances promise to survive: the program may stop then, but
-//! not be wrong.
+//! Runs in which faults exceed the servers' tolerances. The program may then stop making progress,
+//! but must not give wrong results.
 
 use super::events::Event;
 use super::{BEGIN, Simulation};
@@ -7,12 +7,12 @@ use crate::clock::Time;
 use crate::identity::HostId;
 use std::time::Duration;
 
-/// How often it is looked whether anything still happens.
+/// Interval between progress checks.
 const LOOK: Duration = Duration::from_secs(5);
-/// A program whose servers have lost too many hosts, and in which nothing was issued for so long,
-/// has stopped.
+/// The program counts as stopped if a server has lost too many hosts and nothing has been committed
+/// for this long.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// What main may end with then: what it asked for could not be had.
+/// Exceptions that report unavailability. In such a run, `main` may exit with one of them.
 const UNAVAILABLE: [&str; 4] = [
     "outcome_unknown",
     "resource_exhausted",
@@ -20,7 +20,7 @@ const UNAVAILABLE: [&str; 4] = [
     "timeout_expired",
 ];
 
-/// How much all replicas have issued, and since when it is no more.
+/// The sum of all replicas' committed log indexes, and the time when it last changed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Progress {
     committed: u64,
@@ -28,7 +28,6 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// Nothing yet.
     pub(super) const NONE: Self = Self {
         committed: 0,
         since: BEGIN,
@@ -36,7 +35,7 @@ impl Progress {
 }
 
 impl Simulation {
-    /// Sees to it that somebody looks.
+    /// Schedules the next progress check.
     pub(super) fn begin_to_look(&mut self) {
         if self.options.beyond {
             let mut inner = self.shared.inner();
@@ -45,8 +44,8 @@ impl Simulation {
         }
     }
 
-    /// Looks whether anything was issued, and whether there are servers that have lost too many
-    /// hosts for that.
+    /// Checks whether anything was committed, and whether a server has lost too many hosts to
+    /// commit.
     pub(super) fn look(&mut self) {
         let statuses = self.statuses();
         let replicas = statuses.iter().flat_map(|status| &status.replicas);
@@ -62,8 +61,8 @@ impl Simulation {
         self.begin_to_look();
     }
 
-    /// Whether some server has lost more hosts for good than it tolerates; the directory, which is
-    /// on all of them, loses them first.
+    /// Whether some server has permanently lost more hosts than it tolerates. The directory is one
+    /// of these servers, and is affected by every loss because it runs on all hosts.
     fn is_beyond_repair(&mut self) -> bool {
         let gone: Vec<HostId> = self.gone().collect();
         let statuses = self.statuses();
@@ -75,13 +74,14 @@ impl Simulation {
             })
     }
 
-    /// The hosts that are not started again.
+    /// Returns the hosts that are permanently lost.
     pub(super) fn gone(&self) -> impl Iterator<Item = HostId> {
         let hosts = self.hosts.iter().zip((0..).map(HostId));
         hosts.filter(|(host, _)| host.is_gone).map(|(_, id)| id)
     }
 
-    /// How the program stopped, if it may: by an exception that says so, or not at all.
+    /// Describes how the program stopped, if that is allowed: `main` either raised an exception
+    /// that reports unavailability, or never exited.
     pub(super) fn how_it_stopped(&self) -> Option<String> {
         if !self.options.beyond {
             return None;
@@ -89,13 +89,15 @@ impl Simulation {
         let inner = self.shared.inner();
         match (&inner.uncaught, inner.status) {
             (Some(class), _) if UNAVAILABLE.contains(&class.as_str()) => {
-                Some(format!("main ended with {class}"))
+                Some(format!("main exited with {class}"))
             }
             (_, None) if self.has_stopped => {
                 let lost = "servers have lost more hosts than they tolerate";
-                Some(format!("{lost}, nothing is issued, and main waits"))
+                Some(format!(
+                    "{lost}, nothing is being committed, and main is waiting"
+                ))
             }
-            (_, None) => Some("main has not ended in time".to_owned()),
+            (_, None) => Some("main did not exit within the time limit".to_owned()),
             _ => None,
         }
     }

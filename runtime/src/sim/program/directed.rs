@@ -1,7 +1,7 @@
-//! A run without a main, which a test directs: it says when time passes and what fails.
+//! A run without `main`, controlled by a test that advances time and injects faults.
 //!
-//! The director has a thread of its own, for methods need its stack. That thread and the one of the
-//! test never run at the same time.
+//! The director has its own thread, because methods need a large stack. It never runs at the same
+//! time as the test's thread.
 
 use super::faults::{Fault, Kind, ScheduledFault};
 use super::shared::{Shared, SimulatedWorld};
@@ -18,12 +18,13 @@ use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
-/// What a test makes fail lasts until then, unless it is mended: no run gets there.
+/// End time of the faults that a test injects. No run reaches it, so they last until they are
+/// repaired.
 pub(super) const UNTIL_MENDED: Time = Time::from_nanos(i64::MAX / 2);
 
 type Order = Box<dyn FnOnce(&mut Simulation) + Send>;
 
-/// Simulated hosts. They end when this is dropped.
+/// A simulated cluster, which shuts down when this value is dropped.
 pub(crate) struct Directed {
     orders: Sender<Order>,
     shared: Arc<Shared>,
@@ -41,11 +42,12 @@ impl Directed {
             let _ = tell.send(Arc::clone(&simulation.shared));
             given.into_iter().for_each(|order| order(&mut simulation));
             simulation.shared.scheduler.end();
-            // Events hold what they are in, and take its lock when they are dropped.
+            // Queued events refer to the shared state and take its lock when dropped, so drop them
+            // outside the lock.
             let events = simulation.shared.inner().take_events_from(Time::ZERO);
             drop(events);
         })
-        .map_err(|why| format!("no thread for a simulation: {why}"))?;
+        .map_err(|why| format!("cannot start a thread for the simulation: {why}"))?;
         let shared = started.recv().map_err(|_| broken())?;
         Ok(Self {
             orders,
@@ -67,7 +69,7 @@ impl Directed {
         done.recv().map_err(|_| broken())?
     }
 
-    /// The world of the test's clients: a machine of its own.
+    /// Returns the world for the test's clients, which run on a separate machine.
     pub(crate) fn world(&self) -> impl World + use<> {
         let shared = Arc::clone(&self.shared);
         SimulatedWorld {
@@ -84,7 +86,7 @@ impl Directed {
         self.shared.inner().now
     }
 
-    /// Performs events until that time, or until one has `interrupted` it.
+    /// Processes events until the given time, or until `interrupted` returns true.
     pub(crate) fn run(
         &self,
         until: Time,
@@ -93,7 +95,7 @@ impl Directed {
         self.order(move |simulation| simulation.run_until(until, interrupted))
     }
 
-    /// Something fails, whatever the servers tolerate, until it is mended.
+    /// Injects a fault regardless of the servers' tolerances. It lasts until it is repaired.
     pub(crate) fn fail(&self, host: HostId, kind: Kind) -> Result<(), String> {
         self.order(move |simulation| {
             simulation.check_agreement(false)?;
@@ -105,7 +107,7 @@ impl Directed {
         })
     }
 
-    /// Starts a host again that the test has ended.
+    /// Restarts a host that the test has stopped.
     pub(crate) fn restart(&self, host: HostId) -> Result<(), String> {
         self.order(move |simulation| {
             simulation.mend_all(|fault| fault.host == host && fault.restarts());
@@ -113,7 +115,7 @@ impl Directed {
         })
     }
 
-    /// Ends all cuts of the test.
+    /// Ends all partitions that the test has injected.
     pub(crate) fn heal(&self) -> Result<(), String> {
         self.order(|simulation| {
             simulation.heal();
@@ -121,12 +123,12 @@ impl Directed {
         })
     }
 
-    /// What the hosts that run say.
+    /// Returns the status of every running host.
     pub(crate) fn statuses(&self) -> Result<Vec<HostStatus>, String> {
         self.order(|simulation| Ok(simulation.statuses()))
     }
 
-    /// Mends everything, and looks whether all replicas come to the same state.
+    /// Repairs all faults, and checks that all replicas converge to the same state.
     pub(crate) fn settle(&self) -> Result<(), String> {
         self.order(|simulation| {
             simulation.shared.inner().status = Some(0);
@@ -138,7 +140,7 @@ impl Directed {
         })
     }
 
-    /// What the run has shown so far.
+    /// Returns the report for the run so far.
     pub(crate) fn report(&self, found: Option<String>) -> Result<Report, String> {
         self.order(|simulation| {
             let lasting = simulation.lasting(|_| true);
@@ -151,7 +153,7 @@ impl Directed {
 }
 
 fn broken() -> String {
-    "an assertion of the runtime failed".to_owned()
+    "an assertion in the runtime failed".to_owned()
 }
 
 impl Simulation {
@@ -167,7 +169,7 @@ impl Simulation {
         Ok(())
     }
 
-    /// The numbers of such faults of the test that are not mended.
+    /// Returns the indexes of the test's unrepaired faults that match the predicate.
     fn lasting(&self, is_such: impl Fn(Fault) -> bool) -> Vec<usize> {
         let lasts = |number: &usize| {
             let injected = self.injected.get(*number);
@@ -178,7 +180,7 @@ impl Simulation {
         self.failing.iter().copied().filter(lasts).collect()
     }
 
-    /// Notes that a fault has lasted until now.
+    /// Sets a fault's end time to now.
     fn has_lasted(&mut self, number: usize) {
         let until: Duration = self.shared.inner().now.since(BEGIN);
         if let Some(injected) = self.injected.get_mut(number) {
@@ -194,7 +196,7 @@ impl Simulation {
         }
     }
 
-    /// What waited for the end of the cuts goes on now.
+    /// Ends the partitions, and reschedules the events that they delayed.
     fn heal(&mut self) {
         self.mend_all(|fault| !fault.restarts());
         let mut inner = self.shared.inner();

@@ -1,4 +1,4 @@
-//! The disks of a host: the log of production, on simulated files.
+//! The disks of a simulated host. They run the production log code on simulated files.
 
 mod damage;
 
@@ -11,29 +11,29 @@ use crate::storage::{Log, Owner, Recovered, Snapshot, StorageError, Store};
 use crate::wire::Part;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Every simulated cluster is this one.
+/// The id of every simulated cluster.
 pub(super) const CLUSTER: u128 = 1;
-/// A power cut or the end of a process finds less than so many operations of each log done of those
-/// that were waiting: often so few that the first of these writes is not synced.
+/// Exclusive bounds for the number of pending disk operations that each log still completes during
+/// a crash. One bound is picked at random. With the lower one, the first pending write is often not
+/// synced.
 const OPERATIONS: [u64; 2] = [3, 12];
-/// A disk that is about to fail does so many more operations at most.
+/// Bound for the number of operations that a failing disk still completes.
 pub(super) const LAST_OPERATIONS: u64 = 6;
 
-/// What all replicas of a host have written.
+/// The storage of all replicas on a host.
 #[derive(Default)]
 pub(super) struct Drives {
     drives: BTreeMap<ServerId, Drive>,
-    /// Segments have this length.
+    /// Size of a log segment.
     segment_bytes: usize,
 }
 
-/// What one replica has written.
+/// The storage of one replica.
 #[derive(Default)]
 struct Drive {
     disk: Simulated,
     log: Option<Log>,
-    /// A snapshot that was begun, and on which nothing depends: it is written after the records
-    /// that follow next.
+    /// A started snapshot that nothing waits for. It is completed after the next write's records.
     snapshot: Option<(Box<dyn Snapshot>, Vec<Part>)>,
     waiting: VecDeque<Write>,
 }
@@ -44,11 +44,11 @@ struct Write {
     done: Time,
 }
 
-/// What is to be durable.
+/// The data of one write.
 pub(super) enum Content {
-    /// These, one after the other.
+    /// Records to append, in order.
     Records(Vec<Bytes>),
-    /// This, in place of all before.
+    /// A snapshot that replaces all earlier data.
     Snapshot(Vec<Part>),
 }
 
@@ -81,7 +81,7 @@ impl Drive {
 }
 
 impl Drives {
-    /// Empty disks; how long a log's files become is drawn.
+    /// Creates empty disks with a random segment size.
     pub(super) fn new(random: &mut Random) -> Self {
         let segment_bytes = match random.below(3) {
             0 => 4 << 10,
@@ -94,10 +94,10 @@ impl Drives {
         }
     }
 
-    /// Opens a replica's log, or begins one.
+    /// Opens a replica's log, or creates it.
     ///
     /// # Errors
-    /// If what is found there cannot be relied upon.
+    /// Fails if the stored data is corrupt or the disk fails.
     pub(super) fn open(&mut self, server: ServerId) -> Result<Recovered, StorageError> {
         let drive = self.drives.entry(server).or_default();
         let owner = Owner {
@@ -110,10 +110,10 @@ impl Drives {
         Ok(recovered)
     }
 
-    /// Writes what waits, and keeps the log for a replica that may come back.
+    /// Completes pending writes and closes the log. The files are kept in case the replica returns.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk fails.
     pub(super) fn close(&mut self, server: ServerId) -> Result<(), StorageError> {
         self.sync(server, Time::NEVER)?;
         if let Some(drive) = self.drives.get_mut(&server) {
@@ -122,7 +122,8 @@ impl Drives {
         Ok(())
     }
 
-    /// Something is to be durable at that time, or after what is before it; says when.
+    /// Queues a write that completes at `done`, or with the previous write if that is later.
+    /// Returns the completion time, or `None` if the log is not open.
     pub(super) fn write(
         &mut self,
         server: ServerId,
@@ -144,10 +145,11 @@ impl Drives {
         Some(done)
     }
 
-    /// Does what is due by now; says up to which token all is durable.
+    /// Performs the writes that are due, and returns the highest write sequence number that became
+    /// durable.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk fails.
     pub(super) fn sync(
         &mut self,
         server: ServerId,
@@ -164,13 +166,13 @@ impl Drives {
         Ok(last)
     }
 
-    /// A replica is gone, with all that it wrote.
+    /// Deletes all data of a replica.
     pub(super) fn remove(&mut self, server: ServerId) {
         self.drives.remove(&server);
     }
 
-    /// The process is gone in the midst of what it was writing. If the power is gone too, so is
-    /// what was not synced, but for a part that chance decides.
+    /// Simulates a crash in the middle of the pending writes. With `power`, also discards unsynced
+    /// data, except for a random part.
     pub(super) fn crash(&mut self, power: bool, random: &mut Random) {
         for drive in self.drives.values_mut() {
             let [few, many] = OPERATIONS;
@@ -191,30 +193,30 @@ impl Drives {
         }
     }
 
-    /// Nothing is left.
+    /// Destroys all data.
     pub(super) fn lose(&mut self) {
         self.drives.clear();
     }
 
-    /// Soon each of these disks fails, until it is mended.
+    /// Makes each disk fail after a few more operations, until it is repaired.
     pub(super) fn begin_to_fail(&mut self, random: &mut Random) {
         for drive in self.drives.values() {
             drive.disk.fail_after(Some(random.below(LAST_OPERATIONS)));
         }
     }
 
-    /// There is no room for more than is there, until it is mended.
+    /// Makes each disk full, until it is repaired.
     pub(super) fn fill(&mut self) {
         for drive in self.drives.values() {
             drive.disk.limit(Some(0));
         }
     }
 
-    /// The disks are sound and have room. Of what one that failed had not made durable, chance
-    /// decides what is there.
+    /// Repairs the disks and removes the space limit. A disk that has failed may lose a random part
+    /// of its unsynced data.
     pub(super) fn mend(&mut self, random: &mut Random) {
         for drive in self.drives.values() {
-            // Else only the process starts again, and reads what the system still has in memory.
+            // Otherwise only the process restarts, and reads the unsynced data from the page cache.
             if drive.disk.has_failed() && random.one_in(2) {
                 let left = |bytes: usize| random.below(bytes as u64 + 1) as usize;
                 drive.disk.power_cut(left);

@@ -1,4 +1,4 @@
-//! What happens in a simulated run.
+//! The events of a simulated run.
 
 use super::faults::ScheduledFault;
 use super::scheduler::Actor;
@@ -10,11 +10,12 @@ use crate::kernel::replica::{ClientId, Done, Hashed};
 use crate::protocol::{Step, Ticket};
 use std::time::Duration;
 
-/// Something that will happen.
+/// An entry of the event queue.
 pub(super) enum Event {
-    /// A thread goes on, if it still waits for this.
+    /// Resumes a thread, if it is still in this wait.
     Resume { actor: Actor, wait: u64 },
-    /// For the kernel of a host, if it still is in this life.
+    /// An event for a host's kernel, dropped if the kernel has restarted since. Incarnation 0
+    /// matches any.
     Kernel {
         host: HostId,
         incarnation: u64,
@@ -24,29 +25,30 @@ pub(super) enum Event {
     Join { pair: (HostId, HostId) },
     /// A client tries to connect.
     Dial { ends: u64, link: LinkId },
-    /// For a client, over that connection; none if it is about attempts to connect.
+    /// An event for a client on this connection. `connection` is `None` for events about attempts
+    /// to connect.
     Client {
         ends: u64,
         link: LinkId,
         connection: Option<ClientId>,
         what: LinkEvent,
-        /// Its number in the record.
+        /// The message's number in the record.
         sent: u64,
     },
-    /// For the connections of Rust code.
+    /// An event for the connections of Rust code behind `extern`.
     Socket(ForSocket),
-    /// The next fault is drawn.
+    /// Generates the next random fault.
     FaultInjection,
-    /// This fails, if the tolerances allow it.
+    /// Injects this fault, if the tolerances allow it.
     ScheduledFault(ScheduledFault),
-    /// Somebody looks whether anything still happens.
+    /// Checks whether the program is still making progress.
     Look,
-    /// What that one of the run's faults did is over.
+    /// Repairs the fault with this index.
     Mend(usize),
 }
 
 impl ForKernel {
-    /// Its number in the record, if it is a message.
+    /// Returns the message's number in the record, or 0 if the event is not a message.
     pub(super) fn sent(&self) -> u64 {
         match self {
             Self::Message { sent, .. } | Self::ClientSays { sent, .. } => *sent,
@@ -55,48 +57,48 @@ impl ForKernel {
     }
 }
 
-/// Something for a kernel.
+/// An event for a kernel.
 pub(super) enum ForKernel {
-    /// A message of another kernel, over the connection of that number.
+    /// A message from another kernel, on the connection with this id.
     Message {
         from: HostId,
         connection: u64,
         message: Vec<u8>,
-        /// Its number in the record.
+        /// The message's number in the record.
         sent: u64,
     },
     /// The other kernel closed that connection.
     PeerLost { from: HostId, connection: u64 },
-    /// A client is connected.
+    /// A client has connected.
     ClientJoined {
         client: ClientId,
         session: Option<u128>,
     },
-    /// A message of a client.
+    /// A message from a client.
     ClientSays {
         client: ClientId,
         message: Vec<u8>,
-        /// Its number in the record.
+        /// The message's number in the record.
         sent: u64,
     },
-    /// A client is gone.
+    /// A client has disconnected.
     ClientLeft(ClientId),
-    /// It wanted to be woken.
+    /// The kernel's timer has expired.
     Tick,
-    /// The disk may have written something of that server.
+    /// A disk write for this server may have completed.
     Disk(ServerId),
-    /// A store is to be opened.
+    /// Opens a replica's store.
     Open(ServerId),
-    /// A method is to run.
+    /// Runs a method.
     Run(Box<Job>),
-    /// A method ran.
+    /// A method has finished.
     Executed {
         finished: Box<Finished>,
         took: Duration,
     },
-    /// What was to be done aside is done.
+    /// A background task has finished.
     BackgroundTask(Box<Done>),
-    /// A method that runs is about to call other servers.
+    /// A running method is about to call other servers.
     Journal {
         server: ServerId,
         ticket: Ticket,

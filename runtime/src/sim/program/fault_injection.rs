@@ -1,4 +1,5 @@
-//! What fails: drawn or given, if the tolerances of all servers allow it, done and mended.
+//! Injects and repairs faults. A random or scheduled fault is injected only if the tolerances of
+//! all servers allow it, unless the run may exceed them.
 
 use super::directed::UNTIL_MENDED;
 use super::events::{Event, ForKernel};
@@ -15,27 +16,29 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Something that failed in a run.
+/// A fault that was injected in a run.
 #[derive(Clone, Copy, Debug)]
 pub struct InjectedFault {
-    /// What, and when.
+    /// The fault and its start time.
     pub strike: ScheduledFault,
-    /// Until when, since the beginning of the run.
+    /// The end time, measured from the beginning of the run.
     pub until: Duration,
-    /// How often it met something: a cut that no message met was none.
+    /// Number of operations that the fault affected. It is zero for a partition that no message
+    /// tried to cross, for example.
     pub times: u64,
 }
 
-/// What decides which disks are struck for good: of its own, so that whatever else fails is the
-/// same with and without.
+/// Decides when a fault damages a disk permanently. It has its own random number generator, so that
+/// its decisions do not change the other faults.
 pub(super) struct DiskLoss {
     chance: Random,
-    /// After so many other faults one strikes a disk.
+    /// Number of other faults to generate before the one that damages a disk.
     after: Option<u64>,
 }
 
 impl DiskLoss {
-    /// At most one such fault a run, and in most runs none: not much else may fail after it.
+    /// Plans at most one such fault per run, and none in most runs, because it uses up tolerance
+    /// for the rest of the run.
     pub(super) fn new(seed: u64) -> Self {
         let mut chance = Random::new(seed.rotate_left(32) ^ 0xd15c);
         let after = chance.one_in(3).then(|| chance.below(6));
@@ -43,14 +46,14 @@ impl DiskLoss {
     }
 }
 
-/// Where more fails than tolerances promise to survive, one fault in so many strikes a disk for
-/// good.
+/// In runs that may exceed the tolerances, one in this many faults damages a disk permanently.
 const DISK_LOSS_ONE_IN: u64 = 12;
 
-/// A wrong clock is up to so many nanoseconds off.
+/// Maximum error of a wrong clock, in nanoseconds.
 const SKEW: i64 = 3_600_000_000_000;
 
-/// Under the protocol `logical` a replica that was expelled counts as failed until it is back.
+/// Whether the server keeps a working member if the hosts in `away` fail. Under `protocol logical`,
+/// an expelled replica counts as failed until it has rejoined.
 fn keeps_a_member(view: &ServerView, away: &BTreeSet<HostId>) -> bool {
     let mut members = view
         .replicas
@@ -60,7 +63,7 @@ fn keeps_a_member(view: &ServerView, away: &BTreeSet<HostId>) -> bool {
 }
 
 impl Simulation {
-    /// Sees to it that something will fail.
+    /// Schedules the first random fault, or all given faults.
     pub(super) fn begin_fault(&mut self) {
         match &self.options.faults {
             Faults::None => {}
@@ -82,7 +85,7 @@ impl Simulation {
             .at(self.fault_injection, Event::FaultInjection);
     }
 
-    /// Draws a fault, and when the next one is drawn.
+    /// Generates and injects a random fault, and schedules the next one.
     pub(super) fn fault_injection(&mut self) -> Result<(), String> {
         let mut fault = Fault::generate(self.options.hosts, &mut self.chance);
         let since = self.fault_injection.since(BEGIN);
@@ -104,7 +107,7 @@ impl Simulation {
         self.inject(ScheduledFault { since, fault })
     }
 
-    /// Something fails, if it may, and main still runs.
+    /// Injects a fault if it is allowed and `main` is still running.
     pub(super) fn inject(&mut self, injection: ScheduledFault) -> Result<(), String> {
         self.check_agreement(false)?;
         let ended = self.shared.inner().status.is_some();
@@ -115,20 +118,22 @@ impl Simulation {
         Ok(())
     }
 
-    /// Whether nothing else fails there, and every server survives it unless more was asked for.
+    /// Whether the fault may be injected. Its host must have no other fault, and every server must
+    /// tolerate it unless the run may exceed the tolerances.
     fn is_allowed(&mut self, fault: Fault) -> bool {
         let fails = self.failing().any(|other| other.host == fault.host);
         let is_gone = self.gone().any(|gone| gone == fault.host);
         !fails && !is_gone && (self.options.beyond || self.is_promised(fault))
     }
 
-    /// Whether every server survives this fault, with those that last, as its tolerance promises.
+    /// Whether this fault, together with the active ones, is within every server's tolerance.
     fn is_promised(&mut self, fault: Fault) -> bool {
         let failing: Vec<Fault> = self.failing().collect();
         let failing = failing.iter().chain([&fault]);
         let failing = failing.filter(|fault| fault.disables());
         let mut away: BTreeSet<HostId> = failing.map(|fault| fault.host).collect();
-        // One whose disk is not what it was stays away once it looks.
+        // A host with a damaged disk counts as failed, because it stops as soon as it detects the
+        // damage.
         let hosts = self.hosts.iter().zip((0..).map(HostId));
         away.extend(
             hosts
@@ -155,7 +160,7 @@ impl Simulation {
             .collect()
     }
 
-    /// What fails at this moment.
+    /// Returns the active faults.
     pub(super) fn failing(&self) -> impl Iterator<Item = Fault> {
         let injected = self
             .failing
@@ -169,7 +174,7 @@ impl Simulation {
         let now = self.shared.inner().now;
         let over = now + fault.lasts;
         let number = self.injected.len();
-        // What a test has made fail, it mends itself.
+        // A fault injected by a test lasts until the test repairs it.
         if over < UNTIL_MENDED {
             self.shared.inner().at(over, Event::Mend(number));
         }
@@ -217,7 +222,7 @@ impl Simulation {
         }
     }
 
-    /// Counts what the faults that last have met so far.
+    /// Updates the number of operations that each active fault has affected.
     pub(super) fn count_effects(&mut self) {
         for number in self.failing.clone() {
             let Some(host) = self
@@ -235,15 +240,15 @@ impl Simulation {
         }
     }
 
-    /// A kernel has stopped: as it should, if its disk was made to fail.
+    /// Handles a kernel that has stopped. This is a violation unless a disk fault explains it.
     pub(super) fn stopped(&mut self, me: HostId, why: Stop) -> Result<(), String> {
         let lost_disks = self.host(me).and_then(|host| host.lost_disks);
         let disk = |fault: &Fault| matches!(fault.kind, Kind::BadDisk | Kind::FullDisk);
         let expected = self.failing().any(|fault| fault.host == me && disk(&fault));
         match (why, lost_disks) {
-            // What it keeps is not what it wrote. It says so, and nobody starts it again.
+            // The kernel has detected corrupt data. The host is never restarted.
             (Stop::Disk(error), Some(number)) if !expected => {
-                (self.tell)(&format!("-- host{} is given up: {error}", me.0 + 1));
+                (self.tell)(&format!("-- host{} is permanently lost: {error}", me.0 + 1));
                 if let Some(injected) = self.injected.get_mut(number) {
                     injected.times += 1;
                 }
@@ -257,12 +262,14 @@ impl Simulation {
                 self.end_kernel(me, false);
                 Ok(())
             }
-            (Stop::Disk(error), _) => Err(format!("the kernel of host{} stops: {error}", me.0 + 1)),
-            (Stop::Fault(why), _) => Err(format!("the kernel of host{} stops: {why}", me.0 + 1)),
+            (Stop::Disk(error), _) => {
+                Err(format!("the kernel of host{} stopped: {error}", me.0 + 1))
+            }
+            (Stop::Fault(why), _) => Err(format!("the kernel of host{} stopped: {why}", me.0 + 1)),
         }
     }
 
-    /// The kernel ends, and what its disk keeps is not what it wrote.
+    /// Crashes the kernel, and corrupts or destroys its disk.
     fn disk_loss(&mut self, fault: Fault, number: usize) {
         self.end_kernel(fault.host, false);
         let shared = Arc::clone(&self.shared);
@@ -275,7 +282,7 @@ impl Simulation {
             host.is_gone = true;
         } else {
             host.drives.damage(fault.kind, &mut shared.inner().random);
-            // It counts once the kernel has met it.
+            // The fault has had an effect only once the kernel detects the damage.
             host.injected = 0;
         }
         host.lost_disks = Some(number);
@@ -289,7 +296,7 @@ impl Simulation {
         self.tell_peers_lost(me);
     }
 
-    /// The operating system of a host whose kernel is gone closes its connections.
+    /// Closes a crashed kernel's connections to its peers, as its operating system would.
     fn tell_peers_lost(&mut self, gone: HostId) {
         let mut inner = self.shared.inner();
         let inner = &mut *inner;
@@ -307,7 +314,7 @@ impl Simulation {
         }
     }
 
-    /// A fault is over.
+    /// Ends a fault, and restarts the kernel if the fault stopped it.
     pub(super) fn mend(&mut self, number: usize) {
         self.count_effects();
         self.failing.retain(|failing| *failing != number);
@@ -344,7 +351,8 @@ impl Simulation {
     }
 }
 
-/// How many faults of each kind there were, and how many of them met something, by name.
+/// Returns, for the name of each kind, the number of faults and the number of those that had an
+/// effect.
 #[must_use]
 pub fn effects(injected: &[InjectedFault]) -> BTreeMap<&'static str, (usize, usize)> {
     let mut counts = BTreeMap::<_, (usize, usize)>::new();
@@ -361,7 +369,7 @@ pub fn effects(injected: &[InjectedFault]) -> BTreeMap<&'static str, (usize, usi
     counts
 }
 
-/// A file of faults may say what run they are of; these words begin such lines.
+/// Prefixes of the lines in a `.faults` file that describe the run's settings.
 const SETTINGS: [&str; 7] = [
     "program:",
     "seed:",
@@ -373,11 +381,11 @@ const SETTINGS: [&str; 7] = [
 ];
 
 impl Faults {
-    /// Those strikes, one a line; what begins with `#` is a comment, and what says which run it was
-    /// is for others.
+    /// Parses a `.faults` file, which has one fault per line. Skips comments, which begin with `#`,
+    /// and the settings, which the CLI reads.
     ///
     /// # Errors
-    /// Which line is none.
+    /// Returns a message with the number of the first invalid line.
     pub fn of_text(text: &str) -> Result<Self, String> {
         let lines = text.lines().map(str::trim).zip(1..);
         let injections = lines

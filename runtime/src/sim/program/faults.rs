@@ -1,4 +1,5 @@
-//! What fails in a simulated run: values that can be printed, read again and left out one by one.
+//! The faults of a simulated run. They are plain values that can be printed, parsed, and removed
+//! one by one to shrink a failing run. Their text form is the syntax of `.faults` files.
 
 use crate::identity::HostId;
 use crate::protocol::executive::Random;
@@ -6,70 +7,72 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// Between two faults.
+/// Range of the interval between two faults.
 pub(super) const QUIET: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(4));
-/// The same where several are to last at a time.
+/// The shorter range for runs in which faults should overlap.
 pub(super) const BUSY: (Duration, Duration) = (Duration::from_millis(1), Duration::from_secs(1));
-/// How long one lasts.
+/// Range of a fault's duration.
 const LASTS: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(3));
 
-/// Something that fails for a while.
+/// A failure of one host that lasts for some time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// Where.
+    /// The affected host.
     pub host: HostId,
-    /// What.
+    /// The kind of failure.
     pub kind: Kind,
-    /// For how long.
+    /// The duration of the failure.
     pub lasts: Duration,
 }
 
-/// What can fail.
+/// The kinds of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// The kernel ends, and is started again.
+    /// The kernel crashes and is restarted.
     Crash,
-    /// The host loses its power, and with it all that was not on the disk.
+    /// The host loses power, and with it data that was not synced.
     Power,
-    /// The kernel ends, and is started again by a clock that is up to an hour wrong.
+    /// The kernel crashes and is restarted with a clock that is wrong by up to an hour.
     Clock,
-    /// Nothing that the host sends arrives, and nothing arrives there.
+    /// The host is partitioned from all others, in both directions.
     Cut,
-    /// Nothing arrives there.
+    /// No messages reach the host.
     Deaf,
-    /// Nothing that it sends arrives.
+    /// No messages leave the host.
     Mute,
-    /// It and that other host do not hear each other.
+    /// The host is partitioned from this other host.
     Apart(HostId),
-    /// Its connections break, with all that is under way on them, and it can make no new ones.
+    /// The host's connections break, messages in flight are lost, and it cannot open new
+    /// connections.
     Reset,
-    /// Of its messages to other kernels and of theirs to it some are lost, some arrive twice and
-    /// some late.
+    /// Some messages between this kernel and other kernels are lost, duplicated or delayed.
     Lossy,
-    /// The kernel stands still.
+    /// The kernel is paused.
     Pause,
-    /// Whatever the kernel does takes it milliseconds.
+    /// The kernel takes up to several milliseconds for each event.
     Slow,
-    /// The disk takes as much longer for each write as an eighth of the time that this lasts.
+    /// Each disk write is delayed by an eighth of the fault's duration.
     SlowDisk,
-    /// The disk fails after a few more operations, and the kernel with it; it is started again with
-    /// a sound one.
+    /// The disk fails after a few more operations, which stops the kernel. The kernel is restarted
+    /// with a working disk.
     BadDisk,
-    /// The disk is full, so that the kernel ends; it is started again when there is room.
+    /// The disk is full, which stops the kernel. The kernel is restarted when there is space again.
     FullDisk,
-    /// The kernel ends, and a bit of what its disk keeps is another one when it is started again.
+    /// The kernel crashes, and one bit on its disk is flipped before the restart.
     Flip,
-    /// The same, and a block of what its disk keeps is zeros.
+    /// The kernel crashes, and one block on its disk is zeroed before the restart.
     Zeroed,
-    /// The same, and a block of what its disk keeps is anything.
+    /// The kernel crashes, and one block on its disk is filled with random bytes before the
+    /// restart.
     Corrupt,
-    /// The same, and a block stands in the place of another one, and zeros where it should.
+    /// The kernel crashes. Before the restart, one block overwrites another, and its original
+    /// location is zeroed.
     Misdirected,
-    /// The kernel ends, the disk is lost, and the host with it.
+    /// The kernel crashes and its disk is destroyed, so the host is permanently lost.
     LostDisk,
 }
 
-/// Each of them, with the words for it; of those that concern two hosts, one.
+/// Every kind with its text in `.faults` files. The host in `Apart` is a placeholder.
 const KINDS: [(Kind, &str); 19] = [
     (Kind::Crash, "ends and is started again after"),
     (Kind::Power, "loses its power, and has it again after"),
@@ -110,18 +113,19 @@ const KINDS: [(Kind, &str); 19] = [
     (Kind::LostDisk, "loses its disk, and is given up after"),
 ];
 
-/// So many of them pass; the hosts that the others strike may be lost for good.
+/// Number of transient kinds, which come first in `KINDS`. The others may cause the permanent loss
+/// of a host.
 const PASSING: usize = 14;
 
 impl Fault {
-    /// Any fault that passes.
+    /// Generates a random transient fault.
     pub(super) fn generate(hosts: u16, random: &mut Random) -> Fault {
         let mut any = |below: u16| u16::try_from(random.below(u64::from(below))).unwrap_or(0);
         let host = any(hosts);
         let other = (host + 1 + any((hosts - 1).max(1))) % hosts;
         let kinds = u16::try_from(PASSING).unwrap_or(1);
         let kind = match KINDS.get(usize::from(any(kinds))) {
-            // Alone it has main to be cut off from.
+            // A single host can be partitioned only from `main`.
             Some((Kind::Apart(_), _)) if hosts < 2 => Kind::Cut,
             Some((Kind::Apart(_), _)) => Kind::Apart(HostId(other)),
             Some((kind, _)) => *kind,
@@ -135,7 +139,8 @@ impl Fault {
         }
     }
 
-    /// There and as long, but one of those after which the host may be lost for good.
+    /// Returns a fault with the same host and duration, but of a random kind that may cause the
+    /// permanent loss of the host.
     pub(super) fn loses_disks(self, random: &mut Random) -> Fault {
         let kinds = KINDS.get(PASSING..).unwrap_or(&[]);
         let place = random.below((kinds.len() as u64).max(1));
@@ -148,17 +153,17 @@ impl Fault {
         }
     }
 
-    /// How long it is quiet before the next one.
+    /// Returns a random interval until the next fault.
     pub(super) fn quiet((least, most): (Duration, Duration), random: &mut Random) -> Duration {
         micros(random.between(least, most))
     }
 
-    /// Whether the host's replicas may be away meanwhile.
+    /// Whether the host's replicas may be unavailable during the fault.
     pub(super) fn disables(self) -> bool {
         !matches!(self.kind, Kind::SlowDisk | Kind::Slow | Kind::Lossy)
     }
 
-    /// Whether the kernel is started again when it is over.
+    /// Whether the kernel is restarted when the fault ends.
     pub(super) fn restarts(self) -> bool {
         matches!(
             self.kind,
@@ -167,13 +172,13 @@ impl Fault {
     }
 }
 
-/// As exact as it is printed.
+/// Truncates to microseconds, the precision of the text form.
 fn micros(duration: Duration) -> Duration {
     Duration::from_micros(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
 }
 
 impl Kind {
-    /// Whether the disk keeps something else than was written.
+    /// Whether the fault corrupts stored data.
     pub(super) fn damages(self) -> bool {
         matches!(
             self,
@@ -181,7 +186,7 @@ impl Kind {
         )
     }
 
-    /// One word for it.
+    /// Returns the short name used in reports and pictures.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -227,9 +232,9 @@ impl fmt::Display for Fault {
 impl FromStr for Fault {
     type Err = String;
 
-    /// Reads what is printed.
+    /// Parses the format that `Display` writes.
     fn from_str(text: &str) -> Result<Fault, String> {
-        let wrong = || format!("\"{text}\" is no fault");
+        let wrong = || format!("\"{text}\" is not a valid fault");
         let (host, rest) = host(text).ok_or_else(wrong)?;
         let (other, rest) = match rest.strip_prefix("and ") {
             Some(rest) => host_and(rest).ok_or_else(wrong)?,
@@ -254,31 +259,31 @@ fn host_and(text: &str) -> Option<(Option<HostId>, &str)> {
     host(text).map(|(other, rest)| (Some(other), rest))
 }
 
-/// A host's name, and what follows it.
+/// Parses a host name, and returns the host and the rest of the string.
 fn host(text: &str) -> Option<(HostId, &str)> {
     let (number, rest) = text.strip_prefix("host")?.split_once(' ')?;
     let number: u16 = number.parse().ok()?;
     Some((HostId(number.checked_sub(1)?), rest))
 }
 
-/// A time as it is printed: seconds with six decimals, and the unit.
+/// Parses a duration: seconds with exactly six decimals, followed by the unit.
 fn seconds(text: &str) -> Option<Duration> {
     let (whole, decimals) = text.strip_suffix(" s")?.split_once('.')?;
     let micros = (decimals.len() == 6).then(|| decimals.parse().ok())??;
     Duration::from_secs(whole.parse().ok()?).checked_add(Duration::from_micros(micros))
 }
 
-/// When something fails, since the beginning of the run, and what.
+/// A fault with its start time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScheduledFault {
-    /// When.
+    /// The start time, measured from the beginning of the run.
     pub since: Duration,
-    /// What.
+    /// The fault to inject.
     pub fault: Fault,
 }
 
 impl ScheduledFault {
-    /// The hosts that it names.
+    /// Returns the one or two hosts that the fault involves.
     pub fn hosts(&self) -> impl Iterator<Item = HostId> + use<> {
         let other = match self.fault.kind {
             Kind::Apart(other) => Some(other),
@@ -300,8 +305,8 @@ impl FromStr for ScheduledFault {
     fn from_str(text: &str) -> Result<ScheduledFault, String> {
         let (since, fault) = text
             .split_once(": ")
-            .ok_or_else(|| format!("\"{text}\" is no fault"))?;
-        let since = seconds(since).ok_or_else(|| format!("\"{since}\" is no time"))?;
+            .ok_or_else(|| format!("\"{text}\" is not a valid fault"))?;
+        let since = seconds(since).ok_or_else(|| format!("\"{since}\" is not a valid time"))?;
         Ok(ScheduledFault {
             since,
             fault: fault.parse()?,
@@ -314,7 +319,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_printed_is_read_again() {
+    fn faults_round_trip_through_text() {
         let mut random = Random::new(1);
         let mut kinds = std::collections::BTreeSet::new();
         for since in 0..500 {
@@ -336,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_is_alone_is_not_parted_from_itself() {
+    fn single_host_is_not_partitioned_from_itself() {
         let mut random = Random::new(1);
         let drawn: Vec<Fault> = (0..200).map(|_| Fault::generate(1, &mut random)).collect();
         assert!(drawn.iter().any(|fault| fault.kind == Kind::Cut));
@@ -346,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_fault_is_refused() {
+    fn malformed_faults_are_rejected() {
         for text in [
             "",
             "1.000000 s",

@@ -1,5 +1,5 @@
-//! The files of Rust code behind `extern`: those of this machine, which are only read, and over
-//! them what each host wrote.
+//! The simulated file system for Rust code behind `extern`. Each host writes to its own overlay on
+//! top of this machine's real files, which are only read.
 
 use super::drives::LAST_OPERATIONS;
 use super::network::{End, end};
@@ -14,20 +14,20 @@ use std::io::{self, Read, Write};
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
-/// A sync takes so long.
+/// Range of the time that a sync takes.
 const SYNC: (Duration, Duration) = (Duration::from_micros(80), Duration::from_millis(2));
 
-/// What one host wrote.
+/// The file system changes of one host.
 #[derive(Default)]
 pub(super) struct Overlay {
-    /// Files by their whole paths.
+    /// Files, by absolute path.
     disk: Simulated,
     folders: BTreeSet<PathBuf>,
-    /// Files and folders of this machine that are not there any more, or are on the disk.
+    /// Real files and folders that were removed, or copied to `disk`.
     hidden: BTreeSet<PathBuf>,
 }
 
-/// A path without anything that another path for the same could lack.
+/// Makes a path absolute, and resolves `.` and `..` lexically.
 fn whole(path: &Path) -> io::Result<PathBuf> {
     let mut whole = PathBuf::new();
     for part in std::path::absolute(path)?.components() {
@@ -77,7 +77,7 @@ impl Overlay {
         Ok(Box::new(File::open(path)?))
     }
 
-    /// A file of this machine becomes one of the host's, which it can change.
+    /// Copies a real file into the overlay, so that the host can modify it.
     fn take(&mut self, path: &Path) -> io::Result<()> {
         if !self.holds(path) && !self.is_hidden(path) && path.is_file() {
             self.disk.put(&name(path), fs::read(path)?);
@@ -158,14 +158,14 @@ impl Overlay {
     }
 }
 
-/// A path's last part.
+/// Returns the last component of a path.
 fn last(path: &Path) -> Option<String> {
     Some(path.file_name()?.to_str()?.to_owned())
 }
 
-/// What happens to the disk that a host's files are on.
+/// Disk faults, as they apply to a host's overlay.
 impl Inner {
-    /// What was not synced is lost, but for a part that chance decides.
+    /// Discards unsynced data, except for a random part.
     pub(super) fn files_lose_power(&mut self, host: HostId) {
         let random = &mut self.random;
         if let Some(overlay) = self.files.get(&Some(host)) {
@@ -198,7 +198,7 @@ impl Inner {
     }
 }
 
-/// The files of one host, or of main's machine.
+/// The file system of one host, or of the machine that runs `main`.
 pub(super) struct SimulatedFiles {
     pub world: SimulatedWorld,
 }
@@ -273,7 +273,7 @@ impl Files for SimulatedFiles {
     }
 }
 
-/// What a sync does it has done at its end.
+/// Sleeps for the duration of a sync. The sync takes effect only afterwards.
 fn take_time(world: &SimulatedWorld) {
     let pause = world.shared.inner().random.between(SYNC.0, SYNC.1);
     world.sleep(pause);
@@ -306,7 +306,7 @@ impl WriteFile for Written {
     }
 }
 
-/// Which overlays there are.
+/// The overlay of each machine.
 pub(super) type Overlays = std::collections::BTreeMap<End, Overlay>;
 
 #[cfg(test)]
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn files_of_this_machine_are_read_and_never_changed() {
+    fn real_files_are_read_but_never_changed() {
         let folder = tempfile::tempdir().unwrap();
         let (one, two) = (folder.path().join("one"), folder.path().join("two"));
         fs::write(&one, "1").unwrap();
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn a_power_cut_leaves_what_was_synced() {
+    fn power_cut_keeps_synced_data() {
         let folder = tempfile::tempdir().unwrap();
         let (old, new) = (folder.path().join("old"), folder.path().join("new"));
         fs::write(&old, "old").unwrap();
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_the_same_however_it_is_written() {
+    fn paths_are_normalized() {
         let here = std::env::current_dir().unwrap();
         assert_eq!(whole(Path::new("a/./b/../c")).unwrap(), here.join("a/c"));
         assert_eq!(whole(Path::new("/../a")).unwrap(), Path::new("/a"));

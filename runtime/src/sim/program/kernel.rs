@@ -1,4 +1,5 @@
-//! The hosts: the kernel's core, its disks, and what it asks for.
+//! A simulated host: drives the kernel's state machine, and performs its effects on the simulated
+//! disks and network.
 
 mod says;
 
@@ -25,22 +26,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A server without a name ends when its program has been gone for so long.
+/// An unnamed server is removed after its program has been disconnected for this long.
 const ORPHAN_AFTER: Duration = Duration::from_secs(60);
-/// So many packets fit the receive buffer of a host.
+/// Capacity of a host's receive buffer, in packets.
 const RECEIVE_PACKETS: usize = 1024;
-/// Opening a store takes so long.
+/// Time that opening a store takes.
 const OPENING: Duration = Duration::from_millis(1);
-/// What a slow host does takes so long.
+/// Range of the time that a slow host takes for each event.
 const SLOW: (Duration, Duration) = (Duration::from_micros(100), Duration::from_millis(4));
-/// A kernel that did not answer is dialed again after so long.
+/// Delay before redialing an unreachable kernel.
 const DIAL_AGAIN: Duration = Duration::from_millis(50);
 
-/// Why a kernel stops.
+/// The reason why a kernel stops.
 pub(super) enum Stop {
-    /// The disk fails, or what it holds is not what was written.
+    /// The disk has failed, or its data is corrupt.
     Disk(StorageError),
-    /// It must not happen.
+    /// An error that indicates a bug.
     Fault(String),
 }
 
@@ -50,7 +51,6 @@ impl Stop {
     }
 }
 
-/// One host.
 pub(super) struct SimulatedHost {
     me: HostId,
     pub core: Option<Host>,
@@ -60,18 +60,18 @@ pub(super) struct SimulatedHost {
     /// The connections to other kernels.
     pub peers: BTreeMap<HostId, u64>,
     scheduled: Time,
-    /// Nothing happens here before.
+    /// The host processes no events before this time.
     pub paused_until: Time,
-    /// Writes take that much longer until then.
+    /// The end of a slow-disk fault, and the delay that it adds to each write.
     pub slow_disk: (Time, Duration),
-    /// Until then whatever happens here takes time, and the next thing happens after that.
+    /// Until this time, each event keeps the host busy for a while and delays the next one.
     pub slow_until: Time,
     pub busy_until: Time,
-    /// How often the fault that it has met something.
+    /// Number of operations that the host's current fault has affected.
     pub injected: u64,
-    /// Its disk is not what it was: the number of the fault that did it.
+    /// Index of the fault that damaged or destroyed this host's disk.
     pub lost_disks: Option<usize>,
-    /// It is not started again.
+    /// Whether the host is permanently lost.
     pub is_gone: bool,
 }
 
@@ -95,7 +95,7 @@ impl SimulatedHost {
         }
     }
 
-    /// Starts the kernel; it finds what its disks keep.
+    /// Starts the kernel, which recovers from its disks.
     pub(super) fn start(&mut self, program: &'static Program, hosts: u16, shared: &Arc<Shared>) {
         let mut inner = shared.inner();
         self.incarnation += 1;
@@ -115,7 +115,7 @@ impl SimulatedHost {
             classes: program.classes,
             fingerprint: program.fingerprint,
             volatile: false,
-            // It was founded before the run began.
+            // The cluster was bootstrapped before the run began.
             join_state: JoinState::Member(CLUSTER),
             new_cluster: CLUSTER,
             incarnation: inner.random.bits() | 1,
@@ -138,9 +138,9 @@ impl SimulatedHost {
         }
     }
 
-    /// The process is gone, and what was not synced with it if the power failed.
+    /// Kills the kernel's process. With `power`, unsynced data may be lost too.
     pub(super) fn crash(&mut self, power: bool, shared: &Arc<Shared>) {
-        // Its clients hang up, which takes the lock.
+        // Dropping the core disconnects its clients, which takes the lock.
         self.core = None;
         self.injected += 1;
         let mut inner = shared.inner();
@@ -156,7 +156,8 @@ impl SimulatedHost {
         inner
             .threads
             .retain(|_, thread| thread.place.is_none_or(|(host, _)| host != me));
-        // Those who were connected learn it, over the network, from the operating system.
+        // The operating system closes the connections, and the clients notice after a network
+        // delay.
         for (client, (ends, link)) in std::mem::take(&mut self.clients) {
             self.say(inner, (client, ends, link), LinkEvent::Down);
         }
@@ -166,10 +167,10 @@ impl SimulatedHost {
         self.peers.clear();
     }
 
-    /// The kernel handles something, and what it asks for is done.
+    /// Lets the kernel handle an event, and performs the resulting effects.
     ///
     /// # Errors
-    /// If it stops, with the reason.
+    /// Returns the reason if the kernel stops.
     pub(super) fn handle(&mut self, what: ForKernel, shared: &Arc<Shared>) -> Result<(), Stop> {
         if self.core.is_none() {
             return Ok(());
@@ -195,7 +196,7 @@ impl SimulatedHost {
         Ok(())
     }
 
-    /// Hands the kernel what has happened, and gives what it asks for.
+    /// Passes an event to the kernel, and returns its effects.
     fn hand_in(
         &mut self,
         what: ForKernel,
@@ -212,7 +213,7 @@ impl SimulatedHost {
         };
         let mut tell = |core: &mut Host, event| core.handle(event, clock, &mut effects);
         match what {
-            // What comes over connections.
+            // Network events.
             ForKernel::Message { .. }
             | ForKernel::PeerLost { .. }
             | ForKernel::ClientJoined { .. }
@@ -245,7 +246,7 @@ impl SimulatedHost {
                 };
                 tell(core, opened);
             }
-            // Methods run beside it.
+            // Methods run outside the kernel's state machine.
             ForKernel::Run(_) => {}
             ForKernel::Executed { finished, took } => {
                 let finished = *finished;
@@ -269,7 +270,8 @@ impl SimulatedHost {
         Ok(effects)
     }
 
-    /// Hands the kernel what came over its connections, if they are still those that it has.
+    /// Passes a network event to the kernel. Messages on connections that have since closed are
+    /// dropped.
     fn hear(
         &mut self,
         what: ForKernel,
@@ -334,7 +336,7 @@ impl SimulatedHost {
         }
     }
 
-    /// Notes what the kernel writes and what its replicas have issued, if somebody wants to see it.
+    /// Records the kernel's writes and its replicas' commits, if recording is on.
     fn record(&self, effects: &[Effect], now: Time, shared: &Arc<Shared>) {
         let Some(core) = &self.core else { return };
         if !shared.inner().record.on {
@@ -353,7 +355,7 @@ impl SimulatedHost {
         inner.record.look(self.me, now, &replicas);
     }
 
-    /// Sees to it that the kernel is woken when it wants to be.
+    /// Schedules a tick for the kernel's next deadline.
     fn schedule(&mut self, shared: &Arc<Shared>) {
         let Some(core) = &self.core else { return };
         let place = (self.me, self.incarnation);
@@ -365,7 +367,7 @@ impl SimulatedHost {
         }
     }
 
-    /// Runs a method: on a thread of its own if it may wait for others.
+    /// Runs a method: on its own thread if it may block, and inline otherwise.
     fn run(&mut self, job: Job, shared: &Arc<Shared>) -> Result<(), Stop> {
         let place = (self.me, self.incarnation);
         if !job.may_wait() {
@@ -406,10 +408,10 @@ impl SimulatedHost {
                 let took = now.since(begun);
                 inner.for_kernel(now, place, ForKernel::Executed { finished, took });
             })
-            .map_err(|error| Stop::Fault(format!("no thread for a method: {error}")))
+            .map_err(|error| Stop::Fault(format!("cannot start a thread for a method: {error}")))
     }
 
-    /// Sends a message of a server's replicas to other hosts.
+    /// Sends a replication message of a server to other hosts.
     fn send_to_group(
         &mut self,
         to: &[HostId],
@@ -429,7 +431,8 @@ impl SimulatedHost {
         }
     }
 
-    /// Does it here and now. What it drops may have connections, which need the lock themselves.
+    /// Runs a background task inline, and delivers its result after a delay. The lock must not be
+    /// held, because the task may drop connections, which take it.
     fn run_task(&mut self, background: BackgroundTask, shared: &Shared) {
         let came = ForKernel::BackgroundTask(Box::new(background.run()));
         let mut inner = shared.inner();
@@ -458,10 +461,12 @@ impl SimulatedHost {
                 }
             }
             Effect::ToClient { to, message } => self.tell(to, message, inner),
-            // Connections of the simulated network are not encrypted.
+            // Simulated connections are not encrypted.
             Effect::Access(_) => {}
-            Effect::DropClient(_) => return Err(Stop::fault("a client's message was none")),
-            Effect::DropPeer(_) => return Err(Stop::fault("another kernel's message was none")),
+            Effect::DropClient(_) => return Err(Stop::fault("a client sent a malformed message")),
+            Effect::DropPeer(_) => {
+                return Err(Stop::fault("another kernel sent a malformed message"));
+            }
             Effect::Persist {
                 server,
                 write_sequence,
@@ -496,9 +501,9 @@ impl SimulatedHost {
             Effect::Tell { to, message } => self.send(to, message, inner),
             Effect::Run(job) => inner.for_kernel(now, place, ForKernel::Run(job)),
             Effect::Close(server) => self.drives.close(server).map_err(Stop::Disk)?,
-            // The hosts and their program stay the same.
+            // The set of hosts is fixed, and the simulator chooses their program.
             Effect::Peers(_) | Effect::RecordProgram(_) => {}
-            // Nobody asks for it here: the simulator looks at the kernels themselves.
+            // No client requests these here: the simulator inspects the kernels directly.
             Effect::Status { .. } | Effect::Compacted { .. } => {}
             Effect::Hash(job) => inner.for_kernel(now, place, ForKernel::Hashed(job.run())),
             Effect::BackgroundTask(background) => {
@@ -537,7 +542,7 @@ impl SimulatedHost {
     }
 }
 
-/// When two kernels that could not connect try again.
+/// Returns the time at which two kernels that could not connect try again.
 pub(super) fn dial_again(now: Time) -> Time {
     now + DIAL_AGAIN
 }

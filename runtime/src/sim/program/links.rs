@@ -20,7 +20,7 @@ use std::time::Duration;
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 const PORT: u16 = 7400;
-/// A look for messages takes so long.
+/// Minimum virtual time that polling for messages takes.
 const LOOK: Duration = Duration::from_micros(1);
 
 /// The address of a host's kernel.
@@ -39,10 +39,10 @@ fn host_at(address: SocketAddr) -> Option<HostId> {
     }
 }
 
-/// One connection that is kept.
+/// A client's link to one host, which reconnects when it breaks.
 pub(super) struct Link {
     pub host: HostId,
-    /// The kernel's name for it and the life of the kernel, while it is connected.
+    /// While connected: the kernel's id for the client, and the kernel's incarnation.
     pub connection: Option<(ClientId, u64)>,
     pause: Duration,
 }
@@ -55,7 +55,7 @@ pub(super) struct Ends {
     next: u32,
     events: VecDeque<(LinkId, LinkEvent)>,
     waiter: Option<Actor>,
-    /// The task of a test that waits instead.
+    /// The waker of a test's async task, which waits in place of a thread.
     task: Option<Waker>,
 }
 
@@ -74,7 +74,7 @@ impl Ends {
 }
 
 impl Inner {
-    /// Something happened on a client's connection.
+    /// Queues a link event for a client, and wakes the client.
     pub(super) fn tell_client(&mut self, ends: u64, link: LinkId, what: LinkEvent) {
         let Some(known) = self.ends.get_mut(&ends) else {
             return;
@@ -88,7 +88,7 @@ impl Inner {
         }
     }
 
-    /// A client that could not connect tries again.
+    /// Schedules a client's next attempt to connect, with exponential backoff.
     pub(super) fn dial_again(&mut self, ends: u64, link: LinkId) {
         let now = self.now;
         let Some(known) = self.link(ends, link) else {
@@ -114,7 +114,7 @@ impl Inner {
     }
 }
 
-/// What a client holds of them.
+/// A client's handle to its simulated connections.
 pub(super) struct Simulated {
     shared: Arc<Shared>,
     ends: u64,
@@ -215,7 +215,7 @@ impl Links for Simulated {
     }
 
     fn wait(&mut self, deadline: Option<Time>) {
-        // Even a look takes time, so that others get their turns.
+        // Even a poll takes time, so that other threads get to run.
         let deadline = {
             let inner = self.shared.inner();
             let place = inner.ends.get(&self.ends).and_then(|ends| ends.place);

@@ -1,4 +1,4 @@
-//! How long messages take, which ways are cut, and which are bad.
+//! The simulated network: message delays, partitions (called cuts here) and lossy links.
 
 use super::shared::Place;
 use crate::clock::Time;
@@ -7,19 +7,19 @@ use crate::protocol::executive::Random;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// One end of a way: a host, or the machine that main runs on.
+/// One end of a link: a host, or `None` for the machine that runs `main`.
 pub(super) type End = Option<HostId>;
 
-/// Which ways a cut concerns.
+/// The links that a partition blocks.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Ways {
     /// To and from a host.
     All(HostId),
-    /// To it.
+    /// To a host.
     To(HostId),
-    /// From it.
+    /// From a host.
     From(HostId),
-    /// Between those two.
+    /// Between two hosts, in both directions.
     Between(HostId, HostId),
 }
 
@@ -36,49 +36,49 @@ impl Ways {
     }
 }
 
-/// One cut.
+/// A network partition.
 struct Cut {
     ways: Ways,
     until: Time,
-    /// Which fault it is, in the order of the run.
+    /// Index of the fault within the run.
     injection: usize,
 }
 
-/// When a message arrives.
+/// The arrival time of a message.
 #[derive(Clone, Copy)]
 pub(super) struct Arrival {
     pub at: Time,
-    /// It met a fault.
+    /// Whether a fault affected the message.
     pub injected: bool,
 }
 
-/// When the copies of a message arrive.
+/// The arrival times of a message that may be lost or duplicated.
 pub(super) struct Copies {
     pub at: [Option<Time>; 2],
-    /// It met a fault.
+    /// Whether a fault affected the message.
     pub injected: bool,
 }
 
-/// The ways between hosts.
+/// The links between all machines.
 pub(super) struct Network {
     least: Duration,
     most: Duration,
-    /// When the last message of each way arrives: none overtakes another.
+    /// Arrival time of the latest message on each link, used to keep messages in order.
     last: BTreeMap<(End, End), Time>,
     cuts: Vec<Cut>,
-    /// Hosts with bad ways to other hosts, until when, and by which fault.
+    /// Hosts with lossy links, each with the fault's end time and index.
     bad: BTreeMap<HostId, (Time, usize)>,
-    /// How many messages and attempts to connect met each fault.
+    /// Number of messages and connection attempts that each fault has affected.
     injected: BTreeMap<usize, u64>,
 }
 
-/// The machine of a place.
+/// Returns the machine of a location.
 pub(super) fn end(place: Place) -> End {
     place.map(|(host, _)| host)
 }
 
 impl Network {
-    /// Delays are drawn once a run.
+    /// Picks the range of delays for the whole run.
     pub(super) fn new(random: &mut Random) -> Self {
         let least = random.between(Duration::from_micros(20), Duration::from_micros(500));
         let width = random.between(Duration::from_micros(10), Duration::from_millis(4));
@@ -92,7 +92,8 @@ impl Network {
         }
     }
 
-    /// When the way is whole again, for something that wants to go there now; none if it is.
+    /// If the link is partitioned now, counts an effect of the fault and returns the time when the
+    /// partition ends.
     fn meet_cut(&mut self, from: End, to: End, now: Time) -> Option<Time> {
         let cuts = self.cuts.iter().filter(|cut| cut.ways.concern(from, to));
         let last = cuts.max_by_key(|cut| cut.until)?;
@@ -103,17 +104,18 @@ impl Network {
         Some(last.until)
     }
 
-    /// Whether a connection between the two, who try, cannot be made.
+    /// Whether a partition in either direction blocks a connection attempt.
     pub(super) fn is_cut(&mut self, one: End, other: End, now: Time) -> bool {
         self.meet_cut(one, other, now).is_some() || self.meet_cut(other, one, now).is_some()
     }
 
-    /// How often a fault met something so far.
+    /// Returns the number of messages and connection attempts that a fault has affected so far.
     pub(super) fn injected(&self, injection: usize) -> u64 {
         self.injected.get(&injection).copied().unwrap_or(0)
     }
 
-    /// When a message that leaves now arrives; what meets a cut waits until that is over.
+    /// Returns the arrival time of a message sent now. A partition delays the message until it
+    /// ends.
     pub(super) fn arrival(
         &mut self,
         from: End,
@@ -136,7 +138,8 @@ impl Network {
         }
     }
 
-    /// When the copies of a message between two kernels arrive: one, but where the way is bad.
+    /// Returns the arrival times of a message between two kernels. Exactly one copy arrives unless
+    /// the link is lossy.
     pub(super) fn arrivals(
         &mut self,
         from: HostId,
@@ -168,7 +171,7 @@ impl Network {
         }
     }
 
-    /// These ways are cut until then.
+    /// Blocks these links until the given time.
     pub(super) fn cut(&mut self, ways: Ways, until: Time, injection: usize, now: Time) {
         self.cuts.retain(|cut| cut.until > now);
         self.cuts.push(Cut {
@@ -178,7 +181,7 @@ impl Network {
         });
     }
 
-    /// The cuts that were to last until then are over now.
+    /// Ends now all partitions that were due to last until `until` or later.
     pub(super) fn heal(&mut self, until: Time, now: Time) {
         self.cuts.retain(|cut| cut.until < until);
         for last in self.last.values_mut().filter(|last| **last >= until) {
@@ -186,7 +189,7 @@ impl Network {
         }
     }
 
-    /// The ways between this host and others are bad until then.
+    /// Makes the links between this host and other hosts lossy until the given time.
     pub(super) fn spoil(&mut self, host: HostId, until: Time, injection: usize) {
         self.bad.insert(host, (until, injection));
     }

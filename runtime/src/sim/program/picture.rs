@@ -1,8 +1,8 @@
-//! A space-time picture of the last seconds of a run: hosts as lines, time downwards, messages as
-//! arrows.
+//! A space-time diagram of the last seconds of a run. Hosts are vertical lines, time runs
+//! downwards, and messages are arrows.
 //!
-//! Time is bent: where nothing is drawn it is short, and what follows closely is drawn apart, so
-//! that every arrow can be told from the next.
+//! The time axis is not linear: idle periods are compressed and close events are spread apart, so
+//! that every arrow is distinguishable.
 
 mod axis;
 mod svg;
@@ -19,35 +19,34 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use svg::{Shape, Svg};
 
-/// No more messages are drawn: the last ones.
+/// Maximum number of messages drawn. The most recent ones are chosen.
 const MESSAGES_MAX: usize = 160;
-/// Nothing older is drawn.
+/// Maximum time span drawn.
 const SECONDS_MAX: Duration = Duration::from_secs(10);
-/// Faults that were over before are told in words, the last ones.
+/// Maximum number of earlier faults listed in the header. The most recent ones are chosen.
 const TOLD_MAX: usize = 8;
-/// From one line of a host to the next.
+/// Horizontal distance between two hosts' lines.
 const LANE: f64 = 190.0;
-/// To the left of the lines.
+/// Left margin.
 const MARGIN: f64 = 110.0;
-/// The lines begin below the words, so far above the first moment.
+/// Vertical space between the header and the start of the time axis.
 const HEAD: f64 = 44.0;
 
-/// What is drawn.
+/// The input for a picture.
 pub(super) struct Scene<'a> {
     pub record: Record,
-    /// Everything that failed.
+    /// All faults of the run.
     pub injected: &'a [InjectedFault],
     pub hosts: u16,
-    /// Where the picture ends.
+    /// The end of the time axis.
     pub end: Time,
-    /// What run it is.
     pub title: String,
-    /// What was found.
+    /// The problem that the run found, if any.
     pub found: Option<String>,
 }
 
 impl Scene<'_> {
-    /// The picture, as SVG.
+    /// Returns the picture as SVG.
     pub(super) fn render(&self) -> String {
         let from = self.begin();
         let axis = Axis::new(self.moments(from), from, self.end);
@@ -77,7 +76,7 @@ impl Scene<'_> {
         svg.finish(place.y(self.end) + 40.0)
     }
 
-    /// The picture begins there.
+    /// Returns the start of the time axis.
     fn begin(&self) -> Time {
         let messages = &self.record.messages;
         let first = messages.len().saturating_sub(MESSAGES_MAX);
@@ -92,7 +91,7 @@ impl Scene<'_> {
             .filter(move |passed| passed.sent >= from && passed.sent <= self.end)
     }
 
-    /// Everything that has a place on the axis.
+    /// Returns all times that need a position on the axis.
     fn moments(&self, from: Time) -> Vec<Time> {
         let mut moments = vec![from, self.end];
         for passed in self.drawn(from) {
@@ -133,11 +132,12 @@ impl Scene<'_> {
             ("read", "reads"),
             ("election", "election"),
             ("catchup", "catching up"),
-            ("struck", "late, lost or doubled"),
+            ("struck", "delayed, lost or duplicated"),
         ]);
         svg.say(
             "word",
-            "Time runs downwards, bent: where nothing happens it is short. Heartbeats are left out. Point at something to read what it is.",
+            "Time runs downwards, and idle periods are compressed. Heartbeats are not shown. Hover \
+             over an item for details.",
         );
     }
 
@@ -153,7 +153,7 @@ impl Scene<'_> {
         }
     }
 
-    /// Who leads when the picture begins.
+    /// Marks the replicas that lead at the start of the picture.
     fn leaders(&self, from: Time, place: &Placed, svg: &mut Svg) {
         let mut leaders = BTreeMap::new();
         for Mark { host, what, .. } in self.record.marks.iter().filter(|mark| mark.at < from) {
@@ -194,7 +194,7 @@ impl Scene<'_> {
                 continue;
             }
             let (above, below) = (place.y(begin.max(from)), place.y(until.min(self.end)));
-            let title = format!("{injection}; it met something {times} times");
+            let title = format!("{injection}; it had an effect {times} times");
             for host in injection.hosts() {
                 let left = x(Some(host)) - 17.0;
                 let size = (34.0, (below - above).max(3.0));
@@ -211,7 +211,7 @@ impl Scene<'_> {
         }
     }
 
-    /// Where a kernel is not there, there is no line.
+    /// Erases a host's line for the periods in which its kernel is down.
     fn incarnations(&self, from: Time, place: &Placed, svg: &mut Svg) {
         for host in (0..self.hosts).map(HostId) {
             let mut gone = None;
@@ -231,7 +231,7 @@ impl Scene<'_> {
             for (since, until) in gaps.into_iter().filter(|(_, until)| *until >= from) {
                 let (above, below) = (place.y(since.max(from)), place.y(until));
                 let at = x(Some(host));
-                let name = format!("the kernel of host{} is gone", host.0 + 1);
+                let name = format!("the kernel of host{} is down", host.0 + 1);
                 svg.add(Shape::line("gone", (at, above), (at, below)), &name);
             }
         }
@@ -250,11 +250,11 @@ impl Scene<'_> {
         let (until, told) = match passed.fate {
             Fate::Arrived(at) => (at.min(self.end), format!("arrived {}", seconds(at))),
             Fate::Lost(at) => (at.min(self.end), "lost".to_owned()),
-            Fate::UnderWay => (self.end, "still on its way".to_owned()),
+            Fate::UnderWay => (self.end, "still in flight".to_owned()),
         };
         let end = (x(passed.to), place.y(until));
         let late = if passed.injected {
-            ", struck by a fault"
+            ", affected by a fault"
         } else {
             ""
         };
@@ -307,7 +307,7 @@ impl Scene<'_> {
                 svg.add(Shape::disc("leads", at, 6.0), &format!("{text}, {time}"));
             }
             Happened::Follows(of, ballot) => {
-                let text = format!("{} leads no more, ballot {ballot}, {time}", server(*of));
+                let text = format!("{} stops leading, ballot {ballot}, {time}", server(*of));
                 svg.add(Shape::disc("follows", at, 6.0), &text);
             }
             Happened::Committed(of, first, last) => {
@@ -316,14 +316,14 @@ impl Scene<'_> {
                 } else {
                     format!("{first} to {last}")
                 };
-                let text = format!("{}: issued {numbers}, {time}", server(*of));
+                let text = format!("{}: committed {numbers}, {time}", server(*of));
                 svg.add(Shape::disc("issued", at, 2.6), &text);
             }
             Happened::Ended => {
-                svg.text("ended", beside, "ends");
+                svg.text("ended", beside, "stops");
                 svg.add(
                     Shape::cross("ended", at),
-                    &format!("the kernel ends, {time}"),
+                    &format!("the kernel stops, {time}"),
                 );
             }
             Happened::Started => {
@@ -337,7 +337,7 @@ impl Scene<'_> {
     }
 }
 
-/// Where moments are drawn.
+/// Maps times to vertical positions in the picture.
 struct Placed {
     axis: Axis,
     top: f64,
@@ -354,7 +354,7 @@ fn x(end: End) -> f64 {
     MARGIN + LANE * (lane + 0.25)
 }
 
-/// A time since the beginning.
+/// Formats a time as seconds since the start of the run.
 fn seconds(at: Time) -> String {
     format!("{:.4} s", at.since(BEGIN).as_secs_f64())
 }

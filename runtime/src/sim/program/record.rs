@@ -1,7 +1,6 @@
-//! What a run remembers of its last seconds, for whoever draws them afterwards.
+//! A record of the last seconds of a run, for the picture and the step debugger.
 //!
-//! Nothing that is noted here changes what happens: a run with a record has the same trace as one
-//! without.
+//! Recording does not affect the run: the trace is the same with and without it.
 
 mod commands;
 mod content;
@@ -18,35 +17,35 @@ pub(super) use content::{Content, Sort, of_client, of_link, of_peer};
 pub(super) use names::Names;
 use std::collections::{BTreeMap, VecDeque};
 
-/// No more messages are remembered.
+/// Maximum number of messages kept.
 const MESSAGES_MAX: usize = 4_000;
-/// No more marks are.
+/// Maximum number of marks kept.
 const MARKS_MAX: usize = 4_000;
 
-/// What became of a message.
+/// The delivery state of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// It is still on its way.
+    /// Still in flight.
     UnderWay,
-    /// It arrived then.
+    /// Arrived at this time.
     Arrived(Time),
-    /// It never arrives; that was known then.
+    /// Found to be lost at this time.
     Lost(Time),
 }
 
-/// One message.
+/// A recorded message.
 #[derive(Clone, Debug)]
 pub(super) struct Passed {
     pub from: End,
     pub to: End,
     pub sent: Time,
-    /// It met a cut or a bad way.
+    /// Whether a partition or a lossy link affected the message.
     pub injected: bool,
     pub fate: Fate,
     pub content: Content,
 }
 
-/// Something that happened at one host.
+/// A recorded event at one host.
 #[derive(Clone, Debug)]
 pub(super) struct Mark {
     pub host: HostId,
@@ -54,46 +53,46 @@ pub(super) struct Mark {
     pub what: Happened,
 }
 
-/// What happened there.
+/// The kinds of event at a host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Happened {
-    /// A replica leads from now on.
+    /// The replica became the leader in this ballot.
     Leads(ServerId, u64),
-    /// It does not lead any more.
+    /// The replica stopped leading, and is now in this ballot.
     Follows(ServerId, u64),
-    /// It is a member of this epoch.
+    /// The replica became a member of this epoch.
     Joins(ServerId, u64),
-    /// It knows these commands issued, the first and the last of them.
+    /// The replica committed this inclusive range of log indexes.
     Committed(ServerId, u64, u64),
-    /// The kernel is gone.
+    /// The kernel crashed or stopped.
     Ended,
-    /// The kernel starts.
+    /// The kernel started.
     Started,
 }
 
 /// The last seconds of a run.
 #[derive(Clone, Default)]
 pub(super) struct Record {
-    /// Without that nothing is remembered.
+    /// Whether recording is enabled.
     pub on: bool,
     pub messages: VecDeque<Passed>,
-    /// The number of the first of them.
+    /// Number of messages that have been dropped from the front of `messages`.
     first: u64,
     pub marks: VecDeque<Mark>,
     pub names: Names,
     commands: Commands,
-    /// How many commands are issued, of all servers.
+    /// Number of commands committed by all servers.
     pub count: u64,
-    /// Up to which number, of each server.
+    /// The highest committed log index of each server.
     committed: BTreeMap<ServerId, u64>,
-    /// Those that were issued since somebody asked.
+    /// Commands committed since the last call of `take_committed`.
     newly: Vec<(ServerId, u64)>,
-    /// What each replica was seen to be.
+    /// The last observed state of each replica: whether it leads, its ballot, and its committed
+    /// index.
     seen: BTreeMap<(HostId, ServerId), (bool, u64, u64)>,
 }
 
 impl Record {
-    /// An empty one.
     pub(super) fn new(on: bool, names: Names) -> Self {
         Self {
             on,
@@ -102,8 +101,8 @@ impl Record {
         }
     }
 
-    /// A message leaves; the number by which [`Record::arrived`] and [`Record::lost`] know it, 0 if
-    /// it is not remembered.
+    /// Records a sent message. Returns its number for [`Record::arrived`] and [`Record::lost`], or
+    /// 0 if it is not recorded.
     pub(super) fn sent(
         &mut self,
         (from, to): (End, End),
@@ -135,12 +134,10 @@ impl Record {
         self.first + self.messages.len() as u64
     }
 
-    /// That message is there.
     pub(super) fn arrived(&mut self, message: u64, now: Time) {
         self.decide(message, Fate::Arrived(now));
     }
 
-    /// That message never will be.
     pub(super) fn lost(&mut self, message: u64, now: Time) {
         self.decide(message, Fate::Lost(now));
     }
@@ -149,14 +146,14 @@ impl Record {
         let position = message.checked_sub(self.first + 1);
         let position = position.and_then(|position| usize::try_from(position).ok());
         if let Some(passed) = position.and_then(|position| self.messages.get_mut(position))
-            // Of two copies the first one counts.
+            // For a duplicated message, the first copy counts.
             && passed.fate == Fate::UnderWay
         {
             passed.fate = fate;
         }
     }
 
-    /// Something happened at a host.
+    /// Records an event at a host.
     pub(super) fn mark(&mut self, host: HostId, at: Time, what: Happened) {
         if !self.on {
             return;
@@ -170,7 +167,7 @@ impl Record {
         self.marks.push_back(Mark { host, at, what });
     }
 
-    /// A host has handled something; this is what its replicas are now.
+    /// Compares a host's replicas with their last observed state, and records the changes.
     pub(super) fn look(&mut self, host: HostId, at: Time, replicas: &[ListedReplica]) {
         for ListedReplica {
             class,
@@ -211,19 +208,19 @@ impl Record {
 }
 
 impl Record {
-    /// A replica writes something.
+    /// Records the commands that a replica writes to its log.
     pub(super) fn writes(&mut self, server: ServerId, records: &[Bytes]) {
         if self.on {
             self.commands.learn(server, records);
         }
     }
 
-    /// What was issued since the last time, in order.
+    /// Returns the commands committed since the last call, in order.
     pub(super) fn take_committed(&mut self) -> Vec<(ServerId, u64)> {
         std::mem::take(&mut self.newly)
     }
 
-    /// What a command does, in words.
+    /// Returns a description of a command.
     pub(super) fn command(&self, server: ServerId, number: u64) -> String {
         self.commands.describe(server, number, &self.names)
     }
@@ -244,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn old_messages_are_forgotten_and_the_others_keep_their_numbers() {
+    fn old_messages_are_dropped_and_the_rest_keep_their_numbers() {
         let mut record = Record {
             on: true,
             ..Record::default()
@@ -266,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_leaders_is_marked_at_both() {
+    fn gaining_and_losing_leadership_are_both_marked() {
         let mut record = Record {
             on: true,
             ..Record::default()

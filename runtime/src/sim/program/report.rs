@@ -1,27 +1,28 @@
-//! What a run showed, and its lines for people.
+//! The result of a simulated run, and its text form.
 
 use super::{InjectedFault, effects};
 use std::fmt;
 use std::time::Duration;
 
-/// What a run showed.
+/// The result of a simulated run.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// How main ended; none if it did not.
+    /// The exit status of `main`, or `None` if it did not exit.
     pub status: Option<i32>,
-    /// What failed, when, and how often it met something.
+    /// The injected faults, each with its time and the number of operations that it affected.
     pub struck: Vec<InjectedFault>,
-    /// What should not have been.
+    /// The problem that the run found, if any.
     pub found: Option<String>,
-    /// How the program stopped, where it may.
+    /// A description of how the program stopped, if it did so in a run whose faults may exceed the
+    /// servers' tolerances.
     pub stopped: Option<String>,
-    /// Virtual time.
+    /// Duration of the run, in virtual time.
     pub lasted: Duration,
-    /// Events.
+    /// Number of events processed.
     pub events: u64,
-    /// Identifies what happened.
+    /// A hash of the times of all events. Identical runs have the same trace.
     pub trace: u64,
-    /// The last seconds as SVG, if that was asked for.
+    /// A diagram of the last seconds as SVG, if one was requested.
     pub picture: Option<String>,
 }
 
@@ -41,10 +42,10 @@ impl fmt::Display for Report {
                 false => format!("{name} {effective} of {all}"),
             };
             let kinds: Vec<String> = effects(&self.struck).into_iter().map(of_a_kind).collect();
-            writeln!(f, "-- faults that met something: {}", kinds.join(", "))?;
+            writeln!(f, "-- faults that had an effect: {}", kinds.join(", "))?;
         }
         if let Some(how) = &self.stopped {
-            writeln!(f, "-- stopped, as it may: {how}")?;
+            writeln!(f, "-- stopped, which is allowed: {how}")?;
         }
         if let Some(found) = &self.found {
             writeln!(f, "-- found: {found}")?;

@@ -1,16 +1,16 @@
-//! The threads of a simulated program: main, and the methods that may wait. One runs at a time, and
-//! only the director says which.
+//! Schedules the threads of a simulated program: `main`, and the methods that may block. One thread
+//! runs at a time, and only the director chooses which.
 
 use std::cell::Cell;
 use std::io;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
-/// Names a thread of the simulation.
+/// Id of a simulated thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Actor(usize);
 
 impl Actor {
-    /// The thread that decides who runs; it performs the events.
+    /// The thread that processes events and decides which other thread runs.
     pub(super) const DIRECTOR: Actor = Actor(0);
 }
 
@@ -19,7 +19,7 @@ thread_local! {
     static IS_ENDING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Whose turn it is.
+/// Passes control between the director and the other threads.
 #[derive(Default)]
 pub(super) struct Scheduler {
     turn: Mutex<Turn>,
@@ -42,7 +42,7 @@ impl Default for Turn {
 }
 
 impl Scheduler {
-    /// The thread that runs.
+    /// Returns the id of the current thread.
     pub(super) fn me() -> Actor {
         ME.with(Cell::get)
     }
@@ -52,7 +52,7 @@ impl Scheduler {
         self.turn.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes a thread, which begins when the director first gives it a turn.
+    /// Creates a thread, which starts running when the director first gives it a turn.
     pub(super) fn hire(self: &Arc<Self>, run: impl FnOnce() + Send + 'static) -> io::Result<Actor> {
         let mut turn = self.turn();
         let actor = Actor(turn.doors.len());
@@ -68,19 +68,20 @@ impl Scheduler {
         Ok(actor)
     }
 
-    /// Lets a thread run until it waits or ends; for the director.
+    /// Runs a thread until it waits or exits. Only the director calls this.
     pub(super) fn let_run(&self, actor: Actor) {
         self.give(actor);
         self.wait();
     }
 
-    /// Waits for the next turn; for the others. It never comes for a thread whose host is gone.
+    /// Yields to the director and waits for the next turn. A thread whose host has crashed never
+    /// gets another turn.
     pub(super) fn pause(&self) {
         self.give(Actor::DIRECTOR);
         self.wait();
     }
 
-    /// The run is over: the threads that still wait unwind.
+    /// Finishes the run, and unwinds all threads that are still waiting.
     pub(super) fn end(&self) {
         let mut turn = self.turn();
         turn.is_over = true;
@@ -102,7 +103,8 @@ impl Scheduler {
             return;
         };
         while turn.running != me {
-            // Once: a program that catches it and waits again must not go round for ever.
+            // Unwind only once: a program that catches the panic and waits again must not loop
+            // forever.
             if turn.is_over && !IS_ENDING.replace(true) {
                 drop(turn);
                 std::panic::resume_unwind(Box::new(()));

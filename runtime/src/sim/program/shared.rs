@@ -1,5 +1,5 @@
-//! What the director and the threads of a simulated program share: virtual time, the events to
-//! come, randomness.
+//! State shared by the director and the threads of a simulated program: virtual time, the event
+//! queue and the random number generator.
 
 use super::BEGIN;
 use super::events::{Event, ForKernel};
@@ -24,30 +24,31 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Where something runs: on a host in one of its lives, or, for main, on a machine of its own.
+/// The location of a thread: a host and its incarnation, or `None` for the separate machine that
+/// runs `main`.
 pub(super) type Place = Option<(HostId, u64)>;
 
-/// One thread as the director knows it.
+/// The director's view of one thread.
 pub(super) struct Thread {
     pub place: Place,
-    /// Counts its waits and turns: what was to end an earlier wait ends no later one.
+    /// Incremented on every wait and every resume, so that a stale wake-up cannot end a later wait.
     wait: u64,
 }
 
-/// A look at the clock takes so long.
+/// Virtual time that one read of the clock takes.
 const LOOK: Duration = Duration::from_nanos(50);
 
-/// How far a clock is ahead, in nanoseconds.
+/// The offset of a host's clock from true time, in nanoseconds. Positive means ahead.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Skew(pub i64);
 
 impl Skew {
-    /// What the clock shows at that time.
+    /// Converts true time to the host's time.
     pub(super) fn local(self, time: Time) -> Time {
         Time::from_nanos(time.nanos().saturating_add(self.0))
     }
 
-    /// When the clock shows that.
+    /// Converts the host's time to true time.
     pub(super) fn everywhere(self, shown: Time) -> Time {
         if shown == Time::NEVER {
             return shown;
@@ -56,7 +57,7 @@ impl Skew {
     }
 }
 
-/// Everything that changes.
+/// The mutable part of the shared state.
 pub(super) struct Inner {
     pub now: Time,
     queue: BTreeMap<(Time, u64), Event>,
@@ -66,32 +67,32 @@ pub(super) struct Inner {
     pub ends: BTreeMap<u64, Ends>,
     pub next: u64,
     pub network: Network,
-    /// The files that Rust code wrote, and its connections.
+    /// The files written by Rust code behind `extern`.
     pub files: Overlays,
     pub sockets: Sockets,
     pub record: Record,
-    /// The settings of this run's protocols.
+    /// The protocol settings of this run.
     pub configure: Configure,
-    /// The clocks of hosts.
+    /// The clock offset of each host.
     pub clocks: BTreeMap<HostId, Skew>,
-    /// Where the method runs that the director runs itself.
+    /// The location of the method that the director is running inline, if any.
     pub inline: Place,
-    /// How long it has slept.
+    /// Total time that the inline method has slept.
     pub slept: Duration,
-    /// How main ended.
+    /// The exit status of `main`.
     pub status: Option<i32>,
-    /// The class of the exception that ended it.
+    /// The class of the uncaught exception that terminated `main`.
     pub uncaught: Option<String>,
 }
 
 impl Inner {
-    /// Adds an event.
+    /// Schedules an event. Events with equal times keep their order.
     pub(super) fn at(&mut self, time: Time, event: Event) {
         self.count += 1;
         self.queue.insert((time.max(self.now), self.count), event);
     }
 
-    /// Adds an event of a kernel.
+    /// Schedules an event for a kernel.
     pub(super) fn for_kernel(
         &mut self,
         time: Time,
@@ -108,14 +109,14 @@ impl Inner {
         );
     }
 
-    /// The next event; time goes on to it.
+    /// Removes the next event, and advances the clock to its time.
     pub(super) fn next_event(&mut self) -> Option<Event> {
         let ((time, _), event) = self.queue.pop_first()?;
         self.now = self.now.max(time);
         Some(event)
     }
 
-    /// The same if there is one until then; otherwise time goes on to then.
+    /// Like `next_event` if an event is due by `until`. Otherwise advances the clock to `until`.
     pub(super) fn next_event_until(&mut self, until: Time) -> Option<Event> {
         if self
             .queue
@@ -128,7 +129,7 @@ impl Inner {
         None
     }
 
-    /// Takes out the events from that time on, in their order.
+    /// Removes and returns all events at or after this time, in order.
     pub(super) fn take_events_from(
         &mut self,
         time: Time,
@@ -137,19 +138,19 @@ impl Inner {
         later.into_iter().map(|((time, _), event)| (time, event))
     }
 
-    /// The clock of a place.
+    /// Returns the clock offset at a location.
     pub(super) fn skew(&self, place: Place) -> Skew {
         let clock = place.and_then(|(host, _)| self.clocks.get(&host));
         clock.copied().unwrap_or_default()
     }
 
-    /// A new number.
+    /// Returns a new unique id.
     pub(super) fn number(&mut self) -> u64 {
         self.next += 1;
         self.next
     }
 
-    /// A thread that waits goes on now.
+    /// Schedules a waiting thread to resume now.
     pub(super) fn wake(&mut self, actor: Actor) {
         if let Some(thread) = self.threads.get(&actor) {
             let wait = thread.wait;
@@ -157,7 +158,7 @@ impl Inner {
         }
     }
 
-    /// Whether this thread still waits for that; then its turn has come.
+    /// Returns whether the thread is still in this wait, and if so ends the wait.
     pub(super) fn resumes(&mut self, actor: Actor, wait: u64) -> bool {
         match self.threads.get_mut(&actor) {
             Some(thread) if thread.wait == wait => {
@@ -169,7 +170,7 @@ impl Inner {
     }
 }
 
-/// The same for all threads.
+/// The state that all threads of a run share.
 pub(super) struct Shared {
     pub scheduler: Arc<Scheduler>,
     inner: Mutex<Inner>,
@@ -202,12 +203,12 @@ impl Shared {
         }
     }
 
-    /// Nobody keeps it while it waits.
+    /// Locks the state. A thread must release the guard before it waits.
     pub(super) fn inner(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The thread that runs waits, at most until that time.
+    /// Suspends the current thread until it is woken, or at most until the given time.
     pub(super) fn wait(&self, until: Option<Time>) {
         let actor = Scheduler::me();
         {
@@ -224,7 +225,7 @@ impl Shared {
         self.scheduler.pause();
     }
 
-    /// Starts a thread there, now.
+    /// Starts a thread at this location, and schedules it to run now.
     pub(super) fn start(
         self: &Arc<Self>,
         place: Place,
@@ -237,9 +238,9 @@ impl Shared {
         let actor = self.scheduler.hire(move || {
             let shared = Arc::clone(&world.shared);
             crate::world::enter(Arc::new(world));
-            // A panic has been reported; it ends this thread, not the run.
+            // The panic has already been reported. It terminates this thread, but not the run.
             let _ = catch_unwind(AssertUnwindSafe(run));
-            // What still wants to wake it comes too late.
+            // Later wake-ups for this thread are ignored.
             shared.inner().threads.remove(&Scheduler::me());
         })?;
         let mut inner = self.inner();
@@ -249,7 +250,7 @@ impl Shared {
     }
 }
 
-/// The world of the threads at one place.
+/// The world of the threads at one location.
 #[derive(Clone)]
 pub(super) struct SimulatedWorld {
     pub shared: Arc<Shared>,
@@ -258,7 +259,7 @@ pub(super) struct SimulatedWorld {
 
 impl World for SimulatedWorld {
     fn now(&self) -> Time {
-        // A program that waits by looking at the clock gets where it wants to.
+        // Reading the clock advances it, so that a busy wait terminates.
         let mut inner = self.shared.inner();
         inner.now = inner.now + LOOK;
         inner.skew(inner.inline.or(self.place)).local(inner.now)
@@ -276,7 +277,8 @@ impl World for SimulatedWorld {
 
     fn sleep(&self, pause: Duration) {
         if Scheduler::me() == Actor::DIRECTOR {
-            // It runs a method that waits for nobody; its result comes later by that much.
+            // The director is running a method inline and cannot block. Delay the method's result
+            // instead.
             let mut inner = self.shared.inner();
             inner.slept = inner.slept.saturating_add(pause);
             return;
@@ -323,8 +325,8 @@ impl World for SimulatedWorld {
     }
 }
 
-/// Often snapshots are taken so seldom that a run sees none: so some runs take them early, keep
-/// little behind them, and send them in small pieces.
+/// Picks the protocol settings. With the default settings most runs would never take a snapshot, so
+/// some runs take snapshots early, keep little of the log, and send snapshots in small pieces.
 fn settings(random: &mut Random) -> Configure {
     let (snapshot_bytes, log_keep) = match random.below(3) {
         0 => (16 << 20, 1_024),
@@ -338,7 +340,7 @@ fn settings(random: &mut Random) -> Configure {
     })
 }
 
-/// Where one thread waits for another.
+/// The parker of a simulated thread.
 struct Waiting {
     shared: Arc<Shared>,
     actor: Actor,

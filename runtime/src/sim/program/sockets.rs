@@ -1,8 +1,8 @@
-//! The connections of Rust code behind `extern`: between the hosts of the simulation, and to
-//! recordings in the place of what is outside.
+//! The simulated sockets for Rust code behind `extern`. They connect to other simulated machines,
+//! or to recordings that replace external addresses.
 //!
-//! A connection has two ends, each with the bytes that have arrived and were not read. What is sent
-//! takes its way as messages of kernels do.
+//! Each end of a connection has a buffer of unread bytes. Data travels over the same simulated
+//! network as the kernels' messages.
 
 mod held;
 
@@ -19,43 +19,43 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// So many bytes may be on their way or unread before who sends more has to wait.
+/// Flow control window. A sender blocks while this many bytes are in flight or unread.
 const WINDOW_BYTES: usize = 64 << 10;
-/// So many connections may wait to be accepted.
+/// Maximum number of connections waiting to be accepted.
 const BACKLOG_MAX: usize = 128;
-/// The first port that is given to who asks for any.
+/// The first ephemeral port, used when a listener asks for port 0.
 const ANY_PORT: u16 = 49_152;
-/// A recording is heard in pieces of at most so many bytes …
+/// Maximum size of the pieces in which a recording is delivered.
 const PIECE_BYTES_MAX: u64 = 4 << 10;
-/// … with such pauses between them.
+/// Range of the pause between two pieces.
 const BETWEEN_PIECES: (Duration, Duration) = (Duration::from_micros(50), Duration::from_millis(5));
 
-/// What an address outside the simulation says, by the address.
+/// The bytes that each external address sends, by address.
 pub type Recordings = BTreeMap<String, Arc<[u8]>>;
 
-/// Something that happens to connections.
+/// A socket event.
 pub(super) enum ForSocket {
-    /// The end with that number wants to be connected with whoever listens there.
+    /// The socket `from` asks to connect to a port on the machine `to`.
     Knock { from: u64, to: End, port: u16 },
-    /// It is connected with that other end, or nobody listens.
+    /// The response to a connection request: the peer's socket, or `None` if it was refused.
     Answer { end: u64, peer: Option<u64> },
-    /// Bytes arrive at that end, which the other one sent.
+    /// Data arrives at a socket.
     Bytes { to: u64, from: u64, bytes: Vec<u8> },
-    /// Nothing more will arrive there.
+    /// The end of the stream arrives at a socket.
     Finish { to: u64 },
-    /// The connection is broken.
+    /// The connection is reset.
     Break { to: u64 },
-    /// More of a recording may be heard.
+    /// The next piece of a recording is due.
     Simulation { end: u64 },
 }
 
-/// Who is at the other end.
+/// The remote end of a socket.
 enum Peer {
-    /// It is not known yet whether anybody is.
+    /// The connection request has not been answered yet.
     Sought,
-    /// That end.
+    /// The socket with this id.
     End(u64),
-    /// A recording, which was heard up to there.
+    /// A recording, and the offset up to which it has been delivered.
     Recording { bytes: Arc<[u8]>, place: usize },
 }
 
@@ -66,7 +66,7 @@ struct Socket {
     /// The address of the other end.
     name: String,
     unread: VecDeque<u8>,
-    /// So much of what this end sent the other one has not read.
+    /// Number of bytes that this end has sent and the peer has not read.
     window: usize,
     is_finished: bool,
     broken: Option<ErrorKind>,
@@ -74,14 +74,14 @@ struct Socket {
     timeout: Option<Duration>,
 }
 
-/// Who waits for connections.
+/// A listening socket.
 struct Listening {
     place: Place,
     backlog: VecDeque<u64>,
     waiting: Vec<Actor>,
 }
 
-/// All connections.
+/// All sockets of a run.
 #[derive(Default)]
 pub(super) struct Sockets {
     hosts: u16,
@@ -99,7 +99,7 @@ impl Sockets {
         }
     }
 
-    /// The machine that a name means to those at `here`.
+    /// Resolves a host name, as seen from the machine `here`.
     fn machine(&self, name: &str, here: End) -> Option<End> {
         match name {
             "localhost" | "127.0.0.1" | "[::1]" => Some(here),
@@ -130,20 +130,20 @@ impl Sockets {
     }
 }
 
-/// A machine's name.
+/// Returns a machine's host name.
 fn name_of(machine: End) -> String {
     machine.map_or_else(|| "main".to_owned(), |host| format!("host{}", host.0 + 1))
 }
 
 impl Inner {
-    /// Something happens to connections.
+    /// Handles a socket event.
     pub(super) fn socket(&mut self, what: ForSocket) {
         match what {
             ForSocket::Knock { from, to, port } => self.knock(from, to, port),
             ForSocket::Answer { end, peer } => self.answer(end, peer),
             ForSocket::Bytes { to, from, bytes } => {
                 let Some(socket) = self.sockets.ends.get_mut(&to) else {
-                    // As a machine does where no such connection is.
+                    // Reset the connection, as TCP does for data sent to a closed socket.
                     let machine = self.sockets.ends.get(&from).map(|socket| end(socket.place));
                     if let Some(machine) = machine {
                         self.later(machine, machine, ForSocket::Break { to: from });
@@ -166,14 +166,14 @@ impl Inner {
         }
     }
 
-    /// It happens as late as a message that leaves now arrives.
+    /// Schedules an event after the network delay between the two machines.
     fn later(&mut self, from: End, to: End, what: ForSocket) {
         let now = self.now;
         let arrival = self.network.arrival(from, to, now, &mut self.random);
         self.at(arrival.at, Event::Socket(what));
     }
 
-    /// Whoever waits for something of this end looks again.
+    /// Wakes the threads that are waiting on this socket.
     fn tell(&mut self, number: u64) {
         let socket = self.sockets.ends.get_mut(&number);
         let waiting = socket.map(|socket| std::mem::take(&mut socket.waiting));
@@ -214,7 +214,7 @@ impl Inner {
         match (self.sockets.ends.get_mut(&number), peer) {
             (Some(socket), Some(peer)) => socket.peer = Peer::End(peer),
             (Some(socket), None) => socket.broken = Some(ErrorKind::ConnectionRefused),
-            // Who knocked has gone.
+            // The connecting socket has been closed.
             (None, Some(peer)) => self.break_end(peer),
             (None, None) => {}
         }
@@ -229,7 +229,7 @@ impl Inner {
         self.tell(number);
     }
 
-    /// The next piece of a recording is heard, if what was heard is read.
+    /// Delivers the next piece of a recording, unless the receive buffer is full.
     fn replay_next(&mut self, number: u64) {
         let piece = usize::try_from(1 + self.random.below(PIECE_BYTES_MAX)).unwrap_or(1);
         let pause = self.random.between(BETWEEN_PIECES.0, BETWEEN_PIECES.1);
@@ -257,8 +257,8 @@ impl Inner {
         self.tell(number);
     }
 
-    /// One end is gone: who reads at the other one gets what was sent, and then the end of the
-    /// stream. Who sent what was not read gets an error.
+    /// Closes a socket. The peer reads the remaining data and then the end of the stream. If this
+    /// socket has unread data, the peer gets a reset instead.
     fn close(&mut self, number: u64) {
         let Some(socket) = self.sockets.ends.remove(&number) else {
             return;
@@ -276,7 +276,7 @@ impl Inner {
         }
     }
 
-    /// The process of a host is gone: others learn it from its operating system, over the network.
+    /// Removes the sockets of a crashed host. Their peers get a reset after a network delay.
     pub(super) fn sockets_end(&mut self, host: HostId) {
         let here = Some(host);
         self.sockets
@@ -301,8 +301,8 @@ impl Inner {
         }
     }
 
-    /// A host loses its connections with other machines, with all that is under way on them; says
-    /// how many.
+    /// Resets a host's connections to other machines, discarding data in flight. Returns the number
+    /// of sockets that were reset.
     pub(super) fn sockets_reset(&mut self, host: HostId) -> u64 {
         let machine = |number: &u64| {
             let socket = self.sockets.ends.get(number);

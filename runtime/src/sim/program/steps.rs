@@ -1,4 +1,4 @@
-//! A run that is walked command by command: where it stops, and what is seen there.
+//! The step debugger, which pauses a run after a chosen command and describes its state.
 
 use super::record::Record;
 use super::{BEGIN, Simulation};
@@ -6,30 +6,30 @@ use crate::identity::{HostId, Replication, ServerId};
 use crate::status::{ClusterStatus, HostStatus, ServerView};
 use std::time::Duration;
 
-/// Stops a run, shows it, and says where it stops next.
+/// The step debugger's breakpoint and callback.
 pub struct Steps {
-    /// It stops when so many commands are issued.
+    /// The run pauses once this many commands are committed.
     pub next: u64,
-    /// Is shown the run; gives the next number.
+    /// Displays the paused run, and returns the new value of `next`.
     pub show: Box<dyn FnMut(&Moment) -> u64>,
 }
 
-/// A run where it has stopped.
+/// The state of a paused run.
 pub struct Moment {
-    /// How many commands are issued, of all servers; one more once the run is over.
+    /// Number of commands committed by all servers, plus one once the run has finished.
     pub command: u64,
-    /// Since the beginning.
+    /// Virtual time since the start of the run.
     pub at: Duration,
-    /// What was issued last, or how the run ended.
+    /// Descriptions of the commands just committed, or of the run's outcome.
     pub committed: Vec<String>,
-    /// The replicas of the servers whose commands those are, a line each.
+    /// Lines that describe the replicas of the servers that committed those commands.
     pub changed: Vec<String>,
-    /// Those of all servers, and what fails.
+    /// Lines that describe the replicas of all servers, and the active faults.
     pub all: Vec<String>,
 }
 
 impl Simulation {
-    /// Stops if it is time to.
+    /// Pauses the run if it has reached the breakpoint.
     pub(super) fn stop_for_steps(&mut self) {
         let (count, newly) = {
             let mut inner = self.shared.inner();
@@ -38,7 +38,7 @@ impl Simulation {
         };
         self.newly.extend(newly);
         if self.steps.as_ref().is_none_or(|steps| steps.next > count) {
-            // Only what the last event issued is told.
+            // Only the commands committed by the latest event are shown.
             self.newly.clear();
             return;
         }
@@ -55,7 +55,7 @@ impl Simulation {
         self.show(count, committed, &servers);
     }
 
-    /// The run is over, which is shown too.
+    /// Pauses once more to show the run's outcome.
     pub(super) fn stop_at_the_end(&mut self, how: String) {
         if self.steps.is_some() {
             let count = self.shared.inner().record.count;
@@ -74,7 +74,7 @@ impl Simulation {
             }
             all.extend(lines);
         }
-        all.extend(self.failing().map(|fault| format!("fails: {fault}")));
+        all.extend(self.failing().map(|fault| format!("active fault: {fault}")));
         let moment = Moment {
             command,
             at: self.shared.inner().now.since(BEGIN),
@@ -87,7 +87,7 @@ impl Simulation {
         }
     }
 
-    /// A server and its replicas.
+    /// Returns the lines that describe a server and its replicas.
     fn replicas(&self, view: &ServerView) -> Vec<String> {
         let about = &view.about;
         let server = self.shared.inner().record.names.server(about.server);
@@ -112,7 +112,7 @@ impl Simulation {
             let mut state = state.lines();
             let first = state.next().unwrap_or("");
             lines.push(format!(
-                "  host{}  {role} {}  issued {}  {first}",
+                "  host{}  {role} {}  committed {}  {first}",
                 host.0 + 1,
                 replica.ballot,
                 replica.issued
@@ -126,6 +126,6 @@ impl Simulation {
         let core = self.hosts.get(usize::from(host.0));
         let core = core.and_then(|host| host.core.as_ref());
         core.and_then(|core| core.describe(server))
-            .unwrap_or_else(|| "a method runs".to_owned())
+            .unwrap_or_else(|| "a method is running".to_owned())
     }
 }

@@ -1,18 +1,18 @@
-//! Disks that keep something else than was written.
+//! Corrupts the data on simulated disks.
 
 use super::Drives;
 use crate::protocol::executive::Random;
 use crate::sim::program::faults::Kind;
 use crate::storage::disk::{Disk, Simulated};
 
-/// What a disk writes at once.
+/// Size of a disk sector.
 const BLOCK: usize = 512;
 
-/// A file is as likely to be struck as it has blocks, but not more than this, so that small ones
-/// are struck too.
+/// A file is picked with a weight equal to its number of blocks. The weight is capped so that small
+/// files are picked too.
 const WEIGHT_MAX: usize = 8;
 
-/// A block of a file, whose last one may be shorter.
+/// One block of a file. The last block may be shorter than `BLOCK`.
 struct Place {
     disk: Simulated,
     file: String,
@@ -25,7 +25,7 @@ impl Place {
         bytes.into_iter().skip(self.from).take(BLOCK).collect()
     }
 
-    /// Puts these bytes there, as far as there is room.
+    /// Overwrites the block, without extending the file.
     fn put(&self, block: &[u8]) {
         let mut bytes = self.disk.bytes(&self.file).unwrap_or_default();
         let room = bytes.iter_mut().skip(self.from).take(BLOCK);
@@ -35,8 +35,7 @@ impl Place {
 }
 
 impl Drives {
-    /// One block of what this host keeps, in whichever file of whichever replica, becomes what it
-    /// should not be.
+    /// Corrupts a random block, in any file of any replica on this host.
     pub(in crate::sim::program) fn damage(&mut self, kind: Kind, random: &mut Random) {
         let Some(place) = self.any_block(random) else {
             return;

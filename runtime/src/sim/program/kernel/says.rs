@@ -1,4 +1,4 @@
-//! What a host's kernel says: to other kernels and to clients, over connections that may break.
+//! Sends a kernel's messages to other kernels and to clients, over connections that may break.
 
 use super::super::events::{Event, ForKernel};
 use super::super::network::{Arrival, Copies, end};
@@ -13,7 +13,7 @@ use crate::wire::Wire;
 use std::sync::Arc;
 
 impl SimulatedHost {
-    /// Its connections break; what was under way on them is lost.
+    /// Breaks all connections of this host. Messages in flight are lost.
     pub(in crate::sim::program) fn reset(&mut self, shared: &Arc<Shared>) {
         let mut inner = shared.inner();
         let inner = &mut *inner;
@@ -73,14 +73,14 @@ impl SimulatedHost {
         let Some((ends, link)) = self.clients.get(&to).copied() else {
             return;
         };
-        // What is written is read again, as over a real network.
+        // Encode and decode the message, as a real network would.
         let what = ToClient::from_bytes(&message.to_bytes())
             .map(LinkEvent::Message)
             .unwrap_or(LinkEvent::Down);
         self.say(inner, (to, ends, link), what);
     }
 
-    /// Something for a client leaves over its connection.
+    /// Sends an event to a client over its connection.
     pub(super) fn say(
         &self,
         inner: &mut Inner,
@@ -108,7 +108,7 @@ impl SimulatedHost {
         );
     }
 
-    /// Says to a kernel that has just connected that this one lives.
+    /// Sends a heartbeat to a kernel that has just connected.
     pub(in crate::sim::program) fn greet(&self, to: HostId, shared: &Arc<Shared>) {
         if let Some(core) = &self.core {
             self.send(to, core.heartbeat(), &mut shared.inner());
@@ -116,7 +116,7 @@ impl SimulatedHost {
     }
 }
 
-/// Notes that a message is there, or came over a connection that is not.
+/// Records that a message arrived, or was lost because its connection had closed.
 pub(super) fn note(shared: &Arc<Shared>, sent: u64, arrives: bool) {
     if sent == 0 {
         return;

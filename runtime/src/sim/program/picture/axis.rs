@@ -1,19 +1,19 @@
-//! Where moments are drawn: in their order, further apart the more time lies between them, but not
-//! by as much.
+//! The time axis. Times keep their order, and the distance between two neighbours grows
+//! logarithmically with the interval between them.
 
 use crate::clock::Time;
 use std::collections::BTreeMap;
 
-/// Ticks are at least so far apart.
+/// Minimum distance between two ticks.
 const TICK: f64 = 34.0;
 
-/// The places of moments.
+/// The vertical position of each known time.
 pub(super) struct Axis {
     places: BTreeMap<Time, f64>,
 }
 
 impl Axis {
-    /// An axis for those of these moments that lie between the two.
+    /// Builds an axis from the times that lie between `from` and `end`.
     pub(super) fn new(mut moments: Vec<Time>, from: Time, end: Time) -> Self {
         moments.retain(|at| *at >= from && *at <= end);
         moments.sort_unstable();
@@ -29,7 +29,7 @@ impl Axis {
         Self { places }
     }
 
-    /// The place of a moment; between two known ones in proportion.
+    /// Returns the position of a time, interpolating linearly between known times.
     pub(super) fn y(&self, at: Time) -> f64 {
         let before = self.places.range(..=at).next_back();
         let after = self.places.range(at..).next();
@@ -43,7 +43,7 @@ impl Axis {
         }
     }
 
-    /// Moments to name, with their places.
+    /// Returns the times to label, with their positions.
     pub(super) fn ticks(&self) -> Vec<(Time, f64)> {
         let mut ticks: Vec<(Time, f64)> = Vec::new();
         for (at, y) in &self.places {
@@ -61,7 +61,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn moments_keep_their_order_and_long_pauses_are_short() {
+    fn times_keep_their_order_and_long_pauses_are_compressed() {
         let at = |millis| Time::ZERO + Duration::from_millis(millis);
         let moments = [1, 2, 3, 5_000, 5_001, 9_999].map(at).to_vec();
         let axis = Axis::new(moments, at(1), at(5_001));
@@ -70,7 +70,7 @@ mod tests {
             .to_vec();
         assert!(places.is_sorted(), "{places:?}");
         assert!(places[1] > places[0] && places[3] > places[2]);
-        assert!(places[6] <= places[5], "what comes after is not drawn");
+        assert!(places[6] <= places[5], "times after the end are not drawn");
         assert!(places[4] - places[2] < 20.0 * (places[1] - places[0]));
         let ticks = axis.ticks();
         assert!(ticks.windows(2).all(|two| two[1].1 - two[0].1 >= TICK));

@@ -1,4 +1,4 @@
-//! Shapes and words as SVG. Whatever text comes in is escaped.
+//! Writes shapes and text as SVG. All text is escaped.
 
 use std::fmt::Write as _;
 
@@ -33,7 +33,7 @@ circle.started { fill: #1b7f3b; stroke: none; }
 rect.band-end { fill: #d7d7d7; } rect.band-cut { fill: #ffd9d9; } rect.band-pause { fill: #e3e0f7; } rect.band-disk { fill: #f1e3c6; }
 ";
 
-/// The ends of arrows, one for each colour.
+/// Arrowheads, one for each colour.
 const HEADS: [(&str, &str); 7] = [
     ("call", "#1769aa"),
     ("reply", "#5fa8dd"),
@@ -46,7 +46,7 @@ const HEADS: [(&str, &str); 7] = [
 
 type Point = (f64, f64);
 
-/// Something that is drawn.
+/// An SVG element whose start tag is not yet closed.
 pub(super) struct Shape(String);
 
 impl Shape {
@@ -57,7 +57,7 @@ impl Shape {
         ))
     }
 
-    /// A line with a head, the first word of the class saying which.
+    /// A line with an arrowhead. The first word of `class` selects the arrowhead.
     pub(super) fn arrow(class: &str, from: Point, to: Point) -> Self {
         let Self(line) = Self::line(class, from, to);
         let head = class.split(' ').next().unwrap_or("call");
@@ -107,19 +107,19 @@ impl Svg {
         self.width
     }
 
-    /// Where the words end.
+    /// Returns the bottom of the header written so far.
     pub(super) fn height(&self) -> f64 {
         self.height
     }
 
-    /// A line of words below those before.
+    /// Appends a line of text to the header.
     pub(super) fn say(&mut self, class: &str, words: &str) {
         self.height += if class == "title" { 12.0 } else { 17.0 };
         let at = (16.0, self.height);
         self.text(class, at, words);
     }
 
-    /// What the colours of arrows mean.
+    /// Appends the legend for the arrow colours.
     pub(super) fn legend(&mut self, sorts: &[(&str, &str)]) {
         self.height += 18.0;
         let mut x = 16.0;
@@ -140,7 +140,7 @@ impl Svg {
         );
     }
 
-    /// A shape, with words for who points at it.
+    /// Adds a shape, with `title` as its tooltip.
     pub(super) fn add(&mut self, shape: Shape, title: &str) {
         let Shape(shape) = shape;
         let _ = if title.is_empty() {
@@ -152,7 +152,7 @@ impl Svg {
         };
     }
 
-    /// The whole, with this height.
+    /// Returns the complete document, with this height.
     pub(super) fn finish(self, height: f64) -> String {
         let width = self.width;
         let heads: String = HEADS
@@ -175,7 +175,7 @@ impl Svg {
     }
 }
 
-/// Text as XML takes it.
+/// Escapes text for XML.
 fn escaped(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
@@ -185,7 +185,7 @@ fn escaped(text: &str) -> String {
             '>' => escaped.push_str("&gt;"),
             '"' => escaped.push_str("&quot;"),
             '\n' | '\t' => escaped.push(c),
-            // Nothing stands for those in XML.
+            // XML cannot represent these characters.
             c if c.is_control() || matches!(c, '\u{fffe}' | '\u{ffff}') => escaped.push('\u{fffd}'),
             c => escaped.push(c),
         }

@@ -1,4 +1,5 @@
-//! What commands do, as far as what is written and what clients asked for says it.
+//! Describes commands for the step debugger, based on the replicas' log writes and the clients'
+//! requests.
 
 use super::Names;
 use super::content::short;
@@ -10,21 +11,21 @@ use crate::wire::Wire;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// So many commands of each server are remembered.
+/// Maximum number of commands kept for each server.
 const COMMANDS_MAX: u64 = 500;
-/// And so many requests.
+/// Maximum number of requests kept.
 const REQUESTS_MAX: usize = 5_000;
 
-/// The commands that replicas wrote lately.
+/// The commands that replicas have recently written.
 #[derive(Clone, Default)]
 pub(super) struct Commands {
     written: BTreeMap<(ServerId, u64), Arc<Command>>,
-    /// The methods that requests call.
+    /// The method name of each request, by session, server and sequence number.
     methods: BTreeMap<(u128, ServerId, u64), String>,
 }
 
 impl Commands {
-    /// Records that a replica writes.
+    /// Extracts the commands from the records that a replica writes.
     pub(super) fn learn(&mut self, server: ServerId, records: &[Bytes]) {
         for record in records {
             let command = match Written::from_bytes(record) {
@@ -40,7 +41,7 @@ impl Commands {
         }
     }
 
-    /// A client asks for something.
+    /// Records the method that a request calls.
     pub(super) fn request(&mut self, request: ServerRequest, method: &str) {
         let key = (request.id.session, request.server, request.id.sequence);
         self.methods.insert(key, method.to_owned());
@@ -49,7 +50,7 @@ impl Commands {
         }
     }
 
-    /// A command in words.
+    /// Returns a description of a command.
     pub(super) fn describe(&self, server: ServerId, number: u64, names: &Names) -> String {
         let Some(command) = self.written.get(&(server, number)) else {
             return "a command".to_owned();
@@ -66,7 +67,7 @@ impl Commands {
         let method = self.methods.get(&(session, server, number));
         let method = match method {
             Some(method) => method.as_str(),
-            // A server sends itself its own construction.
+            // A server's construction is a request whose session id is the server id.
             None if session == u128::from(server.0) => "construction",
             None => "call",
         };
@@ -75,7 +76,7 @@ impl Commands {
             What::Members(configuration) => {
                 let hosts = configuration.replica_ids().iter();
                 let hosts: Vec<String> = hosts.map(ToString::to_string).collect();
-                format!("from now on the devices are {}", hosts.join(", "))
+                format!("the replicas are now {}", hosts.join(", "))
             }
             What::Done { delta, .. } if delta.is_empty() => {
                 format!("{method}, {from}, changed nothing")

@@ -1,4 +1,4 @@
-//! What a message says, in a few words.
+//! Short descriptions of messages, for the picture.
 
 use super::Names;
 use crate::call::Call;
@@ -9,31 +9,31 @@ use crate::protocol::executive::{Answered, Message};
 use crate::protocol::multicast;
 use crate::wire::Wire;
 
-/// Sorts of messages, as they are drawn.
+/// The category of a message, which determines its colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::sim::program) enum Sort {
-    /// A client asks.
+    /// A client's request.
     Call,
-    /// It is answered.
+    /// A response to a client.
     Reply,
-    /// A command is voted on and issued.
+    /// Voting on a command, or committing it.
     Vote,
-    /// A read is confirmed.
+    /// Confirmation of leadership for a read.
     Read,
-    /// Somebody wants to lead.
+    /// Leader election, or a change of epoch.
     Election,
-    /// Somebody learns what he missed.
+    /// Transfer of missed commands or a snapshot.
     CatchUp,
-    /// A connection is over.
+    /// A connection closes.
     Down,
 }
 
-/// What a message says.
+/// The description of a message.
 #[derive(Clone, Debug)]
 pub(in crate::sim::program) struct Content {
     pub sort: Sort,
     pub text: String,
-    /// The request that it is, and the method that is called.
+    /// For a request: its id, and the method that it calls.
     pub request: Option<(ServerRequest, String)>,
 }
 
@@ -45,7 +45,7 @@ fn content(sort: Sort, text: String) -> Option<Content> {
     })
 }
 
-/// A request: its server and its number in its session.
+/// Describes a request by its server, sequence number and session.
 fn told(request: &ServerRequest, names: &Names) -> String {
     let number = request.id.sequence & (RequestId::READS - 1);
     let sort = if request.id.sequence > RequestId::READS {
@@ -57,14 +57,14 @@ fn told(request: &ServerRequest, names: &Names) -> String {
     format!("{server}, {sort} {number} of {}", short(request.id.session))
 }
 
-/// Enough of a session to tell it from others.
+/// Abbreviates a session id to its last four digits.
 pub(super) fn short(session: u128) -> String {
     let text = format!("{session:032x}");
     let begin = text.len().saturating_sub(4);
     format!("session …{}", text.get(begin..).unwrap_or(""))
 }
 
-/// What one kernel says to another; nothing for heartbeats.
+/// Describes a message between kernels. Returns `None` for heartbeats.
 pub(in crate::sim::program) fn of_peer(message: &[u8], names: &Names) -> Option<Content> {
     let Ok((_, ToPeer::Group { server, message })) = ToPeer::with_sender(message) else {
         return None;
@@ -94,7 +94,7 @@ fn text_of(message: &Message) -> Option<String> {
     Some(match message {
         Message::Heartbeat(_) => return None,
         Message::NextBallot { ballot, first } => {
-            format!("next ballot {ballot}, who knows command {first} or later?")
+            format!("prepare ballot {ballot}, asking for commands from {first}")
         }
         Message::BallotInfo {
             ballot,
@@ -102,27 +102,33 @@ fn text_of(message: &Message) -> Option<String> {
             votes,
             ..
         } => format!(
-            "ballot {ballot} is promised; {} issued, {} votes",
+            "promised ballot {ballot}; {} committed commands, {} votes",
             committed.len(),
             votes.len()
         ),
-        Message::MyNextBallot { ballot, .. } => format!("ballot {ballot} was promised"),
+        Message::MyNextBallot { ballot, .. } => format!("already promised ballot {ballot}"),
         Message::BeginBallot {
             ballot, command, ..
         } => format!("vote in ballot {ballot} for command {}", command.id),
         Message::Voted { ballot, id } => format!("voted in ballot {ballot} for command {id}"),
-        Message::Success { frontier } => format!("issued up to command {}", frontier.log_index),
-        Message::Commands { commands, .. } => format!("{} issued commands", commands.len()),
+        Message::Success { frontier } => format!("committed up to command {}", frontier.log_index),
+        Message::Commands { commands, .. } => format!("{} committed commands", commands.len()),
         Message::Confirm { ballot, round } => {
-            format!("is ballot {ballot} the highest? (question {round})")
+            format!("is ballot {ballot} the highest? (round {round})")
         }
         Message::Confirmed { ballot, round } => {
-            format!("ballot {ballot} is the highest (question {round})")
+            format!("ballot {ballot} is the highest (round {round})")
         }
-        Message::CatchUp { first } => format!("what is issued from {first} on?"),
-        Message::StaleRecovery => "what do you hold?".to_owned(),
-        Message::PeerState(peer_state) => format!("ballot {}, all issued", peer_state.promised),
-        Message::Answered(Answered { ballot, .. }) => format!("you promised ballot {ballot}"),
+        Message::CatchUp { first } => format!("request for committed commands from {first}"),
+        Message::StaleRecovery => "request for state, to recover from stale storage".to_owned(),
+        Message::PeerState(peer_state) => format!(
+            "state for recovery, promised ballot {}",
+            peer_state.promised
+        ),
+        Message::Answered(Answered { ballot, .. }) => format!(
+            "the receiver once promised ballot \
+                                          {ballot}"
+        ),
         Message::Snapshot {
             log_index: number,
             offset,
@@ -135,12 +141,12 @@ fn text_of(message: &Message) -> Option<String> {
             offset,
             ..
         } => {
-            format!("more of snapshot {number}, from byte {offset}")
+            format!("request for more of snapshot {number}, from byte {offset}")
         }
     })
 }
 
-/// What a client says to a kernel.
+/// Describes a message from a client to a kernel.
 pub(in crate::sim::program) fn of_client(message: &ToKernel, names: &Names) -> Option<Content> {
     match message {
         ToKernel::Request { request, call, .. } => {
@@ -153,7 +159,7 @@ pub(in crate::sim::program) fn of_client(message: &ToKernel, names: &Names) -> O
             })
         }
         ToKernel::Probe { request } => {
-            content(Sort::Call, format!("still there? {}", told(request, names)))
+            content(Sort::Call, format!("probe: {}", told(request, names)))
         }
         ToKernel::Status
         | ToKernel::ReplicaState { .. }
@@ -163,16 +169,16 @@ pub(in crate::sim::program) fn of_client(message: &ToKernel, names: &Names) -> O
     }
 }
 
-/// What happens on a client's connection.
+/// Describes an event on a client's connection.
 pub(in crate::sim::program) fn of_link(what: &LinkEvent, names: &Names) -> Option<Content> {
     match what {
         LinkEvent::Message(message) => of_kernel(message, names),
-        LinkEvent::Down => content(Sort::Down, "the connection is over".to_owned()),
+        LinkEvent::Down => content(Sort::Down, "connection closed".to_owned()),
         LinkEvent::Up | LinkEvent::Unreachable(_) => None,
     }
 }
 
-/// What a kernel says to a client; nothing of what it says to all.
+/// Describes a message from a kernel to a client. Returns `None` unless it concerns a request.
 fn of_kernel(message: &ToClient, names: &Names) -> Option<Content> {
     let said = |text: &str, request: &ServerRequest| {
         let request = told(request, names);
@@ -184,12 +190,12 @@ fn of_kernel(message: &ToClient, names: &Names) -> Option<Content> {
             request, leader, ..
         } => match leader {
             Some(leader) => said(&format!("host{} leads", leader.0 + 1), request),
-            None => said("not here", request),
+            None => said("redirect, leader unknown", request),
         },
         ToClient::Refused { request, .. }
         | ToClient::TooLarge { request, .. }
         | ToClient::Expired { request, .. } => said("refused", request),
-        ToClient::Working { request } => said("in work", request),
+        ToClient::Working { request } => said("in progress", request),
         ToClient::Unknown { request } => said("unknown", request),
         ToClient::Hosts { .. }
         | ToClient::Status(_)

@@ -1,10 +1,10 @@
-//! The messages of the protocol `logical` in words.
+//! Short descriptions of the messages of `protocol logical`.
 
 use super::content::Sort;
 use crate::protocol::multicast::{Batch, Message, Traffic};
 use crate::wire::Wire;
 
-/// What the first of these joined messages says; nothing for heartbeats.
+/// Describes the first of these concatenated messages. Returns `None` for heartbeats.
 pub(super) fn told(messages: &[Message]) -> Option<(Sort, String)> {
     Some(match messages.first()? {
         Message::Heartbeat(_) => return None,
@@ -15,19 +15,29 @@ pub(super) fn told(messages: &[Message]) -> Option<(Sort, String)> {
             let (epoch, count, after) = (install.epoch, install.count, install.after);
             (
                 Sort::Election,
-                format!("epoch {epoch} is to begin with {count} more after command {after}"),
+                format!("install epoch {epoch}, with {count} more commands after command {after}"),
             )
         }
-        Message::MoreCut(epoch, _) => (Sort::Election, format!("send the cut of epoch {epoch}")),
-        Message::Installed(epoch) => (Sort::Election, format!("has the cut of epoch {epoch}")),
-        Message::CatchUp(after) => (Sort::CatchUp, format!("what came after command {after}?")),
-        Message::Commands(_, batches) => {
-            (Sort::CatchUp, format!("{} issued commands", batches.len()))
-        }
-        Message::MoreSnapshot { .. } => (Sort::CatchUp, "send a piece of a snapshot".to_owned()),
+        Message::MoreCut(epoch, _) => (
+            Sort::Election,
+            format!(
+                "request for the cut of epoch \
+                                           {epoch}"
+            ),
+        ),
+        Message::Installed(epoch) => (
+            Sort::Election,
+            format!("installed the cut of epoch {epoch}"),
+        ),
+        Message::CatchUp(after) => (Sort::CatchUp, format!("request for commands after {after}")),
+        Message::Commands(_, batches) => (
+            Sort::CatchUp,
+            format!("{} committed commands", batches.len()),
+        ),
+        Message::MoreSnapshot { .. } => (Sort::CatchUp, "request for a snapshot piece".to_owned()),
         Message::Snapshot(piece) => (
             Sort::CatchUp,
-            format!("a piece of the snapshot of command {}", piece.log_index),
+            format!("a piece of the snapshot at command {}", piece.log_index),
         ),
     })
 }
@@ -35,11 +45,13 @@ pub(super) fn told(messages: &[Message]) -> Option<(Sort, String)> {
 fn in_epoch(traffic: &Traffic) -> String {
     match traffic {
         Traffic::Data(fragment) => match Batch::from_bytes(&fragment.bytes) {
-            Ok(batch) if batch.requests.is_empty() => format!("a draw, stamped {}", batch.stamp),
+            Ok(batch) if batch.requests.is_empty() => {
+                format!("a recorded value, stamped {}", batch.stamp)
+            }
             Ok(batch) => format!("{} requests, stamped {}", batch.requests.len(), batch.stamp),
-            Err(_) => format!("fragments from {} on", fragment.number),
+            Err(_) => format!("fragments starting at {}", fragment.number),
         },
         Traffic::Ack { ack, .. } => format!("has sent {}, holds {:?}", ack.sent, ack.holds),
-        Traffic::Nak(nak) => format!("lacks {} fragments", nak.numbers.len()),
+        Traffic::Nak(nak) => format!("missing {} fragments", nak.numbers.len()),
     }
 }

@@ -1,10 +1,10 @@
-//! What servers and methods are called.
+//! Display names of servers and methods.
 
 use crate::identity::ServerId;
 use crate::program::{Program, ServerClass};
 use std::collections::BTreeMap;
 
-/// The classes of the servers that were seen.
+/// The class of each server observed so far.
 #[derive(Clone, Default)]
 pub(in crate::sim::program) struct Names {
     classes: &'static [ServerClass],
@@ -19,14 +19,14 @@ impl Names {
         }
     }
 
-    /// That server is of that class.
+    /// Records a server's class.
     pub(super) fn learn(&mut self, server: ServerId, class: &str) {
         self.servers
             .entry(server)
             .or_insert_with(|| class.to_owned());
     }
 
-    /// A server's class, and its number to tell it from others of that class.
+    /// Returns a server's display name: its class and its id.
     pub(in crate::sim::program) fn server(&self, server: ServerId) -> String {
         match self.servers.get(&server) {
             _ if server == ServerId::DIRECTORY => "directory".to_owned(),
@@ -35,7 +35,7 @@ impl Names {
         }
     }
 
-    /// The method, or the constructor, of that number.
+    /// Returns the name of the method or constructor with this number.
     pub(in crate::sim::program) fn method(&self, server: ServerId, number: u64) -> Option<&str> {
         let class = self.servers.get(&server)?;
         let class = self.classes.iter().find(|known| known.is_called(class))?;

@@ -1,4 +1,4 @@
-//! What Rust code holds of its connections.
+//! The socket handles that Rust code behind `extern` holds in a simulation.
 
 use super::super::events::Event;
 use super::super::network::end;
@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read};
 use std::time::Duration;
 
-/// How the machine that something is on makes connections.
+/// The network as seen from one simulated machine.
 pub(in crate::sim::program) struct SimulatedNetwork {
     pub world: SimulatedWorld,
 }
@@ -19,7 +19,7 @@ fn parts(address: &str) -> io::Result<(&str, u16)> {
     let parts = address.rsplit_once(':');
     let parts = parts.and_then(|(host, port)| Some((host, port.parse().ok()?)));
     parts.ok_or_else(|| {
-        let why = format!("`{address}` is no address; write HOST:PORT");
+        let why = format!("`{address}` is not an address; write HOST:PORT");
         io::Error::new(ErrorKind::InvalidInput, why)
     })
 }
@@ -51,7 +51,7 @@ impl Network for SimulatedNetwork {
         let from = number;
         inner.later(here, to, ForSocket::Knock { from, to, port });
         drop(inner);
-        // If it is dropped, the end is gone.
+        // An early return drops the handle, which closes the socket.
         let held = self.held(number);
         loop {
             {
@@ -105,10 +105,11 @@ impl Network for SimulatedNetwork {
     }
 }
 
-/// What somebody learns who connects where nobody listens.
+/// Returns the error for an address at which nothing listens.
 fn refused(address: &str) -> io::Error {
     let why = format!(
-        "connection refused: in this simulation nobody listens at {address}; `cmsl sim --outside {address}=FILE` gives it a recording"
+        "connection refused: in this simulation nothing listens at {address}; `cmsl sim --outside \
+         {address}=FILE` provides a recording for it"
     );
     io::Error::new(ErrorKind::ConnectionRefused, why)
 }
@@ -122,7 +123,7 @@ impl SimulatedNetwork {
     }
 }
 
-/// One end of a connection; it ends with this.
+/// A handle to one end of a connection. Dropping it closes the socket.
 struct HeldEnd {
     world: SimulatedWorld,
     number: u64,
@@ -135,7 +136,7 @@ impl Drop for HeldEnd {
 }
 
 impl HeldEnd {
-    /// Waits until the action gives something, or for so long as was set.
+    /// Blocks until the action returns a value or the socket's timeout expires.
     fn wait_for<T>(
         &self,
         mut action: impl FnMut(&mut super::Inner, u64) -> io::Result<Option<T>>,
@@ -192,7 +193,7 @@ impl Stream for HeldEnd {
                 return Err(why.into());
             }
             let Peer::End(peer) = socket.peer else {
-                // What is outside does not answer.
+                // A recording discards all data sent to it.
                 return Ok(Some(bytes.len()));
             };
             let room = WINDOW_BYTES.saturating_sub(socket.window);
@@ -204,7 +205,7 @@ impl Stream for HeldEnd {
             let from = end(socket.place);
             let other = inner.sockets.ends.get(&peer);
             let to = other.map_or(from, |other| end(other.place));
-            // Where a stream is cut into pieces is no business of who reads it.
+            // Split the data at a random point, because a reader must not rely on write boundaries.
             let cut = inner.random.below(sent.len() as u64 + 1);
             let (one, two) = sent.split_at(usize::try_from(cut).unwrap_or(0));
             for piece in [one, two].into_iter().filter(|piece| !piece.is_empty()) {
@@ -236,7 +237,7 @@ impl Stream for HeldEnd {
     }
 }
 
-/// Who waits for connections.
+/// A handle to a listening socket.
 struct HeldListener {
     world: SimulatedWorld,
     port: u16,
