@@ -1,4 +1,4 @@
-//! A cluster of three kernels of ours, and clients that load it.
+//! A CMSL cluster of three kernels, and the clients that generate load on it.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -21,24 +21,24 @@ use crate::service;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 const SERVER: &str = "measured";
-/// Longer than anything takes on a busy machine.
+/// Long enough for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Where a cluster's servers keep their state.
+/// The storage mode of a cluster's server.
 #[derive(Clone, Copy)]
 pub enum Keeping<'a> {
-    /// In memory; what the kernels keep for themselves is in this folder.
+    /// In memory. The kernels keep their own data in this folder.
     Volatile(&'a Path),
-    /// In this folder.
+    /// On disk, in this folder.
     Durable(&'a Path),
 }
 
-/// What is called, under load.
+/// The method that the load generator calls.
 #[derive(Clone, Copy)]
 pub enum Called {
     /// The method that stores a value.
     Change,
-    /// The method that gives it back.
+    /// The method that returns the stored value.
     Read,
 }
 
@@ -55,7 +55,8 @@ impl Called {
 pub struct Cluster {
     kernels: Vec<(Vec<String>, Option<Running>)>,
     addresses: Vec<SocketAddr>,
-    /// What the load generator connects with, if it does so as from another machine.
+    /// Set if the load generator connects as if from another machine: the path of its key file, or
+    /// empty for unencrypted connections.
     beyond: Option<String>,
 }
 
@@ -88,7 +89,7 @@ impl Cluster {
         }
         let addresses = addresses
             .iter()
-            .map(|a| a.parse().expect("written as an address above"))
+            .map(|a| a.parse().expect("the address was formatted above"))
             .collect();
         let mut cluster = Self {
             kernels,
@@ -102,7 +103,8 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Starts three kernels that clients reach as from another machine, with or without encryption.
+    /// Starts three kernels that clients reach as if from another machine, with or without
+    /// encryption.
     pub fn start_beyond(folder: &Path, encrypted: bool) -> Result<Self, String> {
         fs::create_dir_all(folder).map_err(text)?;
         let at = |name: &str| folder.join(name).display().to_string();
@@ -141,7 +143,7 @@ impl Cluster {
             cluster.kernels.push((words, None));
             cluster.start_kernel(place)?;
         }
-        wait("the hosts do not hear each other", || {
+        wait("the hosts cannot reach each other", || {
             let hosts = ask(&cluster.addresses).ok()?.hosts;
             (hosts.iter().filter(|host| host.alive).count() == NAMES.len()).then_some(())
         })?;
@@ -154,7 +156,6 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Creates the server.
     fn create(&mut self, durable: bool) -> Result<(), String> {
         let mut client = Client::connect(&self.addresses).map_err(text)?;
         let spec = ServerSpec {
@@ -177,11 +178,11 @@ impl Cluster {
         Ok(())
     }
 
-    /// Loads the server with so many clients on the leader's host, each with one call at a time.
+    /// Runs this many clients against the leader's host, each with one call in flight.
     pub fn load(&self, called: Called, clients: usize, duration: Duration) -> Result<Load, String> {
         let mut leader = self.addresses[self.leader()?];
         if self.beyond.is_some() {
-            // Nobody offers the short way under this address.
+            // No local socket has this address, so the clients use TCP.
             leader.set_ip([127, 0, 0, 2].into());
         }
         let arguments = [
@@ -197,7 +198,7 @@ impl Cluster {
             .map(Load::from_numbers)
     }
 
-    /// The highest issued number of the server, and the syncs of the log that was synced most.
+    /// Returns the server's committed log index, and the highest sync count among its replicas.
     pub fn committed_and_syncs(&self) -> Result<(u64, u64), String> {
         let server = self.view()?;
         let syncs = server
@@ -208,7 +209,7 @@ impl Cluster {
         Ok((server.issued, syncs.unwrap_or(0)))
     }
 
-    /// Which kernel leads the server.
+    /// Returns the index of the kernel that leads the server.
     fn leader(&self) -> Result<usize, String> {
         wait("the server has no leader", || {
             let HostId(leader) = self.view().ok()?.leader?;
@@ -216,9 +217,9 @@ impl Cluster {
         })
     }
 
-    /// Waits until every host is there and every replica knows everything.
+    /// Waits until the server has a leader and all replicas are present and caught up.
     fn wait_until_whole(&self) -> Result<(), String> {
-        wait("the cluster did not become whole", || {
+        wait("the replicas did not all catch up", || {
             let server = self.view().ok()?;
             let level = server
                 .replicas
@@ -228,7 +229,7 @@ impl Cluster {
         })
     }
 
-    /// What the hosts say about the server.
+    /// Returns the server's status, as the hosts report it.
     fn view(&self) -> Result<ServerView, String> {
         let status = ask(&self.addresses).map_err(text)?;
         let is_it = |server: &ServerView| server.about.name.as_deref() == Some(SERVER);
@@ -236,15 +237,15 @@ impl Cluster {
             .servers
             .into_iter()
             .find(is_it)
-            .ok_or_else(|| "the server is not known".to_owned())
+            .ok_or_else(|| "the server was not found".to_owned())
     }
 
-    /// Kills the leader's kernel while a client calls, and gives the time until its next answer;
-    /// then starts the kernel again and waits until it is level with the others.
+    /// Kills the leader's kernel, and returns the time until a client's next call is answered. Then
+    /// restarts the kernel and waits until it has caught up.
     pub fn fail_over(&mut self) -> Result<Duration, String> {
         let leader = self.leader()?;
         let mut addresses = self.addresses.clone();
-        // The client's own host is not the one that is lost.
+        // Connect the client to a host other than the one that will be killed.
         addresses.rotate_left(leader + 1);
         let mut caller = Caller::connect(&addresses, Access::default(), 0)?;
         for _ in 0..100 {
@@ -262,7 +263,7 @@ impl Cluster {
     }
 }
 
-/// Asks until there is an answer.
+/// Polls until `ask` returns a value. On timeout, fails with the message `otherwise`.
 pub fn wait<T>(otherwise: &str, mut ask: impl FnMut() -> Option<T>) -> Result<T, String> {
     let start = Instant::now();
     while start.elapsed() < TIMEOUT {
@@ -274,12 +275,12 @@ pub fn wait<T>(otherwise: &str, mut ask: impl FnMut() -> Option<T>) -> Result<T,
     Err(otherwise.to_owned())
 }
 
-/// An error as this program reports it.
+/// Converts an error to this program's error type.
 pub fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
-/// One client, calling the server.
+/// One client of the server.
 struct Caller {
     client: Client,
     server: ServerId,
@@ -292,7 +293,7 @@ impl Caller {
         let (_, server) = client
             .find(&[service::CLASS], SERVER)
             .map_err(text)?
-            .ok_or("the server is not known")?;
+            .ok_or("the server was not found")?;
         let arguments = (key, vec![7_u8; PAYLOAD_BYTES]).to_bytes();
         Ok(Self {
             client,
@@ -309,15 +310,15 @@ impl Caller {
         let reply = self.client.reply(ticket).map_err(text)?;
         self.client.forget(ticket);
         if reply.raised {
-            Err("the method raised".to_owned())
+            Err("the method raised an exception".to_owned())
         } else {
             Ok(())
         }
     }
 }
 
-/// The load generator: address, number of the method, number of clients, milliseconds, and the file
-/// with its key if it needs one.
+/// Entry point of the load generator. The arguments are the address, the method number, the number
+/// of clients, the duration in milliseconds, and the key file (empty if none is needed).
 pub fn load_main(words: &[&str]) -> Result<(), String> {
     let [address, method, clients, milliseconds, key] = words else {
         return Err("cmsl-load ADDRESS METHOD CLIENTS MILLISECONDS KEY".to_owned());
@@ -326,7 +327,7 @@ pub fn load_main(words: &[&str]) -> Result<(), String> {
         "" => Contact::default(),
         file => Contact::named(file)?,
     };
-    let method: u64 = method.parse().map_err(|_| "not the number of a method")?;
+    let method: u64 = method.parse().map_err(|_| "not a method number")?;
     let address: SocketAddr = address.parse().map_err(|_| "not an address")?;
     let clients: usize = clients.parse().map_err(|_| "not a number of clients")?;
     let duration = Duration::from_millis(milliseconds.parse().map_err(|_| "not a duration")?);
@@ -346,7 +347,7 @@ pub fn load_main(words: &[&str]) -> Result<(), String> {
     Ok(())
 }
 
-/// The times of one client's calls, in microseconds.
+/// Runs one client, and returns the latency of each call in microseconds.
 fn run_client(
     (address, access): (SocketAddr, Access),
     (method, key): (u64, u64),

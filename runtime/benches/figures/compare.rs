@@ -1,4 +1,4 @@
-//! The figures of replicated calls: measured alternately with what they are compared with.
+//! Benchmarks of replicated calls. Each measurement alternates with that of its baseline.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use crate::report::{Bar, Report, median};
 const CLIENTS: usize = 64;
 const FAIL_OVERS: usize = 10;
 
-/// A replicated call without disk, against a raw round trip.
+/// Compares the latency of a replicated in-memory call with a raw round trip.
 pub fn latency(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
     let cluster = Cluster::start(Keeping::Volatile(&folder.join("latency")))?;
     let (mut calls, mut trips) = (Vec::new(), Vec::new());
@@ -32,8 +32,8 @@ pub fn latency(options: &Options, folder: &Path, report: &mut Report) -> Result<
     Ok(())
 }
 
-/// A replicated call with encrypted connections, against one with plain ones. The client comes over
-/// the network, as from another machine.
+/// Compares the latency of a replicated call with and without encryption. The client connects over
+/// TCP, as if from another machine.
 pub fn encryption(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
     let plain = Cluster::start_beyond(&folder.join("plain"), false)?;
     let encrypted = Cluster::start_beyond(&folder.join("encrypted"), true)?;
@@ -54,7 +54,7 @@ pub fn encryption(options: &Options, folder: &Path, report: &mut Report) -> Resu
     Ok(())
 }
 
-/// Durable replicated calls of many clients, against etcd's puts.
+/// Compares the throughput of durable replicated calls from many clients with etcd's puts.
 pub fn durable(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
     let cluster = Cluster::start(Keeping::Durable(&folder.join("cmsl")))?;
     let peer = match etcd::installed() {
@@ -74,14 +74,14 @@ pub fn durable(options: &Options, folder: &Path, report: &mut Report) -> Result<
         calls.push(load.calls_a_second);
         shares.push((after.0 - before.0) as f64 / (after.1 - before.1).max(1) as f64);
         report.line(&format!(
-            "  durable replicated calls, {CLIENTS} clients: {:.0} a second, median {:.0} µs",
+            "  durable replicated calls, {CLIENTS} clients: {:.0} per second, median {:.0} µs",
             load.calls_a_second, load.median_microseconds
         ));
         if let Some(peer) = &peer {
             let load = peer.load(CLIENTS, options.load)?;
             puts.push(load.calls_a_second);
             report.line(&format!(
-                "  etcd puts, {CLIENTS} clients: {:.0} a second, median {:.0} µs",
+                "  etcd puts, {CLIENTS} clients: {:.0} per second, median {:.0} µs",
                 load.calls_a_second, load.median_microseconds
             ));
         }
@@ -94,8 +94,8 @@ pub fn durable(options: &Options, folder: &Path, report: &mut Report) -> Result<
     Ok(())
 }
 
-/// Calls that only read, against durable changes of the same server: the time of one, and how many
-/// a second for many clients.
+/// Compares reads with durable writes on the same server: latency for one client, and throughput
+/// for many.
 pub fn reads(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
     let cluster = Cluster::start(Keeping::Durable(&folder.join("reads")))?;
     for (clients, name) in [(1, "read_over_change"), (CLIENTS, "reads_over_changes_64")] {
@@ -108,7 +108,8 @@ pub fn reads(options: &Options, folder: &Path, report: &mut Report) -> Result<()
                 continue;
             };
             report.line(&format!(
-                "  {clients} client(s): {:.0} reads a second, median {:.1} µs; {:.0} durable changes, median {:.1} µs",
+                "  {clients} client(s): {:.0} reads per second, median {:.1} µs; {:.0} durable \
+                 changes, median {:.1} µs",
                 read.calls_a_second,
                 read.median_microseconds,
                 change.calls_a_second,
@@ -128,7 +129,7 @@ pub fn reads(options: &Options, folder: &Path, report: &mut Report) -> Result<()
     Ok(())
 }
 
-/// The longest interruption when the leader's kernel is killed.
+/// Measures the longest interruption after the leader's kernel is killed.
 pub fn fail_over(folder: &Path, report: &mut Report) -> Result<(), String> {
     let mut cluster = Cluster::start(Keeping::Durable(&folder.join("failover")))?;
     let mut worst: f64 = 0.0;

@@ -1,4 +1,4 @@
-//! A cluster of three etcd servers, and clients that load it over persistent connections.
+//! A cluster of three etcd servers, and clients that generate load over persistent connections.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -16,11 +16,11 @@ const START_PATIENCE: Duration = Duration::from_secs(30);
 /// A running cluster.
 pub struct EtcdCluster {
     _servers: Vec<Running>,
-    /// Where the leader takes clients.
+    /// The leader's client address.
     leader: String,
 }
 
-/// Where etcd is installed.
+/// Returns the path of the etcd executable, if it is on `PATH`.
 pub fn installed() -> Option<PathBuf> {
     let folders = std::env::var_os("PATH")?;
     std::env::split_paths(&folders)
@@ -72,8 +72,8 @@ impl EtcdCluster {
         })
     }
 
-    /// Loads the leader with so many clients, each with one put at a time on a connection of its
-    /// own.
+    /// Runs this many clients against the leader, each with its own connection and one put in
+    /// flight.
     pub fn load(&self, clients: usize, duration: Duration) -> Result<Load, String> {
         let arguments = [
             "etcd-load".to_owned(),
@@ -109,7 +109,8 @@ async fn find_leader(clients: &[String]) -> Result<String, String> {
     Err("etcd elected no leader".to_owned())
 }
 
-/// The load generator: address, number of clients, milliseconds.
+/// Entry point of the load generator. The arguments are the address, the number of clients, and the
+/// duration in milliseconds.
 pub fn load_main(words: &[&str]) -> Result<(), String> {
     let [address, clients, milliseconds] = words else {
         return Err("etcd-load ADDRESS CLIENTS MILLISECONDS".to_owned());

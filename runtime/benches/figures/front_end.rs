@@ -1,4 +1,5 @@
-//! The speed of the compiler's front end: text to formatted Rust, on one thread.
+//! Measures the speed of the compiler's front end, from source code to formatted Rust, on one
+//! thread.
 
 use std::path::Path;
 use std::time::Instant;
@@ -6,12 +7,12 @@ use std::time::Instant;
 use crate::options::Options;
 use crate::report::{Bar, Report, median};
 
-/// A program whose names end in `_0`; copies of it with other endings make the corpus.
+/// A program whose names end in `_0`. The corpus consists of copies with other suffixes.
 const PIECE: &str = include_str!("corpus.cmsl");
 const LINES_MIN: usize = 10_000;
 const LINE_BYTES_MIN: f64 = 30.0;
 
-/// Compiles the corpus to text several times.
+/// Compiles the corpus to Rust source once per round.
 pub fn measure(options: &Options, report: &mut Report) -> Result<(), String> {
     let corpus = corpus();
     let lines = corpus
@@ -48,7 +49,7 @@ fn corpus() -> String {
         .collect()
 }
 
-/// Compiles the text and gives the length of the Rust.
+/// Compiles the source code, and returns the size of the generated Rust in bytes.
 fn compile(corpus: &str) -> Result<usize, String> {
     let mut none = |path: &Path| Err(std::io::Error::other(format!("no {}", path.display())));
     let loaded = cmsl_codegen::load(Path::new("corpus.cmsl"), corpus.into(), &mut none);
@@ -61,11 +62,11 @@ fn compile(corpus: &str) -> Result<usize, String> {
     {
         let position = loaded.sources.position(first.span);
         return Err(format!(
-            "the corpus is wrong at line {}: {}",
+            "the corpus has an error at line {}: {}",
             position.line, first.message
         ));
     }
-    let program = program.ok_or("the corpus gives no program")?;
+    let program = program.ok_or("the corpus produced no program")?;
     let (files, _) = cmsl_codegen::package(&program, &loaded.sources, "corpus");
     Ok(files.values().map(String::len).sum())
 }

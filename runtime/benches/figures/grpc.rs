@@ -1,7 +1,7 @@
-//! The few gRPC calls of etcd that we need, over a persistent HTTP/2 connection.
+//! A minimal gRPC client for etcd, over a persistent HTTP/2 connection.
 //!
-//! A call is one POST whose body is a zero byte, the length of the message and the message;
-//! the messages are small enough to be written and read by hand.
+//! A call is one POST whose body consists of a zero byte, the message length and the message. The
+//! messages are simple enough to encode and decode by hand.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use h2::client::SendRequest;
@@ -27,7 +27,7 @@ impl Etcd {
         let (requests, connection) = h2::client::handshake(stream)
             .await
             .map_err(|error| error.to_string())?;
-        // Its end shows in the calls.
+        // If the connection fails, the calls report the error.
         tokio::spawn(async move { drop(connection.await) });
         Ok(Self {
             requests,
@@ -103,9 +103,9 @@ impl Etcd {
     }
 }
 
-/// Appends a field of bytes.
+/// Appends a length-delimited protobuf field.
 fn field(message: &mut BytesMut, number: u8, bytes: &[u8]) {
-    assert!(bytes.len() < 128, "a length of one byte");
+    assert!(bytes.len() < 128, "the length must fit in one byte");
     message.put_u8(number << 3 | 2);
     message.put_u8(bytes.len() as u8);
     message.extend_from_slice(bytes);
@@ -116,7 +116,7 @@ enum Value<'a> {
     Bytes(&'a [u8]),
 }
 
-/// The fields of a message, as far as they can be read.
+/// Iterates over the fields of a protobuf message, up to the first that cannot be decoded.
 fn fields(mut message: &[u8]) -> impl Iterator<Item = (u64, Value<'_>)> {
     std::iter::from_fn(move || {
         let key = varint(&mut message)?;

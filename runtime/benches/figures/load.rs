@@ -1,23 +1,24 @@
-//! What clients measure while they load a server.
+//! Throughput and latency, as measured by a load generator.
 
 use std::time::Duration;
 
-/// Time before a measurement begins, for connections and caches.
+/// Time under load before a measurement begins, to establish connections and warm caches.
 pub const WARM_UP: Duration = Duration::from_secs(1);
 
-/// What the clients of one load generator did together.
+/// The combined result of all clients of one load generator.
 #[derive(Clone, Copy, Debug)]
 pub struct Load {
-    /// Calls that were answered, a second.
+    /// Completed calls per second.
     pub calls_a_second: f64,
-    /// The median time of a call, in microseconds.
+    /// Median latency.
     pub median_microseconds: f64,
-    /// The time that one call in a hundred exceeds, in microseconds.
+    /// 99th percentile of the latency.
     pub slow_microseconds: f64,
 }
 
 impl Load {
-    /// From the time of each call, in microseconds, and the time of the measurement.
+    /// Computes the result from each call's latency in microseconds and the duration of the
+    /// measurement.
     pub fn new(mut times: Vec<f64>, duration: Duration) -> Self {
         times.sort_by(f64::total_cmp);
         let at = |hundredths: usize| times.get(times.len() * hundredths / 100).copied();
@@ -28,7 +29,7 @@ impl Load {
         }
     }
 
-    /// As [`Load::from_numbers`] reads it.
+    /// Prints the numbers that [`Load::from_numbers`] takes.
     pub fn print(&self) {
         let Self {
             calls_a_second,
@@ -38,7 +39,7 @@ impl Load {
         println!("{calls_a_second} {median_microseconds} {slow_microseconds}");
     }
 
-    /// What [`Load::print`] printed.
+    /// Rebuilds a result from the output of [`Load::print`].
     pub fn from_numbers(numbers: [f64; 3]) -> Self {
         let [calls_a_second, median_microseconds, slow_microseconds] = numbers;
         Self {

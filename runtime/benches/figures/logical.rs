@@ -1,6 +1,6 @@
-//! `protocol logical` on each carrier, against raw sockets and against `executive`.
+//! Benchmarks `protocol logical` on each carrier, against raw sockets and against `executive`.
 //!
-//! A round measures everything once, on hosts that are started for it. All servers are in memory.
+//! Each round takes every measurement once, on freshly started hosts. All servers are in memory.
 
 mod bare;
 mod calls;
@@ -21,10 +21,11 @@ use crate::report::{Report, median};
 use calls::{LARGE, SINGLE, SMALL};
 use hosts::Hosts;
 
-/// A silent host is suspected after so many milliseconds.
+/// Time after which a silent host is suspected, in milliseconds.
 const SUSPICION: f64 = 250.0;
 
-/// What is measured: times in microseconds, pauses in milliseconds, all else as a rate a second.
+/// The measurements. Times are in microseconds, pauses in milliseconds, and all others are rates
+/// per second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Measured {
     TimeOfTwoRawTrips,
@@ -51,7 +52,7 @@ use Measured::*;
 
 type Round = BTreeMap<Measured, f64>;
 
-/// The name of each figure, what is divided by what, and the bar.
+/// The name, numerator, denominator and target of each result.
 const FIGURES: [(&str, Measured, Measured, Bar); 10] = [
     (
         "logical_latency",
@@ -90,7 +91,7 @@ const FIGURES: [(&str, Measured, Measured, Bar); 10] = [
     ("logical_silence", PauseAtSilence, Suspicion, AtMost(2.0)),
 ];
 
-/// Measures and reports all of them.
+/// Takes all measurements and reports the results.
 pub fn measure(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
     // There are many measurements, so each is short.
     let time = options.load / 4;
@@ -104,12 +105,15 @@ pub fn measure(options: &Options, folder: &Path, report: &mut Report) -> Result<
         ] {
             match losing(lost, folder, time) {
                 Ok(rate) => drop(round.insert(what, rate)),
-                Err(why) => report.warn(&format!("no {what:?} (needs unshare, ip, nft): {why}")),
+                Err(why) => report.warn(&format!(
+                    "cannot measure {what:?} (needs unshare, ip, \
+                                                  nft): {why}"
+                )),
             }
         }
         rounds.push(round);
     }
-    report.line("times in µs, pauses in ms, all else in calls or messages a second:");
+    report.line("times in µs, pauses in ms, all others in calls or messages per second:");
     for what in rounds.iter().take(1).flat_map(Round::keys) {
         let all: Vec<f64> = rounds
             .iter()
@@ -168,7 +172,8 @@ fn on_loopback(folder: &Path, time: Duration) -> Result<Round, String> {
     Ok(round)
 }
 
-/// Large calls a second in a network of its own that drops these packets, each by itself.
+/// Measures large calls per second in a network namespace that drops the packets matching this
+/// nftables expression. GSO is off, so packets are dropped individually.
 fn losing(packets: &str, folder: &Path, time: Duration) -> Result<f64, String> {
     let script = format!(
         "ip link set lo up mtu 1500 gso_max_segs 1 && nft 'add table ip loss; \
@@ -187,7 +192,7 @@ fn losing(packets: &str, folder: &Path, time: Duration) -> Result<f64, String> {
     within.numbers().map(|[rate]| rate)
 }
 
-/// The processes that this part starts.
+/// Entry point of the child processes that this benchmark starts.
 pub fn main(words: &[&str]) -> Result<(), String> {
     let time = |word: &str| word.parse().map(Duration::from_millis).map_err(text);
     match *words {
@@ -204,6 +209,6 @@ pub fn main(words: &[&str]) -> Result<(), String> {
             println!("{}", load.calls_a_second);
             Ok(())
         }
-        _ => Err(format!("no such process: {words:?}")),
+        _ => Err(format!("unknown child process: {words:?}")),
     }
 }

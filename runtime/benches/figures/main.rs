@@ -1,12 +1,13 @@
-//! The figures that CMSL promises, measured and compared in one run.
+//! Benchmarks that check CMSL's performance targets in one run.
 //!
-//! `cargo bench -p cmsl-runtime -- [--json] [--only NAME,…] [--rounds N] [--seconds S] [--data
-//! DIR]`
+//! ```text
+//! cargo bench -p cmsl-runtime -- [--json] [--only NAME,…] [--rounds N] [--seconds S] [--data DIR]
+//! ```
 //!
-//! Every figure is a ratio of things measured alternately in the same run, on the same
-//! processors and file system, or a time, as the median over the rounds (a
-//! worst case: the maximum). This program is its own kernel, client and load generator:
-//! it starts itself with other arguments.
+//! Each result is either a time, or the ratio of two measurements that alternate in the same run on
+//! the same processors and file system. It is the median over the rounds, or the maximum for a
+//! worst case. This program also serves as the kernel, the client and the load generator: it starts
+//! itself with different arguments.
 
 mod cluster;
 mod compare;
@@ -38,7 +39,7 @@ fn main() -> ExitCode {
         ["etcd-load", ref rest @ ..] => etcd::load_main(rest),
         ["cmsl-load", ref rest @ ..] => cluster::load_main(rest),
         _ if !words.contains(&"--bench") => {
-            eprintln!("the figures are measured by: cargo bench -p cmsl-runtime -- --json");
+            eprintln!("run the benchmarks with: cargo bench -p cmsl-runtime -- --json");
             return ExitCode::SUCCESS;
         }
         _ => Options::parse(&words).and_then(|options| measure(&options)),
@@ -52,7 +53,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Measures what the options ask for and prints it.
+/// Runs the selected benchmarks and prints the results.
 fn measure(options: &Options) -> Result<(), String> {
     let mut report = Report::new(options.json);
     process::need_taskset()?;

@@ -1,19 +1,18 @@
-//! What the command line asks for.
+//! Command-line options.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// What to measure, and how long.
 pub struct Options {
     /// Print one JSON object on stdout at the end.
     pub json: bool,
-    /// The parts to measure; none is all.
+    /// The benchmarks to run. Empty means all.
     only: Vec<String>,
-    /// How often each thing is measured.
+    /// Number of times each measurement is repeated.
     pub rounds: usize,
-    /// How long one measurement under load takes.
+    /// Duration of one measurement under load.
     pub load: Duration,
-    /// Where data folders are made; a real file system.
+    /// The parent of the data folders. It must be on a disk-backed file system.
     pub data: Option<PathBuf>,
 }
 
@@ -30,7 +29,6 @@ const PARTS: [&str; 9] = [
 ];
 
 impl Options {
-    /// Reads the words of the command line.
     pub fn parse(words: &[&str]) -> Result<Self, String> {
         let mut options = Self {
             json: false,
@@ -43,7 +41,7 @@ impl Options {
         while let Some(&word) = words.next() {
             let mut value = || words.next().ok_or(format!("{word} needs a value"));
             match word {
-                // What cargo adds.
+                // Cargo adds this flag.
                 "--bench" => {}
                 "--json" => options.json = true,
                 "--rounds" => options.rounds = number(word, value()?)?.max(1),
@@ -52,7 +50,10 @@ impl Options {
                 "--only" => {
                     options.only = value()?.split(',').map(str::to_owned).collect();
                     if let Some(part) = options.only.iter().find(|p| !PARTS.contains(&p.as_str())) {
-                        return Err(format!("--only {part}: the parts are {}", PARTS.join(",")));
+                        return Err(format!(
+                            "--only {part}: the benchmarks are {}",
+                            PARTS.join(",")
+                        ));
                     }
                 }
                 _ => return Err(format!("unknown option {word}")),
@@ -61,7 +62,7 @@ impl Options {
         Ok(options)
     }
 
-    /// Whether a part is to be measured.
+    /// Whether the benchmark with this name is selected.
     pub fn wants(&self, part: &str) -> bool {
         self.only.is_empty() || self.only.iter().any(|wanted| wanted == part)
     }

@@ -1,4 +1,4 @@
-//! Processes of a measurement: pinned to processors, ended with it.
+//! The child processes of a benchmark, which are pinned to processors and killed on drop.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -12,9 +12,9 @@ use crate::options::Options;
 /// The processors that a process may use.
 #[derive(Clone, Copy)]
 pub enum Cpus {
-    /// This one only.
+    /// A single processor.
     One(usize),
-    /// The first two: what every server and load generator gets.
+    /// Processors 0 and 1, which all servers and load generators use.
     Both,
 }
 
@@ -56,16 +56,16 @@ impl Running {
         })
     }
 
-    /// Starts this program with other arguments.
+    /// Starts this executable with different arguments.
     pub fn this<S: AsRef<std::ffi::OsStr>>(cpus: Cpus, arguments: &[S]) -> Result<Self, String> {
         let own = std::env::current_exe().map_err(|error| error.to_string())?;
         Self::start(cpus, &own, |command| command.args(arguments))
     }
 
-    /// The next line that it prints.
+    /// Reads the next line of the child's output.
     pub fn line(&mut self) -> Result<String, String> {
         let mut line = String::new();
-        let ended = || format!("{} ended without an answer", self.name);
+        let ended = || format!("{} exited without printing a result", self.name);
         let stdout = self.stdout.as_mut().ok_or_else(ended)?;
         match stdout.read_line(&mut line) {
             Ok(0) => Err(ended()),
@@ -74,7 +74,7 @@ impl Running {
         }
     }
 
-    /// The numbers on the next line that it prints.
+    /// Parses the next line of the child's output as numbers.
     pub fn numbers<const N: usize>(&mut self) -> Result<[f64; N], String> {
         let line = self.line()?;
         let numbers: Vec<f64> = line
@@ -86,15 +86,15 @@ impl Running {
             .map_err(|_| format!("{} printed {line:?}", self.name))
     }
 
-    /// Stops it where it stands: its connections stay open.
+    /// Suspends the child with SIGSTOP. Its connections stay open.
     pub fn stop(&mut self) {
-        // It may have ended by itself.
+        // The child may already have exited.
         let _ = kill_process(Pid::from_child(&self.child), Signal::STOP);
     }
 
-    /// Kills it and waits for its end.
+    /// Kills the child and waits for it to exit.
     pub fn kill(&mut self) {
-        // It may have ended by itself.
+        // The child may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -106,7 +106,7 @@ impl Drop for Running {
     }
 }
 
-/// What this program prints with other arguments.
+/// Runs this executable with different arguments, and returns its output.
 pub fn output_of_this(arguments: &[&str]) -> Result<Vec<u8>, String> {
     let own = std::env::current_exe().map_err(|error| error.to_string())?;
     let output = Command::new(own).args(arguments).output();
@@ -131,7 +131,7 @@ pub fn need_taskset() -> Result<(), String> {
     }
 }
 
-/// A new folder on a real file system.
+/// Creates a temporary folder on a disk-backed file system.
 pub fn scratch_folder(options: &Options) -> Result<tempfile::TempDir, String> {
     let parent = match &options.data {
         Some(data) => data.clone(),
@@ -150,17 +150,18 @@ pub fn scratch_folder(options: &Options) -> Result<tempfile::TempDir, String> {
     tempfile::Builder::new()
         .prefix("cmsl-figures-")
         .tempdir_in(&parent)
-        .map_err(|error| format!("cannot make a folder in {}: {error}", parent.display()))
+        .map_err(|error| format!("cannot create a folder in {}: {error}", parent.display()))
 }
 
 fn own_folder() -> Result<PathBuf, String> {
     let own = std::env::current_exe().map_err(|error| error.to_string())?;
     own.parent()
         .map(Path::to_owned)
-        .ok_or("this program is in no folder".to_owned())
+        .ok_or("the executable's path has no parent folder".to_owned())
 }
 
-/// The type of the file system that holds a path: that of the longest mount point above it.
+/// Returns the type of the file system that contains a path, found by the longest matching mount
+/// point.
 fn file_system(path: &Path) -> Result<String, String> {
     let mounts = fs::read_to_string("/proc/self/mounts").map_err(|error| error.to_string())?;
     mounts
@@ -171,13 +172,13 @@ fn file_system(path: &Path) -> Result<String, String> {
             path.starts_with(mount)
                 .then_some((mount.components().count(), words.next()?))
         })
-        // Of two mounts at one place the later one is seen.
+        // Of two mounts at the same point, the later one is visible.
         .max_by_key(|&(depth, _)| depth)
         .map(|(_, kind)| kind.to_owned())
-        .ok_or_else(|| format!("cannot tell the file system of {}", path.display()))
+        .ok_or_else(|| format!("cannot determine the file system of {}", path.display()))
 }
 
-/// A port of the loopback address that was free just now.
+/// Returns a loopback port that was free at the time of the call.
 pub fn free_port() -> Result<u16, String> {
     std::net::TcpListener::bind("127.0.0.1:0")
         .and_then(|listener| listener.local_addr())

@@ -1,4 +1,4 @@
-//! What the machine itself can do: a loopback round trip between two processors, and a sync.
+//! Baselines of the machine: a loopback round trip between two processors, and a disk sync.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -10,13 +10,13 @@ use crate::options::Options;
 use crate::process::{Cpus, Running};
 use crate::report::{Report, median};
 
-/// The argument of every call that is measured, here and elsewhere.
+/// Argument size of the measured calls, in this and the other benchmarks.
 pub const PAYLOAD_BYTES: usize = 64;
 const TRIPS: usize = 20_000;
 const WARM_UP: usize = 2_000;
 const SYNCS: usize = 500;
 
-/// Measures both and says so; other parts measure again what they compare with.
+/// Measures and prints both baselines. The other benchmarks measure their own baselines again.
 pub fn measure(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
     if !options.wants("raw") {
         return Ok(());
@@ -28,13 +28,13 @@ pub fn measure(options: &Options, folder: &Path, report: &mut Report) -> Result<
     ));
     let syncs: Result<Vec<f64>, String> = (0..options.rounds).map(|_| sync_rate(folder)).collect();
     report.line(&format!(
-        "write of 256 bytes and fdatasync: {:.0} a second",
+        "write of 256 bytes and fdatasync: {:.0} per second",
         median(&syncs?)
     ));
     Ok(())
 }
 
-/// The median of many raw round trips between a process on each of two processors, in microseconds.
+/// Returns the median TCP round-trip time between processes on two processors, in microseconds.
 pub fn round_trip() -> Result<f64, String> {
     let mut server = Running::this(Cpus::One(1), &["raw-echo"])?;
     let address = server.line()?;
@@ -43,7 +43,7 @@ pub fn round_trip() -> Result<f64, String> {
     Ok(microseconds)
 }
 
-/// Answers every payload by itself, on one connection.
+/// Accepts one connection and echoes every payload.
 pub fn echo_server() -> Result<(), String> {
     let serve = || -> std::io::Result<()> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
@@ -59,7 +59,7 @@ pub fn echo_server() -> Result<(), String> {
     serve().map_err(|error| error.to_string())
 }
 
-/// Makes round trips and prints their median.
+/// Measures round trips and prints their median time.
 pub fn trips(address: &str) -> Result<(), String> {
     let make = || -> std::io::Result<Vec<f64>> {
         let mut stream = TcpStream::connect(address)?;
@@ -80,7 +80,7 @@ pub fn trips(address: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// How many small writes a second can be made durable one after the other.
+/// Returns the number of small sequential writes per second, with a sync after each.
 pub fn sync_rate(folder: &Path) -> Result<f64, String> {
     let write = || -> std::io::Result<Duration> {
         let mut file = File::create(folder.join("syncs"))?;

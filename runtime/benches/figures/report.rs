@@ -1,8 +1,8 @@
-//! What was measured, for people and for programs.
+//! Prints the benchmark results, as text and as JSON.
 
 use std::collections::BTreeMap;
 
-/// Collects figures while they are measured.
+/// Collects the results as they are measured.
 pub struct Report {
     json: bool,
     figures: BTreeMap<&'static str, f64>,
@@ -10,7 +10,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// An empty report; with `json`, people read stderr and programs stdout.
+    /// With `json`, the text goes to stderr and the JSON to stdout.
     pub fn new(json: bool) -> Self {
         Self {
             json,
@@ -19,7 +19,7 @@ impl Report {
         }
     }
 
-    /// One line for people.
+    /// Prints a line of text.
     pub fn line(&self, text: &str) {
         if self.json {
             eprintln!("{text}");
@@ -28,7 +28,7 @@ impl Report {
         }
     }
 
-    /// A figure, and how it compares with its bar.
+    /// Records a result, and prints whether it meets its target.
     pub fn figure(&mut self, name: &'static str, value: f64, bar: Bar) {
         let (holds, text) = match bar {
             Bar::AtMost(limit) => (value <= limit, format!("at most {limit}")),
@@ -39,13 +39,13 @@ impl Report {
         self.figures.insert(name, value);
     }
 
-    /// Something that could not be measured.
+    /// Reports a measurement that could not be taken.
     pub fn warn(&mut self, text: &str) {
         eprintln!("warning: {text}");
         self.warnings.push(text.to_owned());
     }
 
-    /// The object for programs.
+    /// Prints the JSON object, if it was requested.
     pub fn print(&self) {
         if self.json {
             let members: Vec<String> = self
@@ -58,7 +58,7 @@ impl Report {
     }
 }
 
-/// What a figure must reach.
+/// The target for a result.
 #[derive(Clone, Copy)]
 pub enum Bar {
     /// Smaller is better.
@@ -67,7 +67,7 @@ pub enum Bar {
     AtLeast(f64),
 }
 
-/// The middle value; of an even number of values the mean of the two in the middle.
+/// Returns the median, or NaN if there are no values.
 pub fn median(values: &[f64]) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);

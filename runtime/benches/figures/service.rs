@@ -1,5 +1,5 @@
-//! The program that is measured: a server class that keeps a value under each key,
-//! registered by hand so that no compiler takes part.
+//! The program under test: a key-value server class, registered by hand so that the benchmarks do
+//! not depend on the compiler.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,14 +12,15 @@ use cmsl_runtime::wire::{Wire, Writer};
 pub const CLASS: &str = "store";
 /// The constructor's number.
 pub const CONSTRUCT: u64 = method("construct");
-/// The number of the method that stores a value and gives it back.
+/// The number of the method that stores a value and returns it.
 pub const PUT: u64 = method("put");
-/// The number of the method that stores a value and gives nothing.
+/// The number of the method that stores a value and returns nothing.
 pub const SET: u64 = method("set");
-/// The number of the method that gives the value under the key of such a pair.
+/// The number of the method that returns the value of a key. It takes a key-value pair like the
+/// others, and ignores the value.
 pub const GET: u64 = read_only(method("get"));
 
-/// What kernels of this cluster run.
+/// The program that the benchmark's kernels run.
 pub static PROGRAM: Program = Program {
     name: "figures",
     fingerprint: "figures",
@@ -44,7 +45,8 @@ type Entry = (u64, Vec<u8>);
 #[derive(Default)]
 struct Store {
     values: BTreeMap<u64, Vec<u8>>,
-    /// For each unsettled command, oldest first, what was there before.
+    /// An undo record for each command that may still be rolled back, oldest first: the key and its
+    /// previous value.
     undo: VecDeque<Option<(u64, Option<Vec<u8>>)>>,
 }
 

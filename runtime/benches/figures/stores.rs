@@ -1,4 +1,4 @@
-//! How long it takes until what many replicas of a host write at once is durable.
+//! Measures the time until simultaneous writes by many replicas on one host are durable.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use crate::options::Options;
 use crate::raw::sync_rate;
 use crate::report::{Bar, Report, median};
 
-/// Each replica writes a record of so many bytes a round.
+/// Size of the record that each replica writes per round.
 const RECORD_BYTES: usize = 300;
 const ROUNDS: u64 = 200;
 const WAIT: Duration = Duration::from_secs(60);
 
-/// Measures rounds of some replicas, with the host's shared log and with a sync for each log, and
-/// compares with what a sync costs that moment.
+/// Measures rounds of writes for several replica counts, with the host's shared log and with a sync
+/// per log. Results are relative to the cost of one sync, measured just before.
 pub fn measure(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
     for (replicas, name, at_most) in [
         (1, "round_of_1_log_in_syncs", 2.0),
@@ -34,7 +34,7 @@ pub fn measure(options: &Options, folder: &Path, report: &mut Report) -> Result<
             own.push(round(folder, replicas, false)?);
         }
         report.line(&format!(
-            "{replicas} logs, a record of {RECORD_BYTES} bytes to each: {:.2} ms until all is durable, {:.2} ms \
+            "{replicas} logs, a record of {RECORD_BYTES} bytes to each: {:.2} ms until all are durable, {:.2} ms \
              without a shared log",
             median(&shared),
             median(&own)
@@ -44,7 +44,7 @@ pub fn measure(options: &Options, folder: &Path, report: &mut Report) -> Result<
     Ok(())
 }
 
-/// The mean time of a round, in milliseconds.
+/// Returns the mean time of a round, in milliseconds.
 fn round(folder: &Path, replicas: u64, is_shared: bool) -> Result<f64, String> {
     let folder = tempfile::tempdir_in(folder).map_err(|error| error.to_string())?;
     let open = |replica: u64| {
@@ -79,7 +79,7 @@ fn round(folder: &Path, replicas: u64, is_shared: bool) -> Result<f64, String> {
     Ok(start.elapsed().as_secs_f64() * 1e3 / ROUNDS as f64)
 }
 
-/// Returns when so many stores have said that their record is durable.
+/// Waits until `count` stores have reported their record as durable.
 fn wait(rounds: &Receiver<Completed>, mut count: usize) -> Result<(), String> {
     while count > 0 {
         let completed = rounds.recv_timeout(WAIT);

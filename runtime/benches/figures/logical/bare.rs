@@ -1,4 +1,5 @@
-//! What plain sockets do, with one system call for each message: no order, no answer, no seal.
+//! Baselines on plain sockets, with one system call per message and no ordering, acknowledgements
+//! or encryption.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
@@ -12,17 +13,18 @@ use crate::report::median;
 const ANY_PORT: &str = "127.0.0.1:0";
 const TRIPS: usize = 5_000;
 const RECEIVERS: usize = 2;
-/// A receiver of datagrams ends when none came for so long.
+/// A datagram receiver exits after this time without traffic.
 const SILENCE: Duration = Duration::from_millis(200);
 
-/// The median round trip of a datagram between two processors, in microseconds.
+/// Returns the median round-trip time of a datagram between two processors, in microseconds.
 pub fn round_trip() -> Result<f64, String> {
     let mut server = Running::this(Cpus::One(1), &["logical", "echo"])?;
     let mut client = Running::this(Cpus::One(0), &["logical", "trips", &server.line()?])?;
     client.numbers().map(|[microseconds]| microseconds)
 }
 
-/// How many large messages a second reach each of two receivers by `udp` or `tcp`.
+/// Returns the number of large messages per second that reach each of two receivers by `udp` or
+/// `tcp`.
 pub fn rate(by: &str, time: Duration) -> Result<f64, String> {
     let words = ["logical", by, &time.as_millis().to_string()];
     Running::this(Cpus::Both, &words)?
@@ -30,7 +32,7 @@ pub fn rate(by: &str, time: Duration) -> Result<f64, String> {
         .map(|[rate]| rate)
 }
 
-/// Sends every datagram back.
+/// Echoes every datagram.
 pub fn echo() -> io::Result<()> {
     let socket = UdpSocket::bind(ANY_PORT)?;
     socket.set_read_timeout(Some(50 * SILENCE))?;
@@ -42,7 +44,7 @@ pub fn echo() -> io::Result<()> {
     }
 }
 
-/// Makes round trips and prints their median.
+/// Measures round trips and prints their median time.
 pub fn trips(address: &str) -> io::Result<()> {
     let socket = UdpSocket::bind(ANY_PORT)?;
     socket.connect(address)?;
@@ -63,14 +65,14 @@ pub fn udp(time: Duration) -> io::Result<()> {
         let (sender, receiver) = (UdpSocket::bind(ANY_PORT)?, UdpSocket::bind(ANY_PORT)?);
         sender.connect(receiver.local_addr()?)?;
         receiver.set_read_timeout(Some(SILENCE))?;
-        // As kernels have it.
+        // The same buffer size as a kernel's.
         socket2::SockRef::from(&receiver).set_recv_buffer_size(4 << 20)?;
         Ok((sender, count(move |bytes| receiver.recv(bytes))))
     };
     flood(time, connect, |socket, bytes| socket.send(bytes).map(drop))
 }
 
-/// Prints the rate of writes to connections.
+/// Prints the rate of messages over TCP.
 pub fn tcp(time: Duration) -> io::Result<()> {
     let connect = || {
         let listener = TcpListener::bind(ANY_PORT)?;
@@ -82,7 +84,7 @@ pub fn tcp(time: Duration) -> io::Result<()> {
     flood(time, connect, TcpStream::write_all)
 }
 
-/// Counts the bytes that come, on another thread.
+/// Counts received bytes on another thread.
 fn count(
     mut read: impl FnMut(&mut [u8]) -> io::Result<usize> + Send + 'static,
 ) -> JoinHandle<usize> {

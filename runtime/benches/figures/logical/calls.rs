@@ -1,4 +1,4 @@
-//! A client that keeps many calls under way.
+//! A client that keeps many calls in flight.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -16,12 +16,12 @@ use crate::service::SET;
 
 const WARM_UP: Duration = Duration::from_millis(150);
 
-/// What the client asks for.
+/// A client's workload.
 #[derive(Clone, Copy)]
 pub struct Calls {
     /// The size of the value that each call stores.
     pub bytes: usize,
-    /// How many calls are under way.
+    /// Number of calls in flight.
     depth: usize,
 }
 
@@ -42,7 +42,7 @@ pub const LARGE: Calls = Calls {
 };
 
 impl Calls {
-    /// Has them made by another process, which is attached to that host.
+    /// Runs the workload in a child process that connects to this host.
     pub fn make(self, host: SocketAddr, server: ServerId, time: Duration) -> Result<Load, String> {
         let (millis, Self { bytes, depth }) = (time.as_millis(), self);
         let line = format!("logical calls {millis} {host} {} {bytes} {depth}", server.0);
@@ -53,7 +53,7 @@ impl Calls {
     }
 }
 
-/// That process.
+/// Entry point of the child process.
 pub fn main(time: Duration, words: &[&str]) -> Result<(), String> {
     let [host, server, bytes, depth] = words else {
         return Err("logical calls MILLISECONDS ADDRESS SERVER BYTES DEPTH".to_owned());
@@ -74,7 +74,7 @@ pub fn main(time: Duration, words: &[&str]) -> Result<(), String> {
             return Ok(());
         };
         if client.reply(ticket).map_err(text)?.raised {
-            return Err("the method raised".to_owned());
+            return Err("the method raised an exception".to_owned());
         }
         client.forget(ticket);
         let now = Instant::now();

@@ -18,7 +18,7 @@ use crate::load::Load;
 use crate::process::{Cpus, Running, free_port};
 use crate::service;
 
-/// They end with this.
+/// A running cluster, whose kernels are killed on drop.
 pub struct Hosts {
     /// Owns the servers.
     client: Client,
@@ -29,7 +29,7 @@ pub struct Hosts {
 }
 
 impl Hosts {
-    /// Starts so many, which use no better carrier than `best`.
+    /// Starts `count` kernels that use no better carrier than `best`.
     pub fn start(folder: &Path, count: u32, best: Carrier) -> Result<Self, String> {
         let folder = TempDir::new_in(folder).map_err(text)?;
         let mut addresses = BTreeSet::new();
@@ -53,7 +53,7 @@ impl Hosts {
             })
         });
         let kernels = kernels.collect::<Result<_, _>>()?;
-        wait("the hosts do not hear each other", || {
+        wait("the hosts cannot reach each other", || {
             let status = ask(&addresses).ok()?;
             let heard = status
                 .answered
@@ -84,13 +84,13 @@ impl Hosts {
         Ok(self.client.create(&spec).map_err(text)?[0])
     }
 
-    /// Loads a server from the host of its leader, or of its first member.
+    /// Runs a workload against the host of the server's leader, or of its first member.
     pub fn load(&self, server: ServerId, calls: Calls, time: Duration) -> Result<Load, String> {
         calls.make(self.addresses[self.answering(server)?[0]], server, time)
     }
 
-    /// The milliseconds until the next answer when that happens to another member than the
-    /// client's.
+    /// Applies the fault to a member other than the client's, and returns the milliseconds until
+    /// the next call is answered.
     pub fn pause(&mut self, server: ServerId, fault: fn(&mut Running)) -> Result<f64, String> {
         let members = self.answering(server)?;
         let mut client = Client::connect(&[self.addresses[members[0]]]).map_err(text)?;
@@ -108,10 +108,11 @@ impl Hosts {
         Ok(start.elapsed().as_secs_f64() * 1e3)
     }
 
-    /// The leader or the members, once all replicas take part and use the carrier.
+    /// Waits until the server is ready and all hosts use the chosen carrier. Returns the index of
+    /// the leader, or of all members.
     fn answering(&self, server: ServerId) -> Result<Vec<usize>, String> {
         wait(
-            &format!("{server} is not whole on {}", self.best.name()),
+            &format!("{server} did not become ready on {}", self.best.name()),
             || {
                 let status = ask(&self.addresses).ok()?;
                 let view = status
