@@ -1,25 +1,23 @@
-//! Time as the sans-io code sees it: a number that is handed in.
+//! Time for the sans-io code, which receives it as an argument.
 //!
-//! Nothing here reads a clock. A driver passes nanoseconds since the Unix epoch as read **once**
-//! when it started and advanced by the monotonic clock since, so that time never runs backwards
-//! within a process. `now ()` in programs adds the offset of the system clock to that. No safety
-//! property may depend on either.
+//! Nothing here reads a clock. A driver reads the system clock **once** at startup and advances
+//! that value with the monotonic clock, so time never runs backwards within a process. `now ()` in
+//! programs adds the current offset of the system clock. No safety property may depend on either
+//! value.
 
 use std::ops::{Add, Sub};
 use std::time::Duration;
 
-/// A moment in nanoseconds; in production since the Unix epoch, in the simulator since the start of
-/// the run.
+/// A point in time, in nanoseconds since the Unix epoch. In the simulator it is virtual time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Time(i64);
 
 impl Time {
-    /// The start of all times; earlier than anything that a driver hands in.
+    /// The origin, which is earlier than any time that a driver passes.
     pub const ZERO: Time = Time(0);
-    /// A moment that never comes.
+    /// A time that is never reached.
     pub const NEVER: Time = Time(i64::MAX);
 
-    /// The moment `nanos` nanoseconds after [`Time::ZERO`].
     #[must_use]
     pub const fn from_nanos(nanos: i64) -> Time {
         Time(nanos)
@@ -31,14 +29,14 @@ impl Time {
         self.0
     }
 
-    /// How long ago `earlier` was; zero if it lies ahead.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is in the future.
     #[must_use]
     pub fn since(self, earlier: Time) -> Duration {
         Duration::from_nanos(u64::try_from(self.0.saturating_sub(earlier.0)).unwrap_or(0))
     }
 }
 
-/// A duration as nanoseconds that fit a [`Time`]; anything longer than 292 years is 292 years.
+/// Converts a duration to nanoseconds, saturating at `i64::MAX` (292 years).
 fn nanos(duration: Duration) -> i64 {
     i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
 }
@@ -65,7 +63,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn times_add_and_never_overflow() {
+    fn time_arithmetic_saturates() {
         let second = Time::ZERO + Duration::from_secs(1);
         assert_eq!(second.nanos(), 1_000_000_000);
         assert_eq!(second.since(Time::ZERO), Duration::from_secs(1));

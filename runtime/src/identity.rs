@@ -1,7 +1,7 @@
-//! Identities that cross every boundary of the runtime: servers, hosts and requests.
+//! Ids of servers, hosts and requests, which all parts of the runtime share.
 //!
-//! All are plain numbers that mean the same on every host of one cluster. They are passed by value
-//! inside arguments, replies and replicated state, so their width never changes.
+//! They are plain numbers that mean the same on every host of a cluster. They appear inside
+//! arguments, replies and replicated state, so their width must never change.
 
 mod key_file;
 mod keys;
@@ -16,7 +16,7 @@ pub use session::{Caller, generation_of, random_bits_of};
 
 use std::fmt;
 
-/// A running server: one replication group. Numbers are handed out by the directory, never reused.
+/// Id of a server, which is one replication group. The directory assigns ids and never reuses them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ServerId(pub u64);
 
@@ -31,17 +31,17 @@ impl fmt::Display for ServerId {
     }
 }
 
-/// How replicas are kept in step, as the `protocol` property says it.
+/// The replication protocol of a server, as set by the `protocol` property.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Replication {
-    /// A leader executes, and a majority stores what it changed.
+    /// The leader executes each call, and a majority stores the changes.
     #[default]
     Executive,
-    /// All replicas execute, in the order of logical clocks.
+    /// All replicas execute each call, in an order given by logical clocks.
     Logical,
 }
 
-/// A host of the cluster: its position in the list of peers, ordered by name.
+/// Id of a host. For the initial hosts it is the position in the list of peers, sorted by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HostId(pub u16);
 
@@ -51,23 +51,24 @@ impl fmt::Display for HostId {
     }
 }
 
-/// How far a host has come in belonging to a cluster, as its data folder says. The cluster is named
-/// by a number that is drawn when it is founded.
+/// A host's progress in joining a cluster, as recorded in its data folder. The cluster id is a
+/// random number chosen at bootstrap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum JoinState {
-    /// Its data folder is empty.
+    /// The data folder is empty.
     New,
-    /// It has stored which cluster is being founded, and has not voted.
+    /// The host has stored the id of the cluster being bootstrapped, and has not voted.
     Bootstrap(u128),
-    /// It is a host of this cluster, and may have voted.
+    /// The host belongs to this cluster, and may have voted.
     Member(u128),
 }
 
-/// Which request of which client: the key of the exactly-once table.
+/// Id of a client's request, and the key of the exactly-once table.
 ///
-/// The session numbers its requests to one server from 1 without gaps; they are executed in that
-/// order. Reads stand outside this sequence: they are numbered from [`RequestId::READS`] on, may be
-/// executed several times, and enter no table. [`Caller`] describes session ids.
+/// A session numbers its requests to each server from 1 without gaps, and the server executes them
+/// in that order. Reads are outside this sequence: they are numbered above [`RequestId::READS`],
+/// may be executed several times, and are not entered in the table. [`Caller`] describes session
+/// ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId {
     /// The client's session.
@@ -77,10 +78,9 @@ pub struct RequestId {
 }
 
 impl RequestId {
-    /// Reads have numbers above this one.
+    /// Reads have sequence numbers above this value.
     pub const READS: u64 = 1 << 63;
 
-    /// Whether it is that of a read.
     #[must_use]
     pub const fn is_read(self) -> bool {
         self.sequence > RequestId::READS
@@ -98,17 +98,17 @@ impl fmt::Display for RequestId {
     }
 }
 
-/// What a program knows of a host.
+/// Description of a host, as programs see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostInfo {
-    /// Its identity, by which hosts are compared.
+    /// The id by which hosts are compared.
     pub id: HostId,
-    /// Its name in the list of peers.
+    /// The host's name in the list of peers.
     pub name: String,
-    /// Where its kernel listens.
+    /// The address of the host's kernel.
     pub address: std::net::SocketAddr,
-    /// Whether the kernel that answered hears it.
+    /// Whether the host is reachable from the kernel that answered.
     pub alive: bool,
-    /// Its key; none if it speaks plainly.
+    /// The host's public key, or `None` if it uses unencrypted connections.
     pub key: Option<PublicKey>,
 }

@@ -19,11 +19,11 @@ use std::time::Duration;
 
 /// Capacity of each queue.
 const QUEUE_BYTES_MAX: usize = 4 << 20;
-/// Approximate memory that a queued item takes beside its text.
+/// Approximate memory overhead of a queued item, in addition to its text.
 const ITEM_BYTES: usize = 64;
-/// A reader that does not take the queue within this time counts as stalled.
+/// A reader that does not drain the queue within this time counts as stalled.
 const STALL: Duration = Duration::from_millis(250);
-/// The background thread ends after this time without output.
+/// The background thread exits after this time without output.
 const LINGER: Duration = Duration::from_millis(200);
 
 /// Standard output of this process.
@@ -48,7 +48,7 @@ struct State<T> {
     queue: VecDeque<(T, usize)>,
     /// Size of the queue and of the item that is being delivered.
     bytes: usize,
-    /// Numbers of items since the process began.
+    /// Item counts since the process started.
     queued: u64,
     delivered: u64,
     dropped: u64,
@@ -141,13 +141,13 @@ impl<T: Send> Outlet<T> {
         state.is_stalled |= outcome.timed_out();
     }
 
-    /// Number of items that were dropped since the process began.
+    /// Number of items dropped since the process started.
     pub(crate) fn dropped(&self) -> u64 {
         self.state().dropped
     }
 
-    /// Number of dropped items that this method has not returned before. It is none until the queue
-    /// has room for a report.
+    /// Returns the number of items dropped since this method last returned a count. Returns `None`
+    /// if there are none, or while the queue has no room for a report.
     pub(crate) fn take_unreported(&self) -> Option<u64> {
         let mut state = self.state();
         let count = state.dropped - state.reported;
@@ -196,14 +196,14 @@ pub(crate) fn is_stderr_blocked() -> bool {
     poll(&mut files, Some(&Timespec::default())) == Ok(0)
 }
 
-/// Gives the readers of both streams a moment to take what is queued.
+/// Waits briefly for the readers of both streams to drain the queues.
 pub(crate) fn flush() {
     STDOUT.flush();
     STDERR.flush();
 }
 
-/// Writes to standard output for a host. The text is out when this returns, unless the reader is
-/// stalled.
+/// Writes to standard output for a host. The text has been written when this returns, unless the
+/// reader is stalled.
 pub(crate) fn print_for_host(text: impl Display) {
     let text = text.to_string().into_bytes();
     let mut state = STDOUT.state();
@@ -221,7 +221,7 @@ pub(crate) fn print(text: impl Display) {
     if IS_IN_HOST.get() {
         return print_for_host(text);
     }
-    // A reader that has gone away is no business of the program's.
+    // The program ignores a reader that has closed the pipe.
     let mut stdout = io::stdout().lock();
     let _ = write!(stdout, "{text}").and_then(|()| stdout.flush());
 }
@@ -234,7 +234,7 @@ pub(crate) fn in_host<T>(run: impl FnOnce() -> T) -> T {
     result
 }
 
-/// Writes what can be written without waiting for a reader; returns the number of bytes.
+/// Writes as much as possible without waiting for a reader, and returns the number of bytes.
 fn write_without_waiting(file: BorrowedFd<'_>, text: &[u8]) -> usize {
     let kind = fstat(file).map(|about| FileType::from_raw_mode(about.st_mode));
     if kind == Ok(FileType::RegularFile) {
@@ -271,7 +271,7 @@ mod tests {
     use std::sync::OnceLock;
 
     #[test]
-    fn output_that_nobody_reads_is_queued_then_dropped_and_counted() {
+    fn unread_output_is_queued_then_dropped_and_counted() {
         static PIPE: OnceLock<PipeWriter> = OnceLock::new();
         static OUTLET: Outlet<Vec<u8>> = Outlet::new(|text| write_all(PIPE.get().unwrap(), &text));
         let (mut reader, writer) = io::pipe().unwrap();

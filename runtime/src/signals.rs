@@ -1,12 +1,12 @@
-//! What whoever started this process told it to ignore: `nohup` the SIGHUP of a terminal that
-//! closes, a script the SIGINT that is for the script and not for what it runs in the background.
+//! Signals that this process was started with as ignored. `nohup` ignores SIGHUP, for example, and
+//! a shell script ignores SIGINT in its background jobs.
 //!
-//! Setting a handler undoes that. So whoever sets one asks here first.
+//! Installing a handler would override that choice, so check here before you install one.
 
-/// Whether a signal is ignored. Only Linux tells; elsewhere none seems to be.
+/// Whether the signal is ignored. Always false on systems other than Linux.
 #[must_use]
 pub fn is_ignored(signal: i32) -> bool {
-    // The file also holds the name of the process, which may be any bytes.
+    // The file also contains the process name, which need not be UTF-8.
     let about = std::fs::read("/proc/self/status").unwrap_or_default();
     is_among_ignored(signal, &String::from_utf8_lossy(&about))
 }
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lowest_bit_is_the_first_signal() {
+    fn lowest_mask_bit_is_signal_one() {
         let about = "Name:\tx\nSigBlk:\t0000000000000002\nSigIgn:\t0000000000001001\n";
         let ignored: Vec<i32> = (-1..70)
             .filter(|signal| is_among_ignored(*signal, about))

@@ -1,4 +1,4 @@
-//! Starting threads on which the program's methods may run.
+//! Threads that may run the program's methods, and low-priority threads for background work.
 
 use rustix::process::setpriority_process;
 use std::any::Any;
@@ -9,32 +9,32 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{Builder, JoinHandle};
 use std::time::Instant;
 
-/// The stack of such a thread; only what is used of it takes memory.
+/// Stack size of these threads. Only the part that is used takes memory.
 pub const STACK_BYTES: usize = 16 << 20;
 
 thread_local! {
-    /// Whether the runtime needs this thread.
+    /// Whether the runtime depends on this thread.
     static IS_OURS: Cell<bool> = const { Cell::new(false) };
-    /// Whether nobody waits for this thread.
+    /// Whether this thread does low-priority background work.
     static IS_AT_LEISURE: Cell<bool> = const { Cell::new(false) };
-    /// What this thread gives back when it waits for others.
+    /// A guard that this thread drops before it blocks on other threads or servers.
     static TURN: RefCell<Option<Box<dyn Any>>> = const { RefCell::new(None) };
-    /// Whom this thread works for.
+    /// The host that this thread belongs to.
     static OWNER: RefCell<Option<Arc<dyn Owner>>> = const { RefCell::new(None) };
 }
 
-/// Whom threads work for: one of the hosts in this process.
+/// The owner of a group of threads: one of the hosts in this process.
 pub trait Owner: Send + Sync {
-    /// One of them panicked.
+    /// Called when one of the owner's threads panics.
     fn panicked(&self);
 }
 
-/// This thread, and those that it [starts](spawn), work for that owner.
+/// Sets the owner of the current thread and of the threads that it [spawns](spawn).
 pub fn work_for(owner: Arc<dyn Owner>) {
     OWNER.set(Some(owner));
 }
 
-/// Tells the owner of the thread if a panic drops it.
+/// Notifies the thread's owner if the guard is dropped during a panic.
 pub struct PanicGuard;
 
 impl Drop for PanicGuard {
@@ -47,31 +47,31 @@ impl Drop for PanicGuard {
     }
 }
 
-/// This thread keeps something until it waits for others, or ends what it does.
+/// Holds a guard until the current thread calls `waits` or exits.
 pub fn keep_until_waiting(turn: impl Any) {
     TURN.replace(Some(Box::new(turn)));
 }
 
-/// This thread may wait for others now.
+/// Drops the guard given to `keep_until_waiting`, because the current thread may be about to block.
 pub fn waits() {
     drop(TURN.take());
 }
 
-/// The runtime cannot go on without this thread.
+/// Marks the current thread as one that the runtime cannot continue without.
 pub fn is_needed() {
     IS_OURS.set(true);
 }
 
-/// Whether the runtime started this thread for itself, and not Rust code behind `extern`.
+/// Whether the current thread belongs to the runtime, and not to Rust code behind `extern`.
 #[must_use]
 pub fn is_ours() -> bool {
     IS_OURS.get()
 }
 
-/// Starts a thread that the runtime needs.
+/// Starts a thread that the runtime depends on. It inherits the current thread's owner.
 ///
 /// # Errors
-/// If the system gives none.
+/// Fails if the operating system cannot create a thread.
 pub fn spawn<T: Send + 'static>(
     name: &str,
     run: impl FnOnce() -> T + Send + 'static,
@@ -85,10 +85,10 @@ pub fn spawn<T: Send + 'static>(
     })
 }
 
-/// Starts a thread for code that is not the runtime's.
+/// Starts a thread for code that is not part of the runtime.
 ///
 /// # Errors
-/// If the system gives none.
+/// Fails if the operating system cannot create a thread.
 pub fn spawn_for_others<T: Send + 'static>(
     name: &str,
     run: impl FnOnce() -> T + Send + 'static,
@@ -99,10 +99,10 @@ pub fn spawn_for_others<T: Send + 'static>(
         .spawn(run)
 }
 
-/// How much less than others a thread gets of the processors that nobody waits for: a tenth.
+/// Nice value of background threads. They get about a tenth of the CPU share of other threads.
 const LESS: i32 = 10;
 
-/// Starts a thread like [`spawn`], but returns the work if the system has no thread for it.
+/// Like [`spawn`], but returns the closure if the thread cannot be created.
 fn try_spawn<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
     name: &str,
     prepare: fn(),
@@ -133,8 +133,8 @@ pub fn spawn_or_run(name: &str, run: impl FnOnce() + Send + 'static) {
 /// thread does the work.
 pub fn at_leisure<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
     let lower_priority = || {
-        // To the system, the process without a number is the calling thread. If that is refused,
-        // it goes on as before.
+        // On Linux, process id 0 means the calling thread. If the call fails, the thread keeps its
+        // priority.
         let _ = setpriority_process(None, LESS);
         IS_AT_LEISURE.set(true);
     };
@@ -144,27 +144,27 @@ pub fn at_leisure<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -
     }
 }
 
-/// Lets others go first, if this thread is [at leisure](at_leisure): to be called every tenth of a
-/// millisecond. Linux lets a thread finish its turn, of some milliseconds, also when one with a
-/// higher priority wakes up.
+/// Yields the CPU if this is a [background thread](at_leisure). Call it about every 0.1 ms: Linux
+/// lets a thread finish its time slice of several milliseconds even when a thread with a higher
+/// priority wakes up.
 pub fn let_others_go_first() {
     if IS_AT_LEISURE.get() {
         std::thread::yield_now();
     }
 }
 
-/// Work in steps that leaves half of the disk's time to others.
+/// Paces background disk work so that it leaves half of the disk's time to other work.
 #[derive(Debug)]
 pub struct Steps(Instant);
 
 impl Steps {
-    /// The first step begins.
+    /// Starts timing the first step.
     #[must_use]
     pub fn begin() -> Self {
         Self(Instant::now())
     }
 
-    /// A step is done: pauses for as long as it took.
+    /// Finishes a step, and sleeps for as long as the step took.
     pub fn pause(&mut self) {
         std::thread::sleep(self.0.elapsed());
         self.0 = Instant::now();

@@ -1,17 +1,17 @@
-//! How hosts, clients and tools talk: frames over connections.
+//! Framed connections between hosts, clients and tools.
 //!
-//! A [`Transport`] listens and dials; what happens on its connections it tells
-//! a [`Handler`], in the order in which it happens on each connection. A
-//! [`Connection`] sends from any thread, at once where the network takes the
-//! bytes, else through a bounded queue; nothing in it waits. Frames may be lost when a
-//! connection breaks, but never reordered, changed or delivered twice on one.
+//! A [`Transport`] listens and dials, and reports the events of each connection to a [`Handler`] in
+//! order. Any thread can send on a [`Connection`] without blocking: the bytes go directly to the
+//! socket if it accepts them, and into a bounded queue otherwise. Frames may be lost when a
+//! connection breaks, but within a connection they are never reordered, changed or duplicated.
 //!
-//! Both ends introduce themselves by an [`Identity`] before anything else, and an end that is not
-//! of the same cluster, or not speaking this at all, is turned away with one line to the log.
-//! [`tcp`] is the real transport, with a short way for programs on the kernel's own host beside it,
-//! [`memory`] one for tests. This module knows nothing of what the frames say.
+//! A connection begins with a handshake in which both ends send an [`Identity`]. A peer that
+//! belongs to another cluster, or does not speak this protocol, is rejected with one log line.
+//! [`tcp`] is the real transport, and also offers a Unix socket to programs on the kernel's
+//! machine. [`memory`] is a transport for tests. This module does not interpret the contents of
+//! frames.
 //!
-//! Beside the connections, [`udp`] sends datagrams to several hosts.
+//! In addition to connections, [`udp`] sends datagrams to several hosts.
 
 mod access;
 mod carrier;
@@ -52,14 +52,14 @@ pub(crate) use stream::{Talk, find_key};
 #[cfg(feature = "host")]
 pub(crate) use tls::{Tls, feed, sealed};
 
-/// What a connection may have waiting to be sent; beyond it frames are refused.
+/// Capacity of a connection's send queue. Frames that would exceed it are rejected.
 pub const QUEUE_BYTES_MAX: usize = 64 << 20;
 
-/// Names one connection of a process, never used again.
+/// Id of a connection, unique within the process and never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnectionId(pub u64);
 
-/// One end of an introduced connection.
+/// One end of a connection that has completed its handshake.
 #[derive(Clone)]
 pub struct Connection {
     id: ConnectionId,
@@ -67,38 +67,38 @@ pub struct Connection {
     outlet: Arc<dyn Outlet>,
 }
 
-/// Who is at the other end.
+/// The remote end of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
-    /// How it introduced itself.
+    /// The identity that the peer sent in the handshake.
     pub identity: Identity,
-    /// Where it is, for messages to people.
+    /// The peer's address, for log and error messages.
     pub address: String,
-    /// Which end opened the connection.
+    /// The side that opened the connection.
     pub origin: Origin,
-    /// The key that it has shown; none if the connection is not encrypted.
+    /// The key that the peer presented, or `None` if the connection is not encrypted.
     pub key: Option<PublicKey>,
-    /// It is on this machine, and not connected by the network.
+    /// Whether the peer is on this machine and connected without the network.
     pub is_near: bool,
-    /// What it may ask for.
+    /// The requests that the peer is allowed to make.
     pub rights: Rights,
 }
 
-/// Which end opened a connection.
+/// The side that opened a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// This process did.
+    /// This process opened it.
     Dialed,
-    /// The peer did.
+    /// The peer opened it.
     Accepted,
 }
 
-/// Where a connection's bytes go; what a transport implements.
+/// The sending side of a connection, which each transport implements.
 pub trait Outlet: Send + Sync {
     /// See [`Connection::send`].
     ///
     /// # Errors
-    /// If the bytes will not be sent.
+    /// Fails if the connection is closed or its send queue is full.
     fn send(&self, frames: &[u8]) -> Result<(), SendError>;
 
     /// See [`Connection::close`].
@@ -106,7 +106,6 @@ pub trait Outlet: Send + Sync {
 }
 
 impl Connection {
-    /// A connection as a transport hands it out.
     #[must_use]
     pub fn new(id: ConnectionId, peer: Peer, outlet: Arc<dyn Outlet>) -> Self {
         Self {
@@ -116,28 +115,26 @@ impl Connection {
         }
     }
 
-    /// Its name in this process.
     #[must_use]
     pub fn id(&self) -> ConnectionId {
         self.id
     }
 
-    /// Who is at the other end.
     #[must_use]
     pub fn peer(&self) -> &Peer {
         &self.peer
     }
 
-    /// Sends one or several whole frames, made by [`frame`](crate::wire::frame), without waiting.
+    /// Sends one or more complete frames, built by [`frame`](crate::wire::frame), without blocking.
     ///
     /// # Errors
-    /// If the connection is closed, or has too much waiting already; nothing of
-    /// the frames is sent then.
+    /// Fails if the connection is closed or its send queue is full. None of the frames is sent in
+    /// that case.
     pub fn send(&self, frames: &[u8]) -> Result<(), SendError> {
         self.outlet.send(frames)
     }
 
-    /// Ends the connection; the handler is told. Closing twice is harmless.
+    /// Closes the connection, which notifies the handler. Closing twice is harmless.
     pub fn close(&self) {
         self.outlet.close();
     }
@@ -149,12 +146,12 @@ impl fmt::Debug for Connection {
     }
 }
 
-/// Why frames were not sent.
+/// The reason why frames were not sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SendError {
     /// The connection is closed.
     Closed,
-    /// [`QUEUE_BYTES_MAX`] would be passed.
+    /// The frames would exceed [`QUEUE_BYTES_MAX`].
     Full,
 }
 
@@ -162,72 +159,73 @@ impl fmt::Display for SendError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Closed => "the connection is closed",
-            Self::Full => "too much is waiting to be sent",
+            Self::Full => "the send queue is full",
         })
     }
 }
 
 impl std::error::Error for SendError {}
 
-/// Why a connection, or the attempt to make one, ended.
+/// The reason why a connection was closed, or an attempt to connect failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Closed {
     /// This end closed it.
     Here,
     /// The peer closed it.
     Peer,
-    /// The network failed; the text says how.
+    /// A network error, with its description.
     Network(String),
-    /// The peer broke the rules; the text says how.
+    /// The peer violated the protocol, with a description.
     Garbage(String),
-    /// The peer turned us away, or we it; the text says why.
+    /// One end rejected the other, with the reason.
     Refused(String),
 }
 
 impl fmt::Display for Closed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Here => f.write_str("closed here"),
+            Self::Here => f.write_str("closed locally"),
             Self::Peer => f.write_str("closed by the peer"),
             Self::Network(why) | Self::Garbage(why) | Self::Refused(why) => f.write_str(why),
         }
     }
 }
 
-/// What happens on connections. Methods are called inside the transport's
-/// tasks, so they must not block; those of one connection never run at the same time.
+/// Receives the events of connections. The methods run in the transport's tasks, so they must not
+/// block. Calls for the same connection never overlap.
 pub trait Handler: Send + Sync + 'static {
-    /// Both ends are introduced.
+    /// Called when the handshake is complete.
     fn connected(&self, connection: &Connection);
 
-    /// All frames that were there at once, oldest first; at least one. What is left
-    /// in `frames` is dropped.
+    /// Called with all frames that arrived together, oldest first. There is at least one. Frames
+    /// left in `frames` are dropped.
     fn received(&self, connection: &Connection, frames: &mut Vec<Frame>);
 
-    /// The last that is heard of an introduced connection.
+    /// Called as the last event of a connection that completed its handshake.
     fn closed(&self, connection: &Connection, why: &Closed);
 
-    /// An attempt to dial failed; the next follows by itself.
+    /// Called when an attempt to dial fails. The transport retries automatically.
     fn unreachable(&self, _address: &str, _why: &Closed) {}
 
-    /// A connection with `who` was turned away, here or there; it may be tried again.
+    /// Called when either end rejects the connection. `who` is "to ADDRESS" or "from ADDRESS". The
+    /// dialer may retry.
     fn refused(&self, who: &str, why: &str) {
         self.note(&format!("closed the connection {who}: {why}"));
     }
 
-    /// One line for the log of this process.
+    /// Writes a line to the log of this process.
     fn note(&self, line: &str) {
         let _ = writeln!(std::io::stderr(), "{line}");
     }
 }
 
-/// Makes connections.
+/// Accepts and opens connections.
 #[cfg(feature = "host")]
 pub trait Transport: Send + Sync {
     /// Accepts connections at an address until the result is dropped.
     ///
     /// # Errors
-    /// If the address cannot be listened on.
+    /// Fails if the address cannot be bound.
     fn listen(
         &self,
         address: &str,
@@ -235,8 +233,8 @@ pub trait Transport: Send + Sync {
         handler: Arc<dyn Handler>,
     ) -> Result<Listening, ListenError>;
 
-    /// Keeps one connection to an address, dialing again whenever it is lost,
-    /// until the result is dropped. With `host`, only that host is accepted there.
+    /// Maintains one connection to an address, and redials whenever it is lost, until the result is
+    /// dropped. If `host` is given, any other host at that address is rejected.
     fn dial(
         &self,
         address: &str,
@@ -246,7 +244,7 @@ pub trait Transport: Send + Sync {
     ) -> Dialing;
 }
 
-/// Ends what it guards when dropped.
+/// Runs a cleanup function when dropped.
 struct Guard(Box<dyn Fn() + Send + Sync>);
 
 impl Drop for Guard {
@@ -255,31 +253,31 @@ impl Drop for Guard {
     }
 }
 
-/// A running listener; dropping it stops accepting. Connections live on.
+/// A running listener. Dropping it stops accepting, but leaves existing connections open.
 pub struct Listening {
     address: String,
     _guard: Guard,
 }
 
 impl Listening {
-    /// The address that is really listened on (port 0 replaced).
+    /// Returns the bound address, with the actual port if port 0 was requested.
     #[must_use]
     pub fn address(&self) -> &str {
         &self.address
     }
 }
 
-/// A running dialer; dropping it closes its connection and dials no more.
+/// A running dialer. Dropping it closes its connection and stops redialing.
 pub struct Dialing {
     _guard: Guard,
 }
 
-/// Why an address cannot be listened on.
+/// Error for an address that cannot be bound.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListenError {
     /// The address as it was given.
     pub address: String,
-    /// What is wrong with it.
+    /// The cause.
     pub why: String,
 }
 

@@ -1,9 +1,10 @@
-//! The operating system's clock, read at the edges alone: by drivers, never by machines.
+//! The operating system's clock. Only drivers read it; state machines never do.
 
 use crate::clock::Time;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-/// Calendar time at its making, advanced by the monotonic clock: it never runs backwards.
+/// A clock that starts at the system time and advances with the monotonic clock, so it never runs
+/// backwards.
 #[derive(Clone, Copy, Debug)]
 pub struct WallClock {
     start: Instant,
@@ -11,7 +12,6 @@ pub struct WallClock {
 }
 
 impl WallClock {
-    /// A clock that starts with the calendar's time.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -20,13 +20,12 @@ impl WallClock {
         }
     }
 
-    /// What time it is.
     #[must_use]
     pub fn now(&self) -> Time {
         self.origin + self.start.elapsed()
     }
 
-    /// When that time is by the monotonic clock.
+    /// Converts a time of this clock to an instant of the monotonic clock.
     #[must_use]
     pub fn instant(&self, time: Time) -> Instant {
         self.start + time.since(self.origin)
@@ -39,7 +38,7 @@ impl Default for WallClock {
     }
 }
 
-/// The system clock. It jumps when it is set, and when the machine resumes.
+/// Reads the system clock, which jumps when it is set and when the machine resumes from suspend.
 #[must_use]
 pub fn system_time() -> Time {
     Time::ZERO
@@ -48,11 +47,11 @@ pub fn system_time() -> Time {
             .unwrap_or_default()
 }
 
-/// Random bits from the operating system.
+/// Returns random bits seeded by the operating system.
 #[must_use]
 pub fn random_bits() -> u64 {
     use std::hash::{BuildHasher, Hasher};
-    // Keyed by the operating system's randomness and changed at each call.
+    // `RandomState` takes its key from the operating system and changes it on every call.
     std::collections::hash_map::RandomState::new()
         .build_hasher()
         .finish()

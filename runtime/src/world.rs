@@ -1,8 +1,8 @@
-//! What the thread that runs takes from outside: time, randomness, pauses, threads, a client's
+//! The environment of the current thread: time, randomness, sleeping, spawning threads, and client
 //! connections.
 //!
-//! On most threads these are the operating system's. A thread that has entered a [`World`] gets the
-//! world's instead: so the simulator runs the very code that runs in production.
+//! Most threads get these from the operating system. A thread that has entered a [`World`] gets
+//! them from that world instead, which lets the simulator run the same code as production.
 
 use crate::client::Links;
 use crate::clock::Time;
@@ -13,40 +13,38 @@ use std::io;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// A world that is not the operating system's.
+/// A replacement for the operating system's services.
 pub trait World: Send + Sync {
-    /// What time it is.
+    /// Returns the current time.
     fn now(&self) -> Time;
-    /// How long it has been there; that never goes back.
+    /// Returns the time since the world was created. It never decreases.
     fn monotonic(&self) -> Duration;
-    /// Random bits.
     fn random_bits(&self) -> u64;
-    /// Returns after that time.
     fn sleep(&self, pause: Duration);
-    /// Runs this on a thread of the world.
+    /// Runs the closure on a new thread in this world.
     ///
     /// # Errors
-    /// If the system gives none.
+    /// Fails if the operating system cannot create a thread.
     fn spawn(&self, run: Box<dyn FnOnce() + Send>) -> io::Result<()>;
-    /// The connections of a client that introduces itself by this name.
+    /// Returns the connections for a client that uses this name in its handshakes.
     fn links(&self, name: &str) -> Box<dyn Links>;
-    /// Main ends by an exception of that class.
+    /// Reports that `main` is exiting with an uncaught exception of this class.
     fn uncaught(&self, class: &str);
-    /// Where the thread that runs can wait.
+    /// Returns a parker for the current thread.
     fn parker(&self) -> Arc<dyn Parker>;
-    /// The files there.
+    /// Returns the file system for Rust code behind `extern`.
     fn files(&self) -> Arc<dyn Files>;
-    /// The connections of Rust code behind `extern`.
+    /// Returns the network for Rust code behind `extern`.
     fn network(&self) -> Arc<dyn Network>;
 }
 
-/// Where one thread waits for another.
+/// Blocks one thread until another thread wakes it.
 pub trait Parker: Send + Sync {
-    /// Returns once [`Parker::unpark`] was called since the last return.
+    /// Blocks until [`Parker::unpark`] has been called since `park` last returned.
     fn park(&self);
-    /// The same, but returns after that time at the latest.
+    /// Like `park`, with a timeout.
     fn park_for(&self, most: Duration);
-    /// Lets the thread go on.
+    /// Wakes the parked thread.
     fn unpark(&self);
 }
 
@@ -54,17 +52,17 @@ thread_local! {
     static HERE: RefCell<Option<Arc<dyn World>>> = const { RefCell::new(None) };
 }
 
-/// From now on this thread is in that world.
+/// Makes the current thread use this world from now on.
 pub fn enter(world: Arc<dyn World>) {
     HERE.with(|here| *here.borrow_mut() = Some(world));
 }
 
-/// The world of this thread; none if it is the operating system's.
+/// Returns the current thread's world, or `None` if the thread uses the operating system.
 pub(crate) fn here() -> Option<Arc<dyn World>> {
     HERE.with(|here| here.borrow().clone())
 }
 
-/// A clock of this thread's world.
+/// The clock of the current thread's world.
 #[derive(Clone)]
 pub(crate) enum Clock {
     Wall(WallClock),
@@ -84,7 +82,7 @@ impl Clock {
     }
 }
 
-/// Where the thread that runs can wait.
+/// Returns a parker for the current thread.
 pub(crate) fn parker() -> Arc<dyn Parker> {
     here().map_or_else(
         || Arc::new(Door::default()) as Arc<dyn Parker>,
@@ -92,7 +90,7 @@ pub(crate) fn parker() -> Arc<dyn Parker> {
     )
 }
 
-/// Where a thread of the operating system waits.
+/// The parker for threads outside a simulation.
 #[derive(Default)]
 struct Door {
     is_open: Mutex<bool>,
@@ -125,13 +123,13 @@ impl Parker for Door {
     }
 }
 
-/// Random bits.
+/// Returns random bits from the current thread's world.
 #[must_use]
 pub fn random_bits() -> u64 {
     here().map_or_else(wall::random_bits, |world| world.random_bits())
 }
 
-/// Returns after that time.
+/// Sleeps on the clock of the current thread's world.
 pub fn sleep(pause: Duration) {
     crate::thread::waits();
     match here() {
@@ -140,14 +138,15 @@ pub fn sleep(pause: Duration) {
     }
 }
 
-/// Main ends by an exception of that class, which the world may want to know.
+/// Reports to the world, if there is one, that `main` is exiting with an uncaught exception of this
+/// class.
 pub(crate) fn uncaught(class: &str) {
     if let Some(world) = here() {
         world.uncaught(class);
     }
 }
 
-/// Starts a thread that nobody waits for.
+/// Starts a detached thread in the current thread's world.
 pub(crate) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
     match here() {
         Some(world) => world.spawn(Box::new(run)),

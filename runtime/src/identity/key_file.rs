@@ -36,11 +36,11 @@ pub fn read_key_file(path: &Path, command: &str) -> Result<String, String> {
         .map_err(|error| format!("cannot read {shown}: {error}"))?;
     original(&bytes).map_err(|flaw| {
         let what = match flaw {
-            Flaw::Foreign => return format!("{shown} is no file that `{command}` has written"),
+            Flaw::Foreign => return format!("{shown} was not written by `{command}`"),
             Flaw::Empty => "is empty",
-            Flaw::NoBeginning => "is cut off: it does not begin with the line `format …`",
-            Flaw::NoEnd => "is cut off: it does not end with a whole line `checksum …`",
-            Flaw::Changed => "was changed: its checksum does not match its lines",
+            Flaw::NoBeginning => "is truncated: it does not begin with the line `format …`",
+            Flaw::NoEnd => "is truncated: it does not end with a complete line `checksum …`",
+            Flaw::Changed => "was changed: its checksum does not match its contents",
         };
         format!("{shown} {what}; copy the whole output of `{command}` again")
     })
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_cut_or_changed_is_called_so() {
+    fn truncated_or_changed_file_is_diagnosed() {
         let text = written();
         for (damaged, flaw) in [
             (" \r\n", Flaw::Empty),

@@ -1,5 +1,5 @@
-//! Keys by which hosts and programs on other machines know each other, as with SSH: whoever has one
-//! shows it, and what counts is the list that the directory keeps.
+//! Keys that authenticate hosts and remote programs. As with SSH, a peer presents its public key,
+//! and is authorized if the key is on a list. The directory stores that list.
 
 use crate::wire::{Reader, Wire, WireError, Writer};
 use ring::digest::{SHA256, digest};
@@ -10,54 +10,53 @@ use std::str::FromStr;
 
 const BYTES: usize = 32;
 
-/// The Ed25519 key that others know an end by; written as hexadecimal digits.
+/// An Ed25519 public key. Its text form is hexadecimal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PublicKey(pub [u8; BYTES]);
 
-/// What nobody else may know: the private half of a key, or what admits a host once.
+/// A private key, or the secret of a single-use invitation.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret([u8; BYTES]);
 
 impl Secret {
-    /// A new one.
+    /// Generates a random secret.
     ///
     /// # Errors
-    /// If the system gives no random bytes.
+    /// Fails if the operating system provides no random bytes.
     pub fn generate() -> Result<Self, NoRandomness> {
         let mut bytes = [0; BYTES];
         let filled = SystemRandom::new().fill(&mut bytes);
         filled.map(|()| Self(bytes)).map_err(|_| NoRandomness)
     }
 
-    /// As it came from elsewhere.
     #[must_use]
     pub const fn of(bytes: [u8; BYTES]) -> Self {
         Self(bytes)
     }
 
-    /// Its bytes, for whom it is meant for.
+    /// Returns the raw bytes. Send them only to the intended recipient.
     #[must_use]
     pub const fn bytes(&self) -> &[u8; BYTES] {
         &self.0
     }
 
-    /// The public half, if this is a private key.
+    /// Returns the public key that belongs to this private key.
     #[must_use]
     pub fn public(&self) -> PublicKey {
         let pair = Ed25519KeyPair::from_seed_unchecked(&self.0);
-        let pair = pair.expect("any 32 bytes are a private key");
+        let pair = pair.expect("any 32 bytes are a valid private key");
         let public = pair.public_key().as_ref().try_into();
         PublicKey(public.expect("public keys have 32 bytes"))
     }
 
-    /// By this others recognize it without knowing it.
+    /// Returns the SHA-256 digest, which lets a host verify the secret without storing it.
     #[must_use]
     pub fn digest(&self) -> [u8; BYTES] {
         let digest = digest(&SHA256, &self.0);
         digest.as_ref().try_into().expect("SHA-256 has 32 bytes")
     }
 
-    /// The digits for a file that only its owner may read.
+    /// Returns the secret in hexadecimal, for a file that only its owner can read.
     #[must_use]
     pub fn reveal(&self) -> String {
         PublicKey(self.0).to_string()
@@ -86,7 +85,7 @@ impl Wire for PublicKey {
     }
 }
 
-/// A text is no key.
+/// Error for a string that is not a valid key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NoKey;
 
@@ -114,13 +113,13 @@ impl FromStr for Secret {
     }
 }
 
-/// The system gives no random bytes.
+/// Error for a failure of the operating system's random number generator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NoRandomness;
 
 impl fmt::Display for NoRandomness {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the system gives no random bytes for a key")
+        f.write_str("cannot generate a key: the operating system provides no random bytes")
     }
 }
 
@@ -131,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_written_and_read() {
+    fn key_round_trips_through_text() {
         let secret = Secret::generate().unwrap();
         assert_eq!(secret.reveal().parse(), Ok(secret.clone()));
         let public = secret.public();
@@ -150,7 +149,7 @@ mod tests {
 
     /// The first test vector of RFC 8032.
     #[test]
-    fn public_keys_are_those_of_ed25519() {
+    fn public_key_matches_ed25519_test_vector() {
         let secret = "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60";
         let public = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a";
         let secret: Secret = secret.parse().unwrap();
@@ -158,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_stays_out_of_logs() {
+    fn debug_output_hides_the_secret() {
         let secret = Secret::generate().unwrap();
         assert!(!format!("{secret:?}").contains(&secret.reveal()[..4]));
     }

@@ -1,32 +1,31 @@
-//! Hosts as files list them: where they are, and by which keys they are known.
+//! The line format of files that list hosts with their addresses and keys.
 
 use super::{PublicKey, Secret};
 use crate::wire::checksum;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-/// The version of such files, and of the data folder with all that is in it.
+/// Format version of these files, and of the data folder and all its contents.
 pub const FORMAT: u32 = 3;
 
-/// A host that somebody knows.
+/// A host's entry in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Known {
-    /// Its number.
+    /// The host id.
     pub number: u16,
-    /// Its name.
     pub name: String,
-    /// Where it is reached, HOST:PORT.
+    /// The address to connect to, as HOST:PORT.
     pub address: String,
-    /// Its key; none if it speaks plainly.
+    /// The host's public key, or `None` if it uses unencrypted connections.
     pub key: Option<PublicKey>,
 }
 
-/// The facts of such a file, one a line, each behind its name.
+/// The fields of a file whose checksum has been verified. Each line is a name, a space and a value.
 #[derive(Clone, Copy, Debug)]
 pub struct Facts<'a>(&'a str);
 
 impl<'a> Facts<'a> {
-    /// Those of a text, unless it is damaged.
+    /// Verifies the checksum. Returns `None` if it is missing or wrong.
     #[must_use]
     pub fn of(text: &'a str) -> Option<Self> {
         let (facts, sum) = text.rsplit_once("checksum ")?;
@@ -34,14 +33,14 @@ impl<'a> Facts<'a> {
         (sum == Ok(checksum(&[facts.as_bytes()]))).then_some(Self(facts))
     }
 
-    /// The version of the text, if it is later than what is known here.
+    /// Returns the file's format version if it is newer than [`FORMAT`].
     #[must_use]
     pub fn newer(self) -> Option<u32> {
         let format = self.one("format")?.parse().ok()?;
         (format > FORMAT).then_some(format)
     }
 
-    /// The text of such lines.
+    /// Appends the checksum line, and returns the complete contents of the file.
     #[must_use]
     pub fn text(mut facts: String) -> String {
         let sum = checksum(&[facts.as_bytes()]);
@@ -49,27 +48,27 @@ impl<'a> Facts<'a> {
         facts
     }
 
-    /// All facts of this name.
+    /// Returns the values of all fields with this name.
     pub fn all(self, name: &'static str) -> impl Iterator<Item = &'a str> {
         let lines = self.0.lines();
         lines.filter_map(move |line| line.strip_prefix(name)?.strip_prefix(' '))
     }
 
-    /// The first of them.
+    /// Returns the value of the first field with this name.
     #[must_use]
     pub fn one(self, name: &'static str) -> Option<&'a str> {
         self.all(name).next()
     }
 
-    /// A secret, if there is one of this name.
+    /// Returns the secret in the field with this name, if the field exists.
     ///
     /// # Errors
-    /// If it is damaged.
+    /// Fails if the value is not a valid key.
     pub fn secret(self, name: &'static str) -> Result<Option<Secret>, super::NoKey> {
         self.one(name).map(str::parse).transpose()
     }
 
-    /// The hosts; none if a line is damaged.
+    /// Returns the listed hosts, or `None` if one of their lines is malformed.
     #[must_use]
     pub fn hosts(self) -> Option<Vec<Known>> {
         let keys = self.all("key").map(|known| {
@@ -93,7 +92,7 @@ impl<'a> Facts<'a> {
 }
 
 impl Known {
-    /// Appends the facts about a host.
+    /// Appends the lines that describe this host.
     pub fn write(&self, facts: &mut String) {
         let (number, address, name) = (self.number, &self.address, &self.name);
         let _ = writeln!(facts, "at {number} {address} {name}");

@@ -1,8 +1,9 @@
-//! Who may connect, and how it shows that: the keys that count, and the own one.
+//! Authentication and authorization: this process's key, and the keys that it accepts.
 //!
-//! A process without a key speaks and understands plain connections only: that is how `cmsl run`
-//! and clusters founded with `--peers` talk. One with a key encrypts all that leaves its machine,
-//! and takes plain connections only in such a cluster, until somebody says that it is to be over.
+//! A process without a key uses only unencrypted connections, as under `cmsl run` and in clusters
+//! bootstrapped with `--peers`. A process with a key encrypts all traffic that leaves its machine.
+//! It accepts unencrypted connections only in such a cluster, and only until an operator requires
+//! keys.
 
 use super::tls::{Keys, Tls};
 use super::{Closed, Identity, Role};
@@ -11,47 +12,48 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// What a host hears that shows an invitation in vain.
+/// Start of the refusal for an invalid invitation. The joining host matches on this text, so it is
+/// part of the protocol.
 pub(crate) const NOT_INVITED: &str = "this invitation does not count";
 
-/// What the other end of a connection may ask for.
+/// The requests that the peer of a connection may make.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Rights {
-    /// Everything.
+    /// All requests.
     #[default]
     All,
-    /// What programs do; not to change who the hosts are.
+    /// The requests of programs, but no changes to the set of hosts.
     Calls,
-    /// To join as this host, and nothing else.
+    /// Only the request to join as this host.
     Joins(HostId),
 }
 
-/// An invitation that is open.
+/// An unused invitation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Invited {
-    /// The number that was given to the new host.
+    /// The id assigned to the new host.
     pub host: HostId,
-    /// When it ends, in seconds since 1970.
+    /// Expiry time, in seconds since the Unix epoch.
     pub until: u64,
 }
 
-/// The keys that count.
+/// The authorized keys.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Listed {
-    /// Those of hosts.
+    /// Keys of hosts.
     pub hosts: BTreeSet<PublicKey>,
-    /// Those of programs on other machines.
+    /// Keys of programs on other machines.
     pub programs: BTreeSet<PublicKey>,
-    /// Open invitations, by the digests of their secrets.
+    /// Unused invitations, by the digest of their secret.
     pub invited: BTreeMap<[u8; 32], Invited>,
-    /// Where the hosts listen that have no key, HOST:PORT.
+    /// Addresses (HOST:PORT) of the hosts that have no key.
     pub plain: BTreeSet<String>,
-    /// Whoever has no key, or one that is not listed, may do everything.
+    /// Whether peers without a listed key are accepted, with all rights.
     pub open: bool,
 }
 
 impl Listed {
-    /// Those of hosts, for whom nobody connects to.
+    /// Lists only these hosts. For a process that dials but does not accept connections.
     #[must_use]
     pub fn of(hosts: &[HostInfo]) -> Self {
         let is_plain = |host: &&HostInfo| host.key.is_none();
@@ -69,23 +71,23 @@ impl Listed {
 struct Own {
     secret: Secret,
     keys: Keys,
-    /// A host on this machine gave it, and may give another one when it was replaced.
+    /// Whether the key came from a host on this machine. If that host is replaced, its successor
+    /// provides a new key.
     is_given: bool,
 }
 
-/// What a process shows, and whom it takes.
+/// A process's credentials, and the peers that it accepts.
 #[derive(Debug, Default)]
 pub struct Access {
     own: Mutex<Option<Own>>,
-    /// Shown to a host that does not know the own key yet.
+    /// Presented to a host that does not list this process's key yet.
     invitation: Option<Secret>,
     listed: Arc<Mutex<Listed>>,
-    /// Where a host listens that had no key as far as is known, and refused a plain connection.
+    /// Addresses of hosts that are listed without a key, but refused an unencrypted connection.
     has_key_now: Mutex<BTreeSet<String>>,
 }
 
 impl Access {
-    /// With a key, these keys of others, and perhaps an invitation.
     #[must_use]
     pub fn new(own: Option<Secret>, listed: Listed, invitation: Option<Secret>) -> Self {
         let listed = Arc::new(Mutex::new(listed));
@@ -102,7 +104,7 @@ impl Access {
         }
     }
 
-    /// The key that counts now.
+    /// Returns the current key.
     fn current(&self) -> Option<Own> {
         let own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
         own.clone()
@@ -112,15 +114,14 @@ impl Access {
         self.listed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A host on this machine has given its key: the process has it from now on, unless it has one
-    /// of its own.
+    /// Adopts the key that a host on this machine provided, unless the process has its own key.
     pub fn take_key(&self, secret: Secret) {
         let mut own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
         if own
             .as_ref()
             .is_none_or(|own| own.is_given && own.secret != secret)
         {
-            // Whoever has it is a host.
+            // The key is a host's key, so a peer that presents it is a host.
             self.listed().hosts.insert(secret.public());
             *own = Some(Own {
                 keys: Keys::new(&secret, Arc::clone(&self.listed)),
@@ -130,19 +131,19 @@ impl Access {
         }
     }
 
-    /// The keys that count are these from now on.
+    /// Replaces the authorized keys.
     pub fn list(&self, listed: Listed) {
         *self.listed() = listed;
     }
 
-    /// Whether the holder of a key may still do something here.
+    /// Whether the key is still authorized, for a host or for a program.
     #[must_use]
     pub fn knows(&self, key: &PublicKey) -> bool {
         let listed = self.listed();
         listed.hosts.contains(key) || listed.programs.contains(key)
     }
 
-    /// Whether whoever has no key may connect.
+    /// Whether peers without a key may connect.
     #[must_use]
     pub fn is_open(&self) -> bool {
         !self.is_encrypted() || self.listed().open
@@ -154,7 +155,8 @@ impl Access {
         self.current().is_some()
     }
 
-    /// What a program of the same user is given, to reach the other hosts.
+    /// Returns this process's key, which a local program of the same user needs to reach the other
+    /// hosts.
     pub(super) fn own(&self) -> Option<Secret> {
         self.current().map(|own| own.secret)
     }
@@ -163,7 +165,7 @@ impl Access {
         self.invitation.as_ref()
     }
 
-    /// What encrypts a connection to this address; nothing if it is to be a plain one.
+    /// Returns the TLS state for dialing this address, or `None` for an unencrypted connection.
     pub(super) fn dial(&self, address: &str) -> Result<Option<Tls>, Closed> {
         let Some(Own { keys, .. }) = self.current() else {
             return Ok(None);
@@ -171,15 +173,16 @@ impl Access {
         if !self.listed().plain.contains(address) {
             return keys.dial().map(Some);
         }
-        // An invitation is for hosts whose keys are listed.
+        // An invitation may be sent only to hosts whose keys are listed.
         if self.invitation.is_none() && self.has_key_now().remove(address) {
             return keys.dial_any().map(Some);
         }
         Ok(None)
     }
 
-    /// A host did not take a plain connection. One that is thought to have no key may have one by
-    /// now: the next is encrypted, and no less is known of the host than by a plain one.
+    /// Records that a host refused an unencrypted connection. The host may have gained a key since
+    /// it was listed, so the next attempt uses TLS and accepts any key. That authenticates the host
+    /// no less than an unencrypted connection does.
     pub(super) fn was_refused(&self, address: &str) {
         if self.is_encrypted() {
             self.has_key_now().insert(address.to_owned());
@@ -191,17 +194,17 @@ impl Access {
         has_key_now.unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The same of a connection that was accepted and begins as TLS does.
+    /// Returns the TLS state for an accepted connection that begins with a TLS record.
     pub(super) fn accept(&self) -> Result<Tls, Closed> {
         match self.current() {
             Some(own) => own.keys.accept(),
             None => Err(Closed::Refused(
-                "the connection is encrypted, and the host has no key".to_owned(),
+                "the connection is encrypted, but the host has no key".to_owned(),
             )),
         }
     }
 
-    /// Whether a connection may be plain.
+    /// Checks that unencrypted connections are allowed.
     pub(super) fn admit_plain(&self) -> Result<(), Closed> {
         if self.is_open() {
             return Ok(());
@@ -213,7 +216,7 @@ impl Access {
         ))
     }
 
-    /// What somebody may do here who connected from elsewhere.
+    /// Returns the rights of a peer that connected over the network, or rejects it.
     pub(super) fn admit(
         &self,
         identity: &Identity,
@@ -230,28 +233,29 @@ impl Access {
         let listed = self.listed();
         let invited = invitation.and_then(|secret| listed.invited.get(&secret.digest()));
         if listed.hosts.contains(&key) || identity.role == Role::Kernel {
-            // Whether it is the host that it says is for the cluster to know.
+            // For a kernel, the caller checks against the cluster's hosts that the peer is the host
+            // it claims to be.
             Ok(Rights::All)
         } else if listed.programs.contains(&key) {
             Ok(Rights::Calls)
         } else if let Some(invited) = invited {
             if invited.until < now() {
                 return refused(&format!(
-                    "{NOT_INVITED}: it was for 24 hours; `invite` again"
+                    "{NOT_INVITED}: it expired after 24 hours; run `invite` again"
                 ));
             }
             Ok(Rights::Joins(invited.host))
         } else if invitation.is_some() {
             refused(&format!(
-                "{NOT_INVITED}: it was used, or there is a later one"
+                "{NOT_INVITED}: it was already used, or a newer one replaced it"
             ))
         } else {
-            refused("its key does not count here: it was removed, or is of another cluster")
+            refused("the key is not authorized: it was removed, or belongs to another cluster")
         }
     }
 }
 
-/// Seconds since 1970.
+/// Returns the seconds since the Unix epoch.
 fn now() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.map_or(0, |since| since.as_secs())
@@ -262,13 +266,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_that_a_host_gave_gives_way_to_that_of_the_next_host() {
+    fn key_from_a_host_is_replaced_by_the_next_hosts_key() {
         let [own, first, next] = [1, 2, 3].map(|byte| Secret::of([byte; 32]));
         let access = Access::default();
         for key in [&first, &next] {
             access.take_key(key.clone());
             assert_eq!(access.own().as_ref(), Some(key));
-            assert!(access.knows(&key.public()), "the host itself is not known");
+            assert!(access.knows(&key.public()), "the host's key is not listed");
         }
         let access = Access::new(Some(own.clone()), Listed::default(), None);
         access.take_key(first);

@@ -1,8 +1,8 @@
-//! The ways in which packets for several hosts can travel.
+//! Carriers: the ways to deliver a packet to several hosts.
 
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// How the packets of servers on `protocol logical` get from one host to another.
+/// The way in which the packets of servers on `protocol logical` travel between hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Carrier {
     /// One datagram for all receivers.
@@ -14,10 +14,10 @@ pub enum Carrier {
 }
 
 impl Carrier {
-    /// All of them, the best first.
+    /// All carriers, in order of preference.
     pub const ALL: [Self; 3] = [Self::Multicast, Self::Udp, Self::Tcp];
 
-    /// What settings and the status call it.
+    /// Returns the name used in settings and in the status.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

@@ -1,6 +1,6 @@
-//! How two ends introduce themselves.
+//! The handshake messages, in which the two ends of a connection exchange identities.
 //!
-//! The dialer speaks first. Frame kinds below [`KIND_MIN`] belong to this.
+//! The dialer sends first. Frame kinds below [`KIND_MIN`] are reserved for the handshake.
 
 #[cfg(feature = "host")]
 use super::Access;
@@ -11,51 +11,50 @@ use crate::wire::{self, Frame, Reader, Wire, WireError, Writer};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// The first kind that users may give their frames.
+/// The lowest frame kind available to users of the transport.
 pub const KIND_MIN: u8 = 16;
-/// No introduction is longer, so an unknown peer cannot make us take more memory.
+/// Maximum size of a handshake frame. It bounds the memory that an unauthenticated peer can take.
 pub const FIRST_FRAME_BYTES_MAX: usize = 4 << 10;
 
-/// The introduction must be over after this.
+/// Time limit for the whole handshake.
 pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 const HELLO: u8 = 1;
 const REFUSED: u8 = 2;
-/// The version of everything that is said after the introduction.
+/// Version of all messages that follow the handshake.
 const PROTOCOL_VERSION: u16 = 3;
 const NAME_BYTES_MAX: usize = 1024;
 
-/// What an end is.
+/// The kind of process at one end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
     /// The kernel of a host.
     Kernel,
     /// A program that calls servers.
     Client,
-    /// A tool that looks.
+    /// A tool that queries the status.
     Status,
 }
 
-/// How an end introduces itself.
+/// The identity that each end sends in the handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// Which cluster it belongs to; 0 is a client that takes any, or a host that belongs to none
-    /// yet.
+    /// The cluster id. It is 0 for a client that accepts any cluster, and for a host that has not
+    /// joined one yet.
     pub cluster: u128,
-    /// What it is.
     pub role: Role,
-    /// The host's name, for a client its session.
+    /// The host's name, or a client's session.
     pub host: String,
-    /// The name of the program that a host runs; empty for others.
+    /// The name of the program that a host runs. Empty for other roles.
     pub program: String,
-    /// The number of a host; 0 for others.
+    /// The host id. 0 for other roles.
     pub number: u16,
-    /// The checksum of the names of all hosts that a host was started with; 0 for others.
+    /// Checksum of the host names that a host was started with. 0 for other roles.
     pub hosts: u32,
 }
 
 impl Identity {
-    /// An end that is no host, and takes any cluster.
+    /// Returns the identity of a client or tool that accepts any cluster.
     #[must_use]
     pub fn outside(role: Role, name: &str) -> Self {
         Self {
@@ -69,8 +68,8 @@ impl Identity {
     }
 }
 
-/// How this end introduces itself, and whom it takes. A host may come to belong to a cluster while
-/// it runs.
+/// The local side's handshake settings: its identity, and the peers that it accepts. The cluster id
+/// may be set later, because a host can join a cluster while it runs.
 #[cfg(feature = "host")]
 #[derive(Clone, Debug)]
 pub struct Introduction {
@@ -81,7 +80,7 @@ pub struct Introduction {
 
 #[cfg(feature = "host")]
 impl Introduction {
-    /// As this identity, but of the cluster that was founded since, once one was.
+    /// Once `bootstrapped` is set, it overrides the cluster id in `identity`.
     #[must_use]
     pub fn new(identity: Identity, bootstrapped: Arc<OnceLock<u128>>, access: Arc<Access>) -> Self {
         Self {
@@ -91,7 +90,7 @@ impl Introduction {
         }
     }
 
-    /// What is to be said now.
+    /// Returns the identity with the current cluster id.
     pub(super) fn now(&self) -> Identity {
         let mut identity = self.identity.clone();
         if let Some(cluster) = self.bootstrapped.get() {
@@ -155,15 +154,15 @@ impl Wire for Identity {
     }
 }
 
-/// How an end introduces itself, and what only the other may learn: an invitation, or the key that
-/// a program of the same user needs.
+/// The handshake message: an identity and an optional secret. The secret is the dialer's
+/// invitation, or the key that a host gives to a local program of the same user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Hello {
     pub(super) identity: Identity,
     pub(super) secret: Option<Secret>,
 }
 
-/// The frame that introduces this end.
+/// Encodes the handshake frame.
 pub(super) fn hello(identity: &Identity, secret: Option<&Secret>) -> Vec<u8> {
     short_frame(HELLO, |to| {
         to.u16(PROTOCOL_VERSION);
@@ -172,26 +171,27 @@ pub(super) fn hello(identity: &Identity, secret: Option<&Secret>) -> Vec<u8> {
     })
 }
 
-/// The frame that turns the peer away.
+/// Encodes the frame that rejects the peer.
 pub(in crate::transport) fn refusal(why: &str) -> Vec<u8> {
     let end = why.floor_char_boundary(FIRST_FRAME_BYTES_MAX / 2);
     short_frame(REFUSED, |to| to.str(why.get(..end).unwrap_or_default()))
 }
 
 fn short_frame(kind: u8, write: impl FnOnce(&mut Writer)) -> Vec<u8> {
-    wire::frame_with(kind, write).expect("an introduction is far below a frame's limit")
+    wire::frame_with(kind, write).expect("a handshake frame is far below the frame size limit")
 }
 
-/// Who the peer is, from its first frame.
+/// Decodes the peer's first frame.
 fn introduction(first: &Frame) -> Result<Hello, Closed> {
-    let garbage = |why: WireError| Closed::Garbage(format!("its introduction is wrong: {why}"));
+    let garbage = |why: WireError| Closed::Garbage(format!("malformed handshake: {why}"));
     let mut reader = Reader::new(&first.payload);
     match first.kind {
         HELLO => {
             let version = reader.u16().map_err(garbage)?;
             if version != PROTOCOL_VERSION {
                 return Err(Closed::Refused(format!(
-                    "the peer speaks version {version}, this program version {PROTOCOL_VERSION}"
+                    "the peer speaks version {version} of the protocol, but this program speaks \
+                     version {PROTOCOL_VERSION}"
                 )));
             }
             let identity = reader.value().map_err(garbage)?;
@@ -206,35 +206,36 @@ fn introduction(first: &Frame) -> Result<Hello, Closed> {
             Err(Closed::Refused(format!("turned away: {printable}")))
         }
         kind => Err(Closed::Garbage(format!(
-            "it began with a frame of kind {kind}"
+            "expected a handshake, but received a frame of kind {kind}"
         ))),
     }
 }
 
-/// Who the peer is, if the two ends may talk.
+/// Decodes the peer's first frame, and checks that the two ends are compatible.
 pub(super) fn meet(own: &Identity, first: &Frame) -> Result<Hello, Closed> {
     let hello = introduction(first)?;
     admit(own, &hello.identity)?;
     Ok(hello)
 }
 
-/// Whether an end may talk to the peer.
+/// Checks that the two ends are compatible.
 ///
-/// Kernels need the same program, and the same hosts until they belong to the same cluster.
+/// Two kernels must run the same program. Until they belong to the same cluster, they must also
+/// have been started with the same host names.
 pub(super) fn admit(own: &Identity, peer: &Identity) -> Result<(), Closed> {
     if own.role == Role::Kernel && peer.role == Role::Kernel {
         let (here, there) = (&own.host, &peer.host);
         if own.program != peer.program {
             return Err(Closed::Refused(format!(
-                "host {there} runs the program {}, host {here} the program {}",
+                "host {there} runs the program {}, but host {here} runs the program {}",
                 peer.program, own.program
             )));
         }
-        // Those of a cluster that exists know from its directory who the hosts are.
+        // After bootstrap, the list of hosts comes from the directory and not from `--peers`.
         let is_bootstrapped = own.cluster != 0 && own.cluster == peer.cluster;
         if !is_bootstrapped && own.hosts != peer.hosts {
             return Err(Closed::Refused(format!(
-                "hosts {there} and {here} were started with other names in --peers"
+                "hosts {there} and {here} were started with different names in --peers"
             )));
         }
     }
@@ -243,7 +244,7 @@ pub(super) fn admit(own: &Identity, peer: &Identity) -> Result<(), Closed> {
         return Ok(());
     }
     Err(Closed::Refused(format!(
-        "host {} is of cluster {:x}, host {} of cluster {:x}",
+        "host {} belongs to cluster {:x}, but host {} belongs to cluster {:x}",
         peer.host, peer.cluster, own.host, own.cluster
     )))
 }
@@ -267,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn an_introduction_says_who_it_is() {
+    fn hello_round_trips() {
         let identity = identity(7, Role::Status);
         for secret in [None, Some(Secret::of([7; 32]))] {
             let first = first(&hello(&identity, secret.as_ref()));
@@ -283,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn kernels_of_two_clusters_do_not_talk() {
+    fn kernels_of_different_clusters_are_rejected() {
         let kernel = |cluster| identity(cluster, Role::Kernel);
         assert!(admit(&kernel(1), &kernel(1)).is_ok());
         assert!(admit(&kernel(1), &kernel(2)).is_err());

@@ -1,5 +1,5 @@
-//! The introduction of two ends: what is sent and received until they know each other, without the
-//! stream; and with one that blocks, a program's or a tool's, or that of the short way.
+//! Runs the handshake. `Introducing` is a state machine without I/O. `introduce` drives it on a
+//! blocking stream, for programs, tools and the local socket.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -13,32 +13,31 @@ use super::{Access, Closed, Origin, Peer, Rights};
 use crate::identity::Secret;
 use crate::wire::{FRAME_BYTES_MAX, FrameDecoder};
 
-/// Enough for whatever an introduction says at a time.
+/// Read buffer size, which is enough for any one step of the handshake.
 pub(super) const READ_BYTES: usize = 4 << 10;
 
-/// What there is when two ends know each other.
+/// The result of a successful handshake.
 #[derive(Debug)]
 pub(crate) struct Met {
-    /// Who the other is.
     pub(crate) peer: Peer,
-    /// What it said right afterwards.
+    /// Holds any bytes that the peer sent right after the handshake.
     pub(crate) decoder: FrameDecoder,
-    /// What encrypts the connection, if anything does.
+    /// The TLS state, if the connection is encrypted.
     pub(crate) tls: Option<Arc<Tls>>,
-    /// The key that a host gives a program of its own user.
+    /// The key that a host gives to a local program of the same user.
     pub(crate) key: Option<Secret>,
 }
 
-/// How the two ends are connected.
+/// The kind of socket that connects the two ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Way {
-    /// By the network, perhaps to this machine.
+    /// TCP, possibly to this machine.
     Network,
-    /// By a socket of this machine, as the same user or the one who may do everything.
+    /// The local socket. If the host has a key, the program runs as the same user or as root.
     Local,
 }
 
-/// One end's part in an introduction: the bytes that came in, those that are to be sent out.
+/// One end's handshake state. It takes received bytes and returns the bytes to send.
 pub(super) struct Introducing<'a> {
     own: &'a Identity,
     access: &'a Access,
@@ -51,7 +50,7 @@ pub(super) struct Introducing<'a> {
 }
 
 impl<'a> Introducing<'a> {
-    /// The introduction, and what is to be sent first.
+    /// Starts a handshake, and returns it with the first bytes to send.
     pub(super) fn begin(
         (own, access): (&'a Identity, &'a Access),
         (origin, way): (Origin, Way),
@@ -73,7 +72,7 @@ impl<'a> Introducing<'a> {
         if way == Way::Network {
             new.tls = access.dial(address)?;
         }
-        // It leaves when the other has shown a key that counts.
+        // TLS holds the invitation back until the peer has presented an authorized key.
         let invitation = access.invitation().filter(|_| new.tls.is_some());
         let hello = handshake::hello(own, invitation);
         let first = new.seal(&hello);
@@ -87,7 +86,8 @@ impl<'a> Introducing<'a> {
         }
     }
 
-    /// Takes what came. Gives what is to be sent, and how the introduction ended, if it did.
+    /// Processes received bytes. Returns the bytes to send, and the outcome if the handshake has
+    /// finished.
     pub(super) fn take(&mut self, came: &[u8]) -> (Vec<u8>, Option<Result<Met, Closed>>) {
         match self.try_take(came) {
             Ok(None) => (self.seal(&[]), None),
@@ -107,7 +107,7 @@ impl<'a> Introducing<'a> {
                 if self.origin == Origin::Dialed && is_plain {
                     self.access.was_refused(&self.address);
                 }
-                // The peer learns why if it still listens.
+                // Send the reason, in case the peer is still reading.
                 let said = match &why {
                     Closed::Refused(_) => handshake::refusal(&why.to_string()),
                     _ => Vec::new(),
@@ -117,19 +117,21 @@ impl<'a> Introducing<'a> {
         }
     }
 
-    /// What a program of the same user needs to reach the other hosts.
+    /// Returns the key that a local program of the same user needs to reach the other hosts.
     fn given(&self) -> Option<Secret> {
         self.access.own().filter(|_| self.way == Way::Local)
     }
 
-    /// Why a connection that was to be encrypted is answered by one that is not: nothing else that
-    /// is said so counts.
+    /// Returns the error for an unencrypted response to a TLS handshake. The response is used only
+    /// to explain the failure.
     fn refused_plainly(&mut self, came: &[u8]) -> Closed {
         self.decoder.feed(came);
         let first = self.decoder.next().ok().flatten();
         match first.map(|first| handshake::meet(self.own, &first)) {
             Some(Err(why)) => why,
-            Some(Ok(_)) | None => Closed::Refused("the host there does not encrypt".to_owned()),
+            Some(Ok(_)) | None => {
+                Closed::Refused("the remote host does not use encryption".to_owned())
+            }
         }
     }
 
@@ -144,7 +146,7 @@ impl<'a> Introducing<'a> {
         }
         let is_stranger = self.tls.is_none() && self.way == Way::Network;
         if self.origin == Origin::Accepted && is_stranger {
-            // Before anything is said of this cluster.
+            // Check before revealing anything about this cluster.
             self.access.admit_plain()?;
         }
         match &self.tls {
@@ -186,9 +188,8 @@ impl<'a> Introducing<'a> {
     }
 }
 
-/// A stream whose reads can be bounded in time.
+/// A stream that supports read timeouts.
 pub(crate) trait Timed {
-    /// How it connects two ends.
     const WAY: Way;
 
     /// See [`TcpStream::set_read_timeout`].
@@ -211,7 +212,7 @@ impl Timed for UnixStream {
     }
 }
 
-/// Introduces the two ends of a new stream, on this thread; reads block without limit afterwards.
+/// Performs the handshake on the current thread. Afterwards the stream has no read timeout.
 pub(crate) fn introduce<S: Timed>(
     stream: &S,
     origin: Origin,
@@ -223,7 +224,7 @@ where
 {
     let network = |error: io::Error| Closed::Network(error.to_string());
     let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
-    let late = || Closed::Garbage("it did not introduce itself in time".to_owned());
+    let late = || Closed::Garbage("the handshake timed out".to_owned());
     let (mut introducing, first) = Introducing::begin(own, (origin, S::WAY), address)?;
     let (mut reader, mut writer) = (stream, stream);
     writer.write_all(&first).map_err(network)?;
@@ -250,7 +251,7 @@ where
                 stream.set_read_timeout(None).map_err(network)?;
                 return Ok(met);
             }
-            // That the peer may not hear it is no second error.
+            // A failure to send the refusal is ignored.
             Some(Err(why)) => return Err(why),
         }
     }

@@ -1,10 +1,10 @@
-//! The short way between a program and the kernel of its own host.
+//! The local socket: a faster path between a program and the kernel on the same machine.
 //!
-//! Beside each TCP listener there is a Unix socket, named after the listener's address in the
-//! abstract namespace: it needs no file, and is gone with its process. What goes through it is the
-//! same, frame for frame, at about half the cost. It is an offer only: whoever cannot use it dials
-//! the TCP address, which is also what happens where there is no such namespace (other systems than
-//! Linux).
+//! Each TCP listener has a companion Unix socket in the abstract namespace, named after the
+//! listener's address. Such a socket needs no file, and disappears with its process. It carries the
+//! same frames as TCP at about half the cost. It is optional: a program that cannot use it dials
+//! the TCP address, as it always does on systems other than Linux, which have no abstract
+//! namespace.
 
 use std::io;
 use std::os::unix::net::UnixListener;
@@ -20,9 +20,10 @@ use super::tcp::Driven;
 use super::{Access, Closed, Guard, Handler, Introduction, Origin};
 use crate::thread::spawn;
 
-/// Each has two threads; who comes later is left to the TCP listener.
+/// Maximum number of local connections, each of which takes two threads. Further programs use TCP.
 pub const LOCAL_CONNECTIONS_MAX: usize = 16;
-/// The same where that listener takes only who has a key, which is given here.
+/// The limit if the host has a key. It is higher because a program needs the key for TCP, and
+/// receives it over the local socket.
 const GIVEN_KEYS_MAX: usize = 4096;
 
 #[cfg(target_os = "linux")]
@@ -35,10 +36,10 @@ fn bind(_address: &str) -> io::Result<UnixListener> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// Offers the short way to the listener at this TCP address until the result is dropped.
+/// Opens the local socket for the listener at this TCP address, until the result is dropped.
 ///
 /// # Errors
-/// If there is no such way on this system.
+/// Fails if the system has no abstract namespace or the socket cannot be bound.
 pub(super) fn listen(
     address: &str,
     identity: Introduction,
@@ -53,7 +54,7 @@ pub(super) fn listen(
     })?;
     Ok(Guard(Box::new(move || {
         stopped.store(true, Ordering::Release);
-        // Wakes the thread that accepts; if it is gone, so much the better.
+        // Wakes the accepting thread. A failure means that the thread has already exited.
         let _ = connect_here(&address);
     })))
 }
@@ -70,7 +71,7 @@ fn accept(
             return;
         }
         let Ok(stream) = stream else {
-            // Out of file descriptors, most likely: not a reason to spin.
+            // Probably out of file descriptors. Sleep to avoid spinning.
             std::thread::sleep(Duration::from_millis(50));
             continue;
         };
@@ -81,9 +82,9 @@ fn accept(
         let identity = identity.now();
         let started = spawn("receive", move || {
             let own = (&identity, access.as_ref());
-            // Where connections are encrypted, a program is given the key of this host, which its
-            // user could read anyway. Others go to the TCP listener, as if they were on another
-            // machine.
+            // If connections are encrypted, a program receives this host's key, so accept only
+            // users who could read the key anyway. Other users must use TCP, as if they were on
+            // another machine.
             let met = if access.is_encrypted() && !is_trusted(&stream) {
                 Err(Closed::Here)
             } else {
@@ -98,12 +99,12 @@ fn accept(
                 handler.note(&format!("closed a connection from this host: {why}"));
             }
         });
-        // Without a thread the stream is dropped: the peer goes to the TCP listener.
+        // If the thread cannot be started, the stream is dropped and the peer falls back to TCP.
         drop(started);
     }
 }
 
-/// One of the places there are.
+/// A slot under the connection limit, released on drop.
 struct Place(Arc<AtomicUsize>);
 
 impl Place {

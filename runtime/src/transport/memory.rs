@@ -1,4 +1,5 @@
-//! A network inside a test, without tasks: bytes move when the test says so.
+//! An in-memory network for tests. It has no tasks: events are delivered only when the test steps
+//! it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,7 +11,7 @@ use super::{
 };
 use crate::wire::{FRAME_BYTES_MAX, Frame, FrameDecoder};
 
-/// The network; clones are the same one.
+/// The network. Clones share the same state.
 #[derive(Clone, Default)]
 pub struct Memory {
     state: Arc<Mutex<State>>,
@@ -38,13 +39,12 @@ enum Event {
 }
 
 impl Memory {
-    /// A network without listeners.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Lets the oldest thing happen that is under way; false if nothing is.
+    /// Delivers the oldest pending event. Returns false if there is none.
     pub fn step(&self) -> bool {
         let mut state = lock(&self.state);
         let Some(event) = state.events.pop_front() else {
@@ -60,7 +60,7 @@ impl Memory {
         if matches!(event, Event::Closed(..)) {
             state.ends.remove(&id);
         }
-        // Handlers send from inside, so the network must not be locked.
+        // Handlers may send, so the lock must be released first.
         drop(state);
         match event {
             Event::Connected(_) => handler.connected(&connection),
@@ -70,12 +70,12 @@ impl Memory {
         true
     }
 
-    /// Lets things happen until nothing is under way.
+    /// Delivers events until none is pending.
     pub fn settle(&self) {
         while self.step() {}
     }
 
-    /// Breaks every connection, as a power cut of the switch would.
+    /// Breaks every connection, as a failure of the switch would.
     pub fn cut(&self) {
         let mut state = lock(&self.state);
         let ids: Vec<_> = state.ends.keys().copied().collect();
@@ -91,7 +91,7 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 fn frames(bytes: &[u8]) -> Vec<Frame> {
     let mut decoder = FrameDecoder::new(FRAME_BYTES_MAX);
     decoder.feed(bytes);
-    std::iter::from_fn(|| decoder.next().expect("senders hand over whole frames")).collect()
+    std::iter::from_fn(|| decoder.next().expect("senders pass complete frames")).collect()
 }
 
 impl Transport for Memory {
@@ -123,7 +123,7 @@ impl Transport for Memory {
         })
     }
 
-    /// Dials once; a test that wants another attempt dials again.
+    /// Dials only once. A test that wants another attempt must dial again.
     fn dial(
         &self,
         address: &str,

@@ -1,5 +1,5 @@
-//! The stream of a program or tool to a kernel: by the short way if that is on this host, else by
-//! the network.
+//! A blocking stream from a program or tool to a kernel. It uses the local socket if the kernel is
+//! on this machine, and TCP otherwise.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -16,14 +16,12 @@ use super::{Access, Closed, Identity, Origin, Peer};
 use crate::wire::{Frame, FrameDecoder};
 
 const READ_BYTES: usize = 64 << 10;
-/// From this number on, users of a system are people.
+/// Lowest user id of regular users. Lower ids are system accounts.
 const PEOPLE: u32 = 1000;
 
-/// What the bytes go through.
 pub(crate) enum Stream {
-    /// To any host.
     Tcp(TcpStream),
-    /// To the kernel of this host.
+    /// The local socket of a kernel on this machine.
     Local(UnixStream),
 }
 
@@ -62,8 +60,8 @@ impl Stream {
     }
 }
 
-/// Connects to the kernel that listens at this address, and introduces the two ends. Where that
-/// kernel is on this host it gives the key with which this process then reaches the others.
+/// Connects to the kernel at this address and performs the handshake. A kernel on this machine also
+/// provides the key that this process then uses to reach the other hosts.
 pub(crate) fn dial(
     address: SocketAddr,
     own: &Identity,
@@ -71,8 +69,8 @@ pub(crate) fn dial(
     timeout: Duration,
 ) -> Result<(Stream, Met), Closed> {
     let name = address.to_string();
-    // A kernel that is busy with others, or another user's, lets the attempt fail. Who has a key
-    // knows that somebody else may stand there.
+    // The local attempt fails if the kernel has no free slot or belongs to another user. A process
+    // with a key also checks who owns the socket, because any user could have bound that name.
     if let Ok(stream) = connect_here(&name)
         && (!access.is_encrypted() || serves(&stream))
         && let Ok(mut met) = introduce(&stream, Origin::Dialed, (own, access), &name)
@@ -88,9 +86,10 @@ pub(crate) fn dial(
     Ok((Stream::Tcp(stream), met))
 }
 
-/// Gets the key of a host that is on this machine, if one of these is, to reach all of them.
+/// Fetches the key from a host on this machine, if one of the addresses belongs to such a host. The
+/// key gives access to all of them.
 pub(crate) fn find_key(addresses: &[SocketAddr], own: &Identity, access: &Access) {
-    // Where all are on this machine, each gives it when it is dialed.
+    // If all hosts are on this machine, each provides the key when it is dialed.
     if access.is_encrypted() || addresses.iter().all(|address| address.ip().is_loopback()) {
         return;
     }
@@ -104,12 +103,11 @@ pub(crate) fn find_key(addresses: &[SocketAddr], own: &Identity, access: &Access
     }
 }
 
-/// A connection to a kernel on which each question waits for its answer, on this thread.
+/// A blocking request-response connection to a kernel.
 pub(crate) struct Talk {
     stream: Stream,
     decoder: FrameDecoder,
     tls: Option<Arc<Tls>>,
-    /// The kernel.
     pub(crate) peer: Peer,
     plain: Vec<u8>,
 }
@@ -132,13 +130,12 @@ impl Talk {
         })
     }
 
-    /// Sends a frame.
     pub(crate) fn send(&self, frame: &[u8]) -> Result<(), Closed> {
         let sent = self.stream.write_all(&sealed(self.tls.as_deref(), frame));
         sent.map_err(network)
     }
 
-    /// The next frame, if it is there before the deadline.
+    /// Returns the next frame, or an error if none arrives before the deadline.
     pub(crate) fn next(&mut self, deadline: Instant) -> Result<Frame, Closed> {
         let mut buffer = vec![0; READ_BYTES];
         loop {
@@ -149,7 +146,7 @@ impl Talk {
             }
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
-                return Err(Closed::Network("it does not answer".to_owned()));
+                return Err(Closed::Network("timed out waiting for a reply".to_owned()));
             }
             self.stream.set_read_timeout(Some(left)).map_err(network)?;
             let count = match self.stream.read(&mut buffer) {
@@ -173,20 +170,20 @@ fn network(error: io::Error) -> Closed {
     Closed::Network(error.to_string())
 }
 
-/// Whether nothing came yet.
+/// Whether the error only means that no data has arrived yet.
 fn is_pause(error: &io::Error) -> bool {
     use io::ErrorKind::{Interrupted, TimedOut, WouldBlock};
     matches!(error.kind(), Interrupted | TimedOut | WouldBlock)
 }
 
-/// Whether a program may take what listens there for a host: root also where a service has a user
-/// of its own, which no person is.
+/// Whether a program may trust the listener to be a host. Root also trusts system accounts, because
+/// a service often runs under its own user.
 fn serves(stream: &UnixStream) -> bool {
     let is_service = |user: Uid| geteuid().is_root() && user.as_raw() < PEOPLE;
     is_trusted(stream) || user_of(stream).is_ok_and(is_service)
 }
 
-/// Whether the other end is of the same user, or of the one who may do everything.
+/// Whether the peer runs as the same user or as root.
 pub(super) fn is_trusted(stream: &UnixStream) -> bool {
     user_of(stream).is_ok_and(|user| user.is_root() || user == geteuid())
 }
@@ -201,14 +198,15 @@ fn user_of(_stream: &UnixStream) -> io::Result<Uid> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// The name of the socket beside the listener at a TCP address.
+/// Returns the name of the local socket that belongs to a TCP address.
 #[cfg(target_os = "linux")]
 pub(super) fn name_here(address: &str) -> io::Result<std::os::unix::net::SocketAddr> {
     use std::os::linux::net::SocketAddrExt;
     std::os::unix::net::SocketAddr::from_abstract_name(format!("cmsl-kernel-{address}"))
 }
 
-/// Connects to the kernel that listens at this TCP address, if it is on this host.
+/// Connects to the local socket of the kernel at this TCP address. Fails unless that kernel is on
+/// this machine.
 #[cfg(target_os = "linux")]
 pub(super) fn connect_here(address: &str) -> io::Result<UnixStream> {
     UnixStream::connect_addr(&name_here(address)?)

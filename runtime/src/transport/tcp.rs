@@ -1,8 +1,8 @@
 //! Frames over TCP, on a tokio runtime that the caller owns.
 //!
-//! What matters here is the time of one hop: a send is one `write` on the caller's
-//! thread while the socket takes it; only the rest goes through a task. Connections between
-//! kernels are read by threads of their own, the many others by tasks.
+//! The design minimizes the latency of one hop. A send is a single `write` on the caller's thread,
+//! and only bytes that the socket does not accept go through a task. Connections between kernels
+//! are read by dedicated threads, and the more numerous other connections by tasks.
 
 mod dial;
 mod limits;
@@ -19,14 +19,14 @@ use tokio::runtime::Handle;
 use super::local;
 use super::{Dialing, Guard, Handler, Introduction, ListenError, Listening, Transport};
 
-/// The transport over TCP.
 #[derive(Clone, Debug)]
 pub struct Tcp {
     runtime: Handle,
 }
 
 impl Tcp {
-    /// A transport whose tasks run on this runtime, which needs its I/O and time drivers.
+    /// Creates a transport whose tasks run on this runtime. The runtime's I/O and time drivers must
+    /// be enabled.
     #[must_use]
     pub fn new(runtime: Handle) -> Self {
         Self { runtime }
@@ -34,8 +34,8 @@ impl Tcp {
 }
 
 impl Tcp {
-    /// Offers programs on this host the short way to a listener under another of its addresses, if
-    /// there is such a way and nobody has that address.
+    /// Opens a local socket under an additional address of a listener, for programs on this
+    /// machine. Returns `None` if the system has no such sockets or the name is taken.
     pub fn listen_here(
         &self,
         address: &str,
@@ -63,7 +63,7 @@ impl Transport for Tcp {
             address: address.to_owned(),
             why,
         })?;
-        // Where there is no short way, TCP is the way.
+        // If the local socket cannot be opened, local programs use TCP.
         let short = local::listen(&address, identity.clone(), Arc::clone(&handler)).ok();
         let task = self.runtime.spawn(listen::run(listener, identity, handler));
         let stop = move || {

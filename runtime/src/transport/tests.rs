@@ -1,4 +1,4 @@
-//! What connections do, over TCP and in memory.
+//! Tests of connections, over TCP and in memory.
 
 mod encrypted;
 
@@ -16,7 +16,7 @@ use super::tcp::Tcp;
 use super::{Closed, Connection, Handler, Identity, Introduction, Role, SendError, Transport};
 use crate::wire::{Frame, frame};
 
-/// Longer than anything takes on a busy machine; reached only by a failure.
+/// Long enough for a busy machine, so only a failing test reaches it.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
@@ -28,7 +28,7 @@ enum Event {
     Note(String),
 }
 
-/// Tells a channel what happens; answers each frame by the same when `echo` is set.
+/// Forwards all events to a channel, and echoes each frame if `echo` is set.
 struct Recorder {
     events: Sender<Event>,
     echo: bool,
@@ -41,7 +41,7 @@ impl Recorder {
     }
 
     fn tell(&self, event: Event) {
-        // The test may have seen enough.
+        // The test may have dropped the receiver.
         let _ = self.events.send(event);
     }
 }
@@ -86,7 +86,7 @@ fn identity(cluster: u128, host: &str) -> Identity {
     }
 }
 
-/// The first event that `choose` takes; others are passed over.
+/// Returns the first event that `choose` accepts, and skips the others.
 fn wait<T>(events: &Receiver<Event>, mut choose: impl FnMut(Event) -> Option<T>) -> T {
     loop {
         let event = events.recv_timeout(TIMEOUT).unwrap();
@@ -170,7 +170,7 @@ fn frames_come_back(accepts: Introduction, dials: Introduction) {
 }
 
 #[test]
-fn a_connection_says_who_closed_it() {
+fn close_reason_names_the_side_that_closed() {
     let runtime = runtime();
     let tcp = Tcp::new(runtime.handle().clone());
     let (server, server_events) = Recorder::new(false);
@@ -186,7 +186,7 @@ fn a_connection_says_who_closed_it() {
     assert_eq!(accepted.send(b""), Err(SendError::Closed));
 }
 
-/// Turns everybody away.
+/// Rejects every connection.
 struct Closes(Arc<Recorder>);
 
 impl Handler for Closes {
@@ -202,7 +202,7 @@ impl Handler for Closes {
 }
 
 #[test]
-fn whoever_is_turned_away_is_not_listened_to() {
+fn frames_of_a_rejected_peer_are_not_delivered() {
     for role in [Role::Kernel, Role::Client] {
         let runtime = runtime();
         let tcp = Tcp::new(runtime.handle().clone());
@@ -224,7 +224,7 @@ fn whoever_is_turned_away_is_not_listened_to() {
 }
 
 #[test]
-fn a_dialer_finds_a_listener_that_comes_back() {
+fn dialer_reconnects_to_a_restarted_listener() {
     let runtime = runtime();
     let tcp = Tcp::new(runtime.handle().clone());
     let (server, server_events) = Recorder::new(false);
@@ -247,7 +247,7 @@ fn a_dialer_finds_a_listener_that_comes_back() {
 }
 
 #[test]
-fn garbage_is_closed_with_one_line_and_others_go_on() {
+fn garbage_closes_only_that_connection_and_logs_one_line() {
     let runtime = runtime();
     let tcp = Tcp::new(runtime.handle().clone());
     let (server, server_events) = Recorder::new(true);
@@ -264,7 +264,7 @@ fn garbage_is_closed_with_one_line_and_others_go_on() {
         &wrong_kind,
     ] {
         let mut peer = TcpStream::connect(listening.address()).unwrap();
-        // The other end may close before all is written.
+        // The peer may close before everything is written.
         let _ = peer.write_all(garbage);
         let line = wait(&server_events, note);
         assert!(
@@ -273,7 +273,7 @@ fn garbage_is_closed_with_one_line_and_others_go_on() {
         );
         peer.set_read_timeout(Some(TIMEOUT)).unwrap();
         let mut answer = Vec::new();
-        // A reset is as good as an end.
+        // A reset counts as a close.
         let _ = peer.read_to_end(&mut answer);
     }
     good.send(&frame(20, b"still here").unwrap()).unwrap();
@@ -288,14 +288,14 @@ fn garbage_is_closed_with_one_line_and_others_go_on() {
 }
 
 #[test]
-fn another_cluster_is_turned_away_with_the_reason_at_both_ends() {
+fn other_cluster_is_rejected_with_the_reason_at_both_ends() {
     let runtime = runtime();
     let tcp = Tcp::new(runtime.handle().clone());
     let (server, server_events) = Recorder::new(false);
     let (client, events) = Recorder::new(false);
     let listening = tcp.listen("127.0.0.1:0", identity(7, "b"), server).unwrap();
     let _dialing = tcp.dial(listening.address(), None, identity(8, "a"), client);
-    assert!(wait(&server_events, note).contains("host a is of cluster 8"));
+    assert!(wait(&server_events, note).contains("host a belongs to cluster 8"));
     let why = wait(&events, |event| {
         if let Event::Unreachable(Closed::Refused(why)) = event {
             Some(why)
@@ -310,18 +310,18 @@ fn another_cluster_is_turned_away_with_the_reason_at_both_ends() {
 }
 
 #[test]
-fn a_host_that_is_not_the_expected_one_is_left() {
+fn unexpected_host_is_rejected() {
     let runtime = runtime();
     let tcp = Tcp::new(runtime.handle().clone());
     let (server, _server_events) = Recorder::new(false);
     let (client, events) = Recorder::new(false);
     let listening = tcp.listen("127.0.0.1:0", identity(7, "b"), server).unwrap();
     let _dialing = tcp.dial(listening.address(), Some("c"), identity(7, "a"), client);
-    assert!(wait(&events, note).contains("there is host b, not c"));
+    assert!(wait(&events, note).contains("found host b at this address, expected c"));
 }
 
 #[test]
-fn a_port_in_use_is_said_to_be() {
+fn listen_errors_name_the_cause() {
     let runtime = runtime();
     let tcp = Tcp::new(runtime.handle().clone());
     let (server, _) = Recorder::new(false);
@@ -338,13 +338,13 @@ fn a_port_in_use_is_said_to_be() {
         "{error}"
     );
     let Err(error) = tcp.listen("nonsense", identity(7, "b"), server) else {
-        panic!("that is no address");
+        panic!("the address must be rejected");
     };
     assert!(error.to_string().contains("not an address"), "{error}");
 }
 
 #[test]
-fn in_memory_things_happen_step_by_step() {
+fn memory_network_delivers_only_when_stepped() {
     let network = Memory::new();
     let (server, server_events) = Recorder::new(true);
     let (client, events) = Recorder::new(false);
@@ -420,7 +420,7 @@ mod on_this_host {
     }
 
     #[test]
-    fn places_are_limited_and_given_back() {
+    fn connection_slots_are_limited_and_released() {
         let runtime = runtime();
         let tcp = Tcp::new(runtime.handle().clone());
         let (server, events) = Recorder::new(false);
@@ -428,18 +428,18 @@ mod on_this_host {
         let mut taken: Vec<_> = (0..LOCAL_CONNECTIONS_MAX)
             .map(|_| short_way(&listening).unwrap())
             .collect();
-        assert!(short_way(&listening).is_err(), "there is a place too many");
+        assert!(short_way(&listening).is_err(), "the limit was exceeded");
         taken.pop();
         wait(&events, closed);
-        // The place is free a moment after the end was told.
+        // The slot is released shortly after the close is reported.
         let since = std::time::Instant::now();
         while short_way(&listening).is_err() {
-            assert!(since.elapsed() < TIMEOUT, "the place stays taken");
+            assert!(since.elapsed() < TIMEOUT, "the slot was not released");
         }
     }
 
     #[test]
-    fn garbage_is_closed_with_one_line_and_the_name_is_gone_with_the_listener() {
+    fn garbage_is_logged_and_socket_name_is_released_with_the_listener() {
         let runtime = runtime();
         let tcp = Tcp::new(runtime.handle().clone());
         let (server, events) = Recorder::new(false);
@@ -452,7 +452,7 @@ mod on_this_host {
             "{line}"
         );
         let mut answer = Vec::new();
-        // A reset is as good as an end.
+        // A reset counts as a close.
         let _ = stream.read_to_end(&mut answer);
         let address = listening.address().to_owned();
         drop(listening);

@@ -1,5 +1,5 @@
-//! TLS 1.3 for one connection, without its stream. Both ends show a public key as it is (RFC 7250):
-//! there are no certificates, and nothing expires.
+//! TLS 1.3 for one connection, without I/O. Both ends present raw public keys (RFC 7250), so there
+//! are no certificates and nothing expires.
 
 use super::Closed;
 use super::access::Listed;
@@ -25,21 +25,21 @@ use std::fmt;
 use std::io::{Read as _, Write as _};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The first byte of an encrypted connection; none of ours begins so.
+/// The first byte of a TLS connection. An unencrypted connection never begins with it.
 pub(super) const FIRST_BYTE: u8 = 0x16;
-/// The first bytes of what answers it: an alert, or the other half of the handshake.
+/// The possible first bytes of a TLS response: an alert or a handshake record.
 pub(super) const RECORDS: [u8; 2] = [0x15, FIRST_BYTE];
-/// What stands before the 32 bytes of an Ed25519 key: a private one in PKCS #8, a public one in
-/// its `SubjectPublicKeyInfo` (RFC 8410).
+/// DER prefixes for the 32 bytes of an Ed25519 key: PKCS #8 for a private key, and
+/// `SubjectPublicKeyInfo` for a public key (RFC 8410).
 const PRIVATE: [u8; 16] = [
     0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20,
 ];
 const PUBLIC: [u8; 12] = [0x30, 0x2a, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 3, 0x21, 0];
-/// Neither end knows the other by a name.
+/// Placeholder server name. Peers are identified by key, not by name.
 const NO_NAME: &str = "host.invalid";
 const READ_BYTES: usize = 16 << 10;
 
-/// What makes encrypted connections with one key.
+/// The TLS client and server configurations for one private key.
 #[derive(Clone)]
 pub(super) struct Keys {
     dials: Arc<ClientConfig>,
@@ -54,21 +54,21 @@ impl fmt::Debug for Keys {
 }
 
 impl Keys {
-    /// Whoever dials takes only hosts whose keys are listed at that time.
+    /// A dialer accepts only hosts whose keys are in `listed` at the time of the handshake.
     pub(super) fn new(own: &Secret, listed: Arc<Mutex<Listed>>) -> Self {
         let private = PrivatePkcs8KeyDer::from([&PRIVATE[..], own.bytes()].concat());
         let public = [&PUBLIC[..], &own.public().0].concat();
-        let signs = any_eddsa_type(&private).expect("any 32 bytes are a private key");
+        let signs = any_eddsa_type(&private).expect("any 32 bytes are a valid private key");
         let shown = vec![CertificateDer::from(public)];
         let certified = Arc::new(CertifiedKey::new(shown, signs));
         #[expect(
             deprecated,
-            reason = "it lacks key exchanges that a quantum computer could not undo; the library that \
-                      has them takes as long to build as all the rest"
+            reason = "it lacks post-quantum key exchange, but the library that has it would double the \
+                      build time"
         )]
         let usual = ring::default_provider();
         let provider = Arc::new(CryptoProvider {
-            // The quickest first, where processors have instructions for it.
+            // AES comes first because it is faster on processors with AES instructions.
             cipher_suites: vec![
                 cipher_suite::TLS13_AES_128_GCM_SHA256,
                 cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
@@ -79,7 +79,7 @@ impl Keys {
             let provider = Arc::clone(&provider);
             Arc::new(Verifier { listed, provider })
         };
-        let knows_tls13 = "the provider has suites of TLS 1.3";
+        let knows_tls13 = "the provider has TLS 1.3 cipher suites";
         let shows = AlwaysResolvesClientRawPublicKeys::new(Arc::clone(&certified));
         let shows = Arc::new(shows);
         let dials = |listed| {
@@ -109,7 +109,7 @@ impl Keys {
         Self::dial_with(&self.dials)
     }
 
-    /// To a host whose key is not known.
+    /// Like `dial`, but accepts any key. For a host whose key is unknown.
     pub(super) fn dial_any(&self) -> Result<Tls, Closed> {
         Self::dial_with(&self.dials_any)
     }
@@ -126,7 +126,7 @@ impl Keys {
     }
 }
 
-/// What encrypts and decrypts one connection. Threads that send may do so while another receives.
+/// The TLS state of one connection. Threads may send while another thread receives.
 pub(crate) struct Tls(Mutex<Connection>);
 
 impl fmt::Debug for Tls {
@@ -138,7 +138,7 @@ impl fmt::Debug for Tls {
 impl Tls {
     fn of(connection: Result<Connection, Error>) -> Result<Self, Closed> {
         let mut connection = connection.map_err(|error| closed(&error))?;
-        // What waits to be sent is bounded where it waits.
+        // The connection's send queue already limits buffering.
         connection.set_buffer_limit(None);
         Ok(Self(Mutex::new(connection)))
     }
@@ -147,12 +147,12 @@ impl Tls {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What is to be sent for these bytes, and whatever else is to be sent. Before the handshake is
-    /// over that is not the bytes themselves: they follow.
+    /// Encrypts `plain`, and returns it together with any pending TLS records. During the
+    /// handshake, `plain` is buffered and returned by a later call.
     pub(crate) fn seal(&self, plain: &[u8]) -> Vec<u8> {
         let mut connection = self.connection();
         let mut sealed = Vec::with_capacity(plain.len() + plain.len() / 512 + 64);
-        // Both write to memory, without a limit.
+        // Both calls write to unbounded memory buffers, so they cannot fail.
         let _ = connection.writer().write_all(plain);
         while connection.wants_write() {
             let _ = connection.write_tls(&mut sealed);
@@ -160,7 +160,7 @@ impl Tls {
         sealed
     }
 
-    /// Appends to `plain` what the peer said by these bytes.
+    /// Decrypts `sealed`, and appends the plaintext to `plain`.
     pub(crate) fn open(&self, mut sealed: &[u8], plain: &mut Vec<u8>) -> Result<(), Closed> {
         let mut connection = self.connection();
         while !sealed.is_empty() {
@@ -178,14 +178,14 @@ impl Tls {
                 left = if count == 0 { 0 } else { left - count };
             }
             if !matches!(taken, Ok(1..)) {
-                // The peer has said that this is the end.
+                // The peer has closed the TLS session.
                 return Ok(());
             }
         }
         Ok(())
     }
 
-    /// The key that the peer has shown, after the handshake.
+    /// Returns the key that the peer presented. Available after the handshake.
     pub(super) fn peer(&self) -> Option<PublicKey> {
         let connection = self.connection();
         let shown = connection.peer_certificates()?.first()?;
@@ -193,7 +193,8 @@ impl Tls {
     }
 }
 
-/// Gives the decoder what came, decrypted if need be in `plain`, which is empty before and after.
+/// Passes received bytes to the decoder, decrypting them if necessary. `plain` is a scratch buffer
+/// that is empty before and after the call.
 pub(crate) fn feed(
     decoder: &mut FrameDecoder,
     tls: Option<&Tls>,
@@ -210,7 +211,7 @@ pub(crate) fn feed(
     opened
 }
 
-/// What is to be sent for these frames.
+/// Returns the bytes to send for these frames, encrypted if the connection uses TLS.
 pub(crate) fn sealed<'a>(tls: Option<&Tls>, frames: &'a [u8]) -> Cow<'a, [u8]> {
     match tls {
         Some(tls) => Cow::Owned(tls.seal(frames)),
@@ -227,21 +228,23 @@ fn closed(error: &Error) -> Closed {
     match error {
         Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure) => {
             Closed::Refused(
-                "the host there has a key that does not count: it was removed, or is of another \
-                 cluster"
+                "the remote host's key is not authorized: the host was removed, or belongs to \
+                 another cluster"
                     .to_owned(),
             )
         }
-        // The peer says why, and knows first who has joined.
+        // Not a refusal: the peer reports the reason itself, and may just not have seen yet that
+        // this host has joined.
         Error::AlertReceived(_) => {
-            Closed::Network("the peer does not take the key of this end".to_owned())
+            Closed::Network("the peer does not accept this process's key".to_owned())
         }
         _ => Closed::Garbage(format!("encryption: {error}")),
     }
 }
 
-/// Takes keys in place of certificates: those of listed hosts, or any that the peer really has.
-/// What somebody who dialed may do is looked up when it has said what it is.
+/// Verifies raw keys in place of certificates. With `listed`, it accepts only the keys of listed
+/// hosts. Without, it accepts any key that the peer proves to own; a dialer's rights are looked up
+/// later, once it has sent its identity.
 #[derive(Debug)]
 struct Verifier {
     listed: Option<Arc<Mutex<Listed>>>,
@@ -276,12 +279,12 @@ impl Verifier {
     }
 }
 
-/// TLS 1.2 is not spoken.
+/// TLS 1.2 is not supported.
 fn no_tls12() -> Result<HandshakeSignatureValid, Error> {
     Err(Error::General("not TLS 1.3".to_owned()))
 }
 
-/// What both ends do alike.
+/// The methods that the client verifier and the server verifier share.
 macro_rules! raw_keys {
     () => {
         fn verify_tls12_signature(

@@ -1,10 +1,12 @@
-//! Packets for several hosts as datagrams: by IP multicast, or to each of them.
+//! Sends packets to several hosts as datagrams, by IP multicast or by UDP to each host.
 //!
-//! A sender seals its datagrams with a key of its own ([`Sealer`]), which it hands to its receivers
-//! over the kernels' connections ([`Notice`]). They open them ([`Sources`]) and report its probes,
-//! from which it learns what reaches whom ([`Chooser`]). Only [`Port`] touches the network, and
-//! nothing here reads a clock: time passes in rounds. Datagrams may be lost or reordered; repairing
-//! that is left to the protocol whose packets they carry.
+//! Each sender encrypts its datagrams with its own key ([`Sealer`]), and sends that key to its
+//! receivers over the connections between kernels ([`Notice`]). Receivers decrypt the datagrams
+//! ([`Sources`]) and acknowledge the sender's probes. From the acknowledgements the sender
+//! determines which carrier (multicast, UDP or TCP) reaches each receiver ([`Chooser`]).
+//!
+//! Only [`Port`] uses the network, and nothing here reads a clock: time is counted in rounds.
+//! Datagrams may be lost or reordered, and the protocol whose packets they carry must handle that.
 
 mod chooser;
 mod notice;

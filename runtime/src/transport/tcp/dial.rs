@@ -1,4 +1,4 @@
-//! Keeps a connection to one address.
+//! Maintains a connection to one address, redialing when it is lost.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -11,17 +11,16 @@ use crate::transport::{Closed, Connection, Handler, Introduction, Origin};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const PAUSE_MIN: Duration = Duration::from_millis(5);
-/// Short, because a host that comes back should take part at once.
+/// Short, so that a restarted host rejoins quickly.
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
-/// Where to dial.
 pub(super) struct Target {
     pub(super) address: String,
-    /// The only host that is accepted there.
+    /// If set, any other host at the address is rejected.
     pub(super) host: Option<String>,
 }
 
-/// The connection of a dialer, so that the dialer's end can close it.
+/// A dialer's current connection, kept so that dropping the dialer can close it.
 #[derive(Default)]
 pub(super) struct Current(Mutex<State>);
 
@@ -46,7 +45,7 @@ impl Current {
         }
     }
 
-    /// Closes the connection that is there or comes.
+    /// Closes the current connection, and any that is established later.
     pub(super) fn stop(&self) {
         let before = std::mem::replace(&mut *self.state(), State::Stopped);
         if let State::Connected(connection) = before {
@@ -55,7 +54,7 @@ impl Current {
     }
 }
 
-/// Dials for ever.
+/// Dials and redials until the task is aborted.
 pub(super) async fn run(
     target: Target,
     identity: Introduction,
@@ -68,8 +67,8 @@ pub(super) async fn run(
         let why = match introduced(&target, &identity).await {
             Ok(introduced) => {
                 (pause, told) = (PAUSE_MIN, None);
-                // A task of its own, so that the handler hears of the end even when this one is
-                // aborted.
+                // A separate task, so that the handler is notified of the close even if this task
+                // is aborted.
                 let (handler, current) = (Arc::clone(&handler), Arc::clone(&current));
                 let own = (handler, Limits::new());
                 let link = link::run(introduced, own, move |connection| current.set(connection));
@@ -86,7 +85,7 @@ pub(super) async fn run(
             handler.refused(&format!("to {}", target.address), text);
         }
         if let Closed::Garbage(text) = &why {
-            // The same trouble at every attempt is one line.
+            // An error that repeats on every attempt is logged once.
             if told.as_ref() != Some(text) {
                 handler.note(&format!(
                     "closed the connection to {}: {text}",
@@ -107,7 +106,7 @@ async fn introduced(target: &Target, identity: &Introduction) -> Result<link::In
     let introduced = link::introduce(stream, Origin::Dialed, own, &target.address).await?;
     match &target.host {
         Some(expected) if *expected != introduced.identity().host => Err(Closed::Refused(format!(
-            "there is host {}, not {expected}",
+            "found host {} at this address, expected {expected}",
             introduced.identity().host
         ))),
         Some(_) | None => Ok(introduced),
@@ -118,6 +117,6 @@ async fn connect(address: &str) -> Result<TcpStream, Closed> {
     match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
         Ok(Ok(stream)) => Ok(stream),
         Ok(Err(error)) => Err(Closed::Network(error.to_string())),
-        Err(_) => Err(Closed::Network("no answer".to_owned())),
+        Err(_) => Err(Closed::Network("connection timed out".to_owned())),
     }
 }

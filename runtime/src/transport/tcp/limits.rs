@@ -1,5 +1,5 @@
-//! What all connections that a listener accepts may take together, so that nobody takes what others
-//! need: places, memory, lines of the log.
+//! Limits shared by all connections of a listener, so that one peer cannot starve the others of
+//! connection slots, memory or log lines.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -13,23 +13,23 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::transport::{Closed, Handler, QUEUE_BYTES_MAX};
 use crate::wire::FrameDecoder;
 
-/// Connections that one listener has at most.
+/// Maximum number of connections per listener.
 const CONNECTIONS_MAX: usize = 10_000;
-/// How many may be introducing themselves at the same time.
+/// Maximum number of concurrent handshakes.
 const HANDSHAKES_MAX: usize = 1024;
-/// How many of these may come from one address, or one network of IPv6.
+/// Maximum number of concurrent handshakes from one IPv4 address or one IPv6 /64 network.
 const HANDSHAKES_OF_ONE_MAX: usize = 64;
-/// Messages that have begun and not ended may take so much memory.
+/// Memory budget for partly received messages.
 const UNFINISHED_KIB_MAX: usize = 128 << 10;
-/// One of so few bytes is not counted.
+/// Messages up to this size do not count against that budget.
 const SHORT_BYTES: usize = 64 << 10;
-/// A message that has begun must end after this.
+/// Time limit for receiving the rest of a large message.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(60);
-/// What waits to be sent may take so much, for all connections together.
+/// Memory budget for the send queues of all connections together.
 const QUEUED_BYTES_MAX: usize = 256 << 20;
-/// Beyond that, a connection for which more than this waits gets no more.
+/// Capacity of each send queue while that budget is exceeded.
 const QUEUED_BYTES_OF_ONE: usize = 1 << 20;
-/// So many lines in a minute say what was wrong with connections.
+/// Maximum number of log lines per minute about failed connections.
 const LINES_MAX: u32 = 100;
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -42,7 +42,7 @@ pub(super) struct Limits {
     lines: Mutex<Lines>,
 }
 
-/// The lines of this minute.
+/// Counts of the lines logged and suppressed in the current minute.
 struct Lines {
     since: Instant,
     told: u32,
@@ -53,7 +53,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A place among those that introduce themselves.
+/// A slot for one handshake, released on drop.
 pub(super) struct Handshake(Arc<Limits>, IpAddr);
 
 impl Drop for Handshake {
@@ -70,7 +70,7 @@ impl Drop for Handshake {
 
 impl Limits {
     pub(super) fn new() -> Arc<Self> {
-        // Half of the files that this process may open: the others are left for logs.
+        // Use at most half of the process's file descriptors, and leave the rest for logs.
         let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let files = usize::try_from(files / 2).unwrap_or(CONNECTIONS_MAX);
         Arc::new(Self {
@@ -86,12 +86,12 @@ impl Limits {
         })
     }
 
-    /// A place for another connection.
+    /// Reserves a slot for a connection.
     pub(super) fn connection(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.connections).try_acquire_owned().ok()
     }
 
-    /// A place for one from this address to introduce itself.
+    /// Reserves a slot for a handshake from this address.
     pub(super) fn handshake(self: &Arc<Self>, from: IpAddr) -> Option<Handshake> {
         let from = network(from);
         let mut handshakes = lock(&self.handshakes);
@@ -104,7 +104,8 @@ impl Limits {
         Some(Handshake(Arc::clone(self), from))
     }
 
-    /// Tells one line, unless there were too many: then how many they were, a minute later.
+    /// Logs a line unless the limit for this minute is reached. The first call after that minute
+    /// reports the number of suppressed lines.
     pub(super) fn note(&self, handler: &dyn Handler, line: &str) {
         let mut lines = lock(&self.lines);
         let untold = if lines.since.elapsed() > MINUTE {
@@ -129,25 +130,25 @@ impl Limits {
         }
     }
 
-    /// Whether more bytes may wait to be sent on a connection, on which `waiting` wait already.
+    /// Whether a connection that has `waiting` bytes queued may queue `more`.
     pub(super) fn may_queue(&self, waiting: usize, more: usize) -> bool {
         let all = self.queued.load(Ordering::Relaxed) + more;
         let own = waiting + more;
         own <= QUEUE_BYTES_MAX && (all <= QUEUED_BYTES_MAX || own <= QUEUED_BYTES_OF_ONE)
     }
 
-    /// They wait.
+    /// Charges queued bytes to the shared budget.
     pub(super) fn queue(&self, bytes: usize) {
         self.queued.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// These wait no more.
+    /// Returns bytes to the shared budget.
     pub(super) fn unqueue(&self, bytes: usize) {
         self.queued.fetch_sub(bytes, Ordering::Relaxed);
     }
 }
 
-/// Whoever has an IPv6 address has as many as it likes in the same network.
+/// Maps an IPv6 address to its /64 network, because one peer can use any address in that network.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V4(address) => address.into(),
@@ -158,20 +159,20 @@ fn network(address: IpAddr) -> IpAddr {
     }
 }
 
-/// The room of a long message that has begun.
+/// The memory reservation for a large message that is being received.
 #[derive(Default)]
 pub(super) struct Room(Option<Taken>);
 
 struct Taken {
     _room: OwnedSemaphorePermit,
     deadline: Instant,
-    /// Which message of its connection it is.
+    /// Position of the message within its connection.
     message: u64,
 }
 
 impl Room {
-    /// Waits for room for the message that has begun, if it is a long one. Gives when it must have
-    /// ended.
+    /// If the message being received is large, waits until memory is reserved for it, and returns
+    /// the deadline for receiving the rest.
     pub(super) async fn make(
         &mut self,
         limits: &Limits,
@@ -195,12 +196,10 @@ impl Room {
     }
 }
 
-/// Why a connection ends on which a message does not.
+/// Returns the error for a message that missed its deadline.
 pub(super) fn too_slow() -> Closed {
     let seconds = MESSAGE_TIMEOUT.as_secs();
-    Closed::Garbage(format!(
-        "a message did not end within {seconds} s after it began"
-    ))
+    Closed::Garbage(format!("a message was still incomplete after {seconds} s"))
 }
 
 #[cfg(test)]
@@ -210,28 +209,28 @@ mod tests {
     use crate::wire::Frame;
 
     #[test]
-    fn one_address_leaves_places_for_others() {
+    fn one_address_cannot_take_all_handshake_slots() {
         let limits = Limits::new();
         let at = |last: u8| IpAddr::from([10, 0, 0, last]);
         let take = |last| limits.handshake(at(last));
         let first: Vec<_> = std::iter::from_fn(|| take(1)).collect();
         assert_eq!(first.len(), HANDSHAKES_OF_ONE_MAX);
         let others: Vec<_> = (2..=255).filter_map(take).collect();
-        assert_eq!(others.len(), 254, "others have no place");
+        assert_eq!(others.len(), 254, "other addresses got no slot");
         let here = "2001:db8::1".parse().unwrap();
         let near = "2001:db8::2".parse().unwrap();
         let all: Vec<_> = std::iter::from_fn(|| limits.handshake(here)).collect();
         assert_eq!(all.len(), HANDSHAKES_OF_ONE_MAX);
         assert!(
             limits.handshake(near).is_none(),
-            "it is of the same network"
+            "addresses in one network share a limit"
         );
         drop(first);
-        assert!(take(1).is_some(), "no place was given back");
+        assert!(take(1).is_some(), "no slot was released");
     }
 
     #[test]
-    fn a_queue_may_be_long_while_others_are_short() {
+    fn queue_capacity_shrinks_when_the_shared_budget_is_exceeded() {
         let limits = Limits::new();
         assert!(limits.may_queue(QUEUE_BYTES_MAX - 1, 1));
         assert!(!limits.may_queue(QUEUE_BYTES_MAX, 1));
@@ -254,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_minute_has_so_many_lines_and_the_others_are_counted() {
+    fn log_lines_over_the_limit_are_counted() {
         let (limits, log) = (Limits::new(), Log(Mutex::default()));
         (0..LINES_MAX + 7).for_each(|_| limits.note(&log, "closed"));
         assert_eq!(lock(&log.0).len(), LINES_MAX as usize);
@@ -268,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn each_long_message_has_room_and_time_of_its_own() {
+    fn each_large_message_gets_its_own_reservation_and_deadline() {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .build()
             .unwrap();

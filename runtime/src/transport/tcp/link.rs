@@ -1,4 +1,4 @@
-//! One TCP connection: its introduction, its reading task, its writing.
+//! One TCP connection: the handshake, the reader task and the send queue.
 
 use std::collections::VecDeque;
 use std::io;
@@ -24,10 +24,11 @@ use crate::transport::{
 use crate::wire::{Frame, FrameDecoder};
 
 pub(super) const READ_BYTES: usize = 64 << 10;
-/// A peer that acknowledges nothing for so long is gone, whatever TCP hopes.
+/// A connection is dropped if sent data stays unacknowledged for this long. TCP's default is far
+/// longer.
 const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A stream whose two ends know each other.
+/// A stream that has completed its handshake.
 pub(super) struct Introduced {
     stream: TcpStream,
     own: Role,
@@ -35,20 +36,20 @@ pub(super) struct Introduced {
 }
 
 impl Introduced {
-    /// How the peer introduced itself.
+    /// Returns the peer's identity.
     pub(super) fn identity(&self) -> &Identity {
         &self.met.peer.identity
     }
 }
 
-/// Sets what every connection needs; a failure shows when the stream is used.
+/// Sets the socket options. Errors are ignored, because a broken stream fails on first use.
 fn tune(stream: &TcpStream) {
     let _ = stream.set_nodelay(true);
     #[cfg(target_os = "linux")]
     let _ = SockRef::from(stream).set_tcp_user_timeout(Some(UNACKNOWLEDGED_TIMEOUT));
 }
 
-/// Introduces the two ends of a new stream.
+/// Performs the handshake on a new stream.
 pub(super) async fn introduce(
     stream: TcpStream,
     origin: Origin,
@@ -57,11 +58,9 @@ pub(super) async fn introduce(
 ) -> Result<Introduced, Closed> {
     tune(&stream);
     let met = introduce_unhurried(stream, origin, own, address);
-    timeout(HANDSHAKE_TIMEOUT, met).await.unwrap_or_else(|_| {
-        Err(Closed::Garbage(
-            "it did not introduce itself in time".to_owned(),
-        ))
-    })
+    timeout(HANDSHAKE_TIMEOUT, met)
+        .await
+        .unwrap_or_else(|_| Err(Closed::Garbage("the handshake timed out".to_owned())))
 }
 
 async fn introduce_unhurried(
@@ -89,21 +88,20 @@ async fn introduce_unhurried(
                 let own = own.role;
                 return Ok(Introduced { stream, own, met });
             }
-            // That the peer may not hear it is no second error.
+            // A failure to send the refusal is ignored.
             Some(Err(why)) => return Err(why),
         }
     }
 }
 
-/// A name for a new connection.
 pub(super) fn next_id() -> ConnectionId {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     ConnectionId(NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// Runs an introduced connection until it ends.
+/// Runs an established connection until it closes.
 ///
-/// `open` is called first; it may still refuse the connection by closing it.
+/// `open` is called first, and may still reject the connection by closing it.
 pub(super) async fn run(
     introduced: Introduced,
     (handler, limits): (Arc<dyn Handler>, Arc<Limits>),
@@ -126,7 +124,7 @@ pub(super) async fn run(
     });
     let connection = Connection::new(next_id(), peer, Arc::clone(&outlet) as Arc<dyn Outlet>);
     let writer = AbortOnDrop(tokio::spawn(Arc::clone(&outlet).write_queue()));
-    // Whatever ends this task, the peer and the holders of the connection see it closed.
+    // However this task exits, the peer and all holders of the connection see it closed.
     let end = CloseOnDrop(outlet);
     open(&connection);
     handler.connected(&connection);
@@ -191,7 +189,7 @@ impl Reading {
     }
 }
 
-/// Hands over the frames that are whole; gives the reason to close if the stream is broken.
+/// Passes all complete frames to the handler. Returns a reason to close if the stream is malformed.
 pub(super) fn deliver(
     decoder: &mut FrameDecoder,
     frames: &mut Vec<Frame>,
@@ -212,10 +210,10 @@ pub(super) fn deliver(
     broken
 }
 
-/// Why a stream that ended here did.
+/// Returns the close reason for a stream that has reached end of file.
 pub(super) fn ended(decoder: &FrameDecoder) -> Closed {
     if decoder.is_mid_frame() {
-        Closed::Network("it ended in the middle of a message".to_owned())
+        Closed::Network("the connection closed in the middle of a message".to_owned())
     } else {
         Closed::Peer
     }
@@ -243,23 +241,23 @@ struct TcpOutlet {
     tls: Option<Arc<Tls>>,
     limits: Arc<Limits>,
     state: Mutex<Queue>,
-    /// Tells the writing task that the queue is no longer empty, or closed.
+    /// Wakes the writer task when bytes are queued or the connection is closed.
     wake: Notify,
 }
 
-/// What waits, in pieces: one that grew as a whole would take twice as much room.
+/// The send queue. It is kept in pieces, because one growing buffer could take twice the memory.
 #[derive(Default)]
 struct Queue {
     pieces: VecDeque<Vec<u8>>,
-    /// How many bytes of the first piece are sent.
+    /// Number of bytes of the first piece that have been sent.
     sent: usize,
-    /// How many bytes wait in all.
+    /// Total number of unsent bytes.
     waiting: usize,
     closed: bool,
 }
 
 impl Queue {
-    /// What is to be sent next.
+    /// Returns the unsent part of the first piece.
     fn next(&self) -> &[u8] {
         let first = self.pieces.front();
         first
@@ -297,13 +295,13 @@ impl Outlet for TcpOutlet {
             if !self.limits.may_queue(waiting, frames.len()) {
                 return Err(SendError::Full);
             }
-            // What is encrypted must be sent.
+            // Encrypt only after the capacity check: a TLS record cannot be dropped.
             let frames = sealed(self.tls.as_deref(), frames);
             self.limits.queue(frames.len());
             queue.append(&frames);
             return Ok(());
         }
-        // Under the lock: what is encrypted first must be sent first.
+        // Encrypt under the lock: TLS records must be sent in the order of encryption.
         let frames = sealed(self.tls.as_deref(), frames);
         let mut rest = frames.as_ref();
         while !rest.is_empty() {
@@ -331,7 +329,7 @@ impl Outlet for TcpOutlet {
         let mut queue = self.state();
         if !queue.closed {
             queue.closed = true;
-            // The reading task sees the end of the stream and tells the handler.
+            // The reader task sees the end of the stream and notifies the handler.
             let _ = SockRef::from(self.write.as_ref()).shutdown(std::net::Shutdown::Both);
             drop(queue);
             self.wake.notify_one();
@@ -352,7 +350,7 @@ impl TcpOutlet {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sends what senders had to leave in the queue.
+    /// Writes the queued bytes until the connection closes.
     async fn write_queue(self: Arc<Self>) {
         loop {
             self.wake.notified().await;

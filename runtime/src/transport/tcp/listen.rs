@@ -14,20 +14,20 @@ use crate::transport::handshake::refusal;
 use crate::transport::{Closed, Handler, Introduction, Origin};
 
 const BACKLOG: i32 = 1024;
-/// After a failed accept, usually for want of file descriptors.
+/// Pause after a failed accept, which usually means that file descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// A socket that listens at the address, and the address with its real port.
+/// Returns a listening socket, and its address with the actual port.
 pub(super) fn bind(address: &str) -> Result<(TcpListener, String), String> {
     let socket_address = address
         .to_socket_addrs()
         .map_err(|_| "it is not an address such as 127.0.0.1:7000".to_owned())?
         .next()
-        .ok_or("the name has no address")?;
+        .ok_or("the host name resolves to no address")?;
     let listener = bind_socket(socket_address).map_err(|error| match error.kind() {
         io::ErrorKind::AddrInUse => "the port is in use by another process".to_owned(),
         io::ErrorKind::AddrNotAvailable => "this machine does not have that address".to_owned(),
-        io::ErrorKind::PermissionDenied => "that needs more rights".to_owned(),
+        io::ErrorKind::PermissionDenied => "permission denied".to_owned(),
         _ => error.to_string(),
     })?;
     let local = listener.local_addr().map_err(|error| error.to_string())?;
@@ -40,7 +40,7 @@ fn bind_socket(address: SocketAddr) -> io::Result<TcpListener> {
         Type::STREAM,
         Some(Protocol::TCP),
     )?;
-    // A kernel that is started again must not wait for its old connections to be forgotten.
+    // A restarted kernel must not have to wait for its old connections to leave `TIME_WAIT`.
     #[cfg(unix)]
     socket.set_reuse_address(true)?;
     socket.set_nonblocking(true)?;
@@ -49,7 +49,7 @@ fn bind_socket(address: SocketAddr) -> io::Result<TcpListener> {
     TcpListener::from_std(socket.into())
 }
 
-/// Accepts for ever.
+/// Accepts connections until the task is aborted.
 pub(super) async fn run(listener: TcpListener, identity: Introduction, handler: Arc<dyn Handler>) {
     let limits = Limits::new();
     loop {
@@ -63,9 +63,10 @@ pub(super) async fn run(listener: TcpListener, identity: Introduction, handler: 
         };
         let permits = (limits.connection(), limits.handshake(address.ip()));
         let (Some(connection), Some(handshake)) = permits else {
-            let line = format!("turned {address} away: too many connections");
+            let line = format!("rejected {address}: too many connections");
             limits.note(&*handler, &line);
-            // It tries again, and may tell its user why. A new connection takes so much.
+            // The peer retries, and can show the reason to its user. The send buffer of a new
+            // socket has room for this frame.
             let _ = stream.try_write(&refusal("too many connections"));
             continue;
         };
@@ -97,7 +98,7 @@ async fn accepted(
         }
         Err(why) => (address.to_string(), why),
     };
-    // Ends that are nobody's fault are the handler's to tell, or nobody's.
+    // Ordinary closes and network errors are not logged here. The handler may log them.
     match why {
         Closed::Refused(why) => handler.refused(&format!("from {who}"), &why),
         Closed::Garbage(why) => {

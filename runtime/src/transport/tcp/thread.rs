@@ -1,9 +1,9 @@
-//! A connection that is driven by a thread of its own for each direction.
+//! A connection with a dedicated thread for each direction.
 //!
-//! A thread that waits in `recv` is woken by the network itself, without a detour
-//! through an event loop. There are few such connections a host: those between kernels, which every
-//! replicated call crosses twice, and those of programs on the same host. Only what the socket does
-//! not take at once goes through the writing thread.
+//! The operating system wakes a thread blocked in `recv` directly, which is faster than going
+//! through an event loop. A host has few such connections: those between kernels, which every
+//! replicated call crosses twice, and those of programs on the same machine. The writer thread
+//! handles only bytes that the socket does not accept immediately.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -22,13 +22,13 @@ use crate::transport::{
 };
 use crate::wire::FrameDecoder;
 
-/// `MSG_DONTWAIT`: the socket blocks when it is read, but never when it is sent on.
+/// `MSG_DONTWAIT`. Reads on the socket block, but sends must not.
 #[cfg(target_os = "linux")]
 pub(crate) const DO_NOT_WAIT: i32 = 0x40;
 #[cfg(not(target_os = "linux"))]
 pub(crate) const DO_NOT_WAIT: i32 = 0x80;
 
-/// Runs an introduced connection until it ends, on threads.
+/// Runs an established connection on dedicated threads until it closes.
 pub(super) async fn run(
     stream: tokio::net::TcpStream,
     met: Met,
@@ -41,10 +41,10 @@ pub(super) async fn run(
         Err(error) => return Closed::Network(error.to_string()),
     };
     open(&driven.connection);
-    // If this task is dropped, the threads end with the connection.
+    // If this task is dropped, the connection closes and the threads exit.
     let _close = CloseOnDrop(driven.connection.clone());
     let started = spawn("receive", move || {
-        // The task that waits may be gone.
+        // The waiting task may have been dropped.
         let _ = told.send(driven.run(handler.as_ref()));
     });
     match started {
@@ -60,7 +60,7 @@ fn blocking(stream: tokio::net::TcpStream) -> io::Result<TcpStream> {
 }
 
 fn no_thread(error: &io::Error) -> Closed {
-    Closed::Network(format!("no thread for it: {error}"))
+    Closed::Network(format!("cannot start a thread for the connection: {error}"))
 }
 
 struct CloseOnDrop(Connection);
@@ -76,21 +76,22 @@ pub(crate) trait Socket: AsFd + Send + Sync + 'static
 where
     for<'a> &'a Self: Read + Write,
 {
-    /// Waits until there is something to read, if a read does not do that best by itself.
+    /// Waits until the socket is readable. Does nothing for sockets on which a blocking read is
+    /// more efficient.
     fn wait(&self) {}
 }
 
 impl Socket for TcpStream {}
 
 impl Socket for UnixStream {
-    /// A blocked read would be woken whenever the peer has read something, too.
+    /// A blocked read on a Unix socket would also wake up whenever the peer reads.
     fn wait(&self) {
-        // What goes wrong here goes wrong in the read, too.
+        // The read that follows reports any error.
         let _ = poll(&mut [PollFd::new(self, PollFlags::IN)], None);
     }
 }
 
-/// An introduced connection that waits for its threads.
+/// An established connection whose threads have not started yet.
 pub(crate) struct Driven<S> {
     outlet: Arc<ThreadOutlet<S>>,
     decoder: FrameDecoder,
@@ -101,7 +102,7 @@ impl<S: Socket> Driven<S>
 where
     for<'a> &'a S: Read + Write,
 {
-    /// Of a stream that blocks.
+    /// The stream must be in blocking mode.
     pub(crate) fn new(stream: S, met: Met) -> Self {
         let Met {
             peer, decoder, tls, ..
@@ -120,7 +121,7 @@ where
         }
     }
 
-    /// Reads on this thread until the connection ends.
+    /// Reads on the current thread until the connection closes.
     pub(crate) fn run(self, handler: &dyn Handler) -> Closed {
         let Self {
             outlet,
@@ -133,7 +134,7 @@ where
             return no_thread(&error);
         }
         handler.connected(&connection);
-        // Whoever is not who it says is not even listened to.
+        // If the handler rejected the peer, none of the peer's frames may be delivered.
         let is_refused = outlet.queue().closed;
         let why = if is_refused {
             Closed::Here
@@ -155,14 +156,15 @@ struct ThreadOutlet<S> {
     stream: S,
     tls: Option<Arc<Tls>>,
     queue: Mutex<Queue>,
-    /// Tells the writing thread that there is something, or the end.
+    /// Wakes the writer thread when bytes are queued or the connection is closed.
     filled: Condvar,
 }
 
 #[derive(Default)]
 struct Queue {
     bytes: Vec<u8>,
-    /// What the writing thread has taken and not finished; nothing may pass it.
+    /// Number of bytes that the writer thread is still writing. Later frames must not overtake
+    /// them.
     writing: usize,
     closed: bool,
 }
@@ -185,7 +187,7 @@ where
             queue.bytes.extend_from_slice(&frames);
             return Ok(());
         }
-        // Under the lock: what is encrypted first must be sent first.
+        // Encrypt under the lock: TLS records must be sent in the order of encryption.
         let frames = sealed(self.tls.as_deref(), frames);
         let mut rest = frames.as_ref();
         while !rest.is_empty() {
@@ -211,7 +213,8 @@ where
         let mut queue = self.queue();
         if !queue.closed {
             queue.closed = true;
-            // Both threads see the end of the stream; one that has ended already is no error.
+            // Both threads see the end of the stream. It is no error if the socket is already shut
+            // down.
             let _ = SockRef::from(&self.stream).shutdown(Shutdown::Both);
             self.filled.notify_one();
         }
@@ -252,7 +255,7 @@ where
         }
     }
 
-    /// Sends what senders had to leave in the queue.
+    /// Writes the queued bytes until the connection closes.
     fn write_queue(&self) {
         let mut queue = self.queue();
         while !queue.closed {

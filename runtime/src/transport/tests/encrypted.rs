@@ -1,4 +1,4 @@
-//! Connections of ends that have keys: whom they take, and what they say to the others.
+//! Tests of encrypted connections: which peers are accepted, and which errors the others get.
 
 use super::{Event, Recorder, closed, connected, frames_come_back, identity, runtime, wait};
 use crate::identity::{HostId, PublicKey, Secret};
@@ -12,7 +12,7 @@ use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
-/// An end with a key that knows hosts by theirs.
+/// Returns the handshake settings for an end with this key and these authorized keys.
 fn end(identity: Identity, own: &Secret, listed: Listed) -> Introduction {
     let access = Access::new(Some(own.clone()), listed, None);
     Introduction::new(identity, Arc::default(), Arc::new(access))
@@ -32,7 +32,7 @@ fn program() -> Identity {
     }
 }
 
-/// What a listener with these keys says to somebody who dials: whom it took, or why not.
+/// Dials a listener, and returns the peer that it accepted or the reason for the refusal.
 fn met(accepts: Introduction, dials: impl Fn(&str) -> Introduction) -> Result<Peer, String> {
     let runtime = runtime();
     let tcp = Tcp::new(runtime.handle().clone());
@@ -63,7 +63,7 @@ fn encrypted_frames_come_back_in_order_even_when_the_socket_is_full() {
     }
 }
 
-/// Passes on what comes to an address, and keeps it.
+/// Starts a TCP proxy to the address. Returns the proxy's address and a recording of its traffic.
 fn relay(to: String) -> (String, Arc<Mutex<Vec<u8>>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -88,7 +88,7 @@ fn relay(to: String) -> (String, Arc<Mutex<Vec<u8>>>) {
 }
 
 #[test]
-fn whoever_stands_between_reads_nothing() {
+fn proxy_cannot_read_encrypted_traffic() {
     let (a, b) = (Secret::generate().unwrap(), Secret::generate().unwrap());
     let all = hosts(&[a.public(), b.public()]);
     let text = b"flight LH 400 is at 31000 feet";
@@ -109,16 +109,19 @@ fn whoever_stands_between_reads_nothing() {
         seen.windows(text.len()).any(|part| part == text)
     };
     let plain = |host| Introduction::from(identity(7, host));
-    assert!(reads(plain("b"), plain("a")), "the relay sees nothing");
+    assert!(
+        reads(plain("b"), plain("a")),
+        "the proxy did not record the plaintext"
+    );
     let accepts = end(identity(7, "b"), &b, all.clone());
     assert!(!reads(accepts, end(identity(7, "a"), &a, all)));
 }
 
 #[test]
-fn a_key_gives_the_rights_that_are_listed() {
+fn key_grants_its_listed_rights() {
     let keys: Vec<Secret> = (0..4).map(|_| Secret::generate().unwrap()).collect();
     let [host, other, scope, unknown] = keys.as_slice() else {
-        panic!("there are four");
+        panic!("expected four keys");
     };
     let invitation = Secret::generate().unwrap();
     let until = |until| Listed {
@@ -153,10 +156,10 @@ fn a_key_gives_the_rights_that_are_listed() {
         let said = dialed.unwrap_err();
         assert!(said.contains(why), "{said}");
     };
-    refused(dial(unknown, None, open()), "its key does not count here");
+    refused(dial(unknown, None, open()), "the key is not authorized");
     refused(
         dial(unknown, Some(&invitation), until(1)),
-        "was for 24 hours",
+        "expired after 24 hours",
     );
     refused(
         dial(unknown, Some(unknown), open()),
@@ -164,9 +167,9 @@ fn a_key_gives_the_rights_that_are_listed() {
     );
 }
 
-/// Whoever stands at the address of a host does not learn the invitation.
+/// An impostor at a host's address must not receive the invitation.
 #[test]
-fn a_secret_is_shown_to_listed_hosts_alone() {
+fn invitation_is_sent_only_to_listed_hosts() {
     let (own, host, stranger) = (
         Secret::generate().unwrap(),
         Secret::generate().unwrap(),
@@ -186,15 +189,15 @@ fn a_secret_is_shown_to_listed_hosts_alone() {
         _ => None,
     });
     assert!(
-        matches!(&why, Closed::Refused(why) if why.contains("key that does not count")),
+        matches!(&why, Closed::Refused(why) if why.contains("key is not authorized")),
         "{why}"
     );
-    // It was not even told who came.
+    // The impostor did not even receive the dialer's identity.
     assert!(accepted.try_recv().is_err());
 }
 
 #[test]
-fn plain_connections_are_refused_where_keys_count() {
+fn plain_connections_are_refused_if_keys_are_required() {
     let host = Secret::generate().unwrap();
     let plain = |_: &str| Introduction::from(program());
     let strict = end(identity(7, "b"), &host, hosts(&[host.public()]));
@@ -209,16 +212,16 @@ fn plain_connections_are_refused_where_keys_count() {
 }
 
 #[test]
-fn a_host_without_a_key_says_so() {
+fn host_without_a_key_reports_that() {
     let own = Secret::generate().unwrap();
     let accepts = Introduction::from(identity(7, "b"));
     let why = met(accepts, |_| end(program(), &own, Listed::default())).unwrap_err();
     assert!(why.contains("the host has no key"), "{why}");
 }
 
-/// A host that was down while the others got keys does not know theirs.
+/// A host that was down while the others got keys still lists them without keys.
 #[test]
-fn a_host_that_was_thought_to_have_no_key_is_found_to_have_one() {
+fn dialer_switches_to_tls_when_a_host_has_gained_a_key() {
     let (own, host) = (Secret::generate().unwrap(), Secret::generate().unwrap());
     let runtime = runtime();
     let tcp = Tcp::new(runtime.handle().clone());
@@ -242,10 +245,10 @@ fn a_host_that_was_thought_to_have_no_key_is_found_to_have_one() {
     wait(&accepted, closed);
 }
 
-/// Who stands where a host had no key when the invitation was made can refuse a plain connection,
-/// and does not learn the secret by that.
+/// If a host had no key when the invitation was created, an impostor at its address must not obtain
+/// the secret by refusing an unencrypted connection.
 #[test]
-fn a_secret_is_not_shown_where_no_key_is_known() {
+fn invitation_is_not_sent_to_a_host_without_a_listed_key() {
     let [own, stranger, secret] = [1, 2, 3].map(|byte| Secret::of([byte; 32]));
     let runtime = runtime();
     let tcp = Tcp::new(runtime.handle().clone());

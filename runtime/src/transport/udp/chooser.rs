@@ -1,22 +1,23 @@
-//! Which carrier serves which receiver.
+//! Chooses the carrier for each receiver.
 //!
-//! In each round the sender probes multicast and UDP. A carrier works once three probes in a row
-//! have arrived, and until half of eight have not. A receiver is served by the best that works, and
-//! by TCP if none does. Rounds are counted, not timed: a sender that stood still blames no carrier.
+//! In each round the sender probes multicast and UDP. A carrier counts as working once three
+//! consecutive probes have arrived, and as failed once four of eight are lost. Each receiver gets
+//! the best working carrier, or TCP if there is none. Rounds are counted, not timed, so a pause of
+//! the sender does not make a carrier look failed.
 
 use super::Probe;
 use crate::identity::HostId;
 use crate::transport::Carrier;
 use std::collections::BTreeMap;
 
-/// The answers to the probes of so many rounds may still be on their way.
+/// Number of recent rounds whose acknowledgements may still be in flight.
 const PENDING_ROUNDS: u32 = 2;
-/// A carrier fails when so many of the eight probes before those are lost.
+/// A carrier fails when this many of the eight probes before the pending rounds are lost.
 const LOST_MAX: u32 = 4;
-/// Probes of a carrier that failed do not count for so long, lest it come and go all the time.
+/// Number of rounds for which the probes of a failed carrier are ignored, to prevent flapping.
 const REST_ROUNDS: u64 = 10;
 
-/// What a sender knows of its receivers.
+/// A sender's probe results for all its receivers.
 #[derive(Default)]
 pub struct Chooser {
     round: u64,
@@ -29,22 +30,22 @@ struct Receiver {
     udp: Path,
 }
 
-/// One carrier to one receiver.
+/// The state of one carrier to one receiver.
 #[derive(Default)]
 struct Path {
     works: bool,
-    /// A bit for each probe that arrived; the lowest is that of this round.
+    /// One bit for each probe, set if it arrived. The lowest bit is the current round.
     arrived: u16,
-    /// Probes before this round do not count.
+    /// Probes sent before this round are ignored.
     first_round: u64,
 }
 
 impl Chooser {
-    /// The carrier for each receiver of one message. They are probed from now on.
+    /// Returns the carrier for each receiver of a message. New receivers are probed from now on.
     pub fn route(&mut self, to: &[HostId]) -> Vec<(HostId, Carrier)> {
         let best = |host: &HostId| (*host, self.receivers.entry(*host).or_default().best());
         let mut routes: Vec<_> = to.iter().map(best).collect();
-        // For one receiver multicast saves nothing, and disturbs all other hosts.
+        // Multicast to a single receiver saves nothing, and wakes all other hosts.
         let mut shared = routes
             .iter_mut()
             .filter(|(_, by)| *by == Carrier::Multicast);
@@ -56,12 +57,12 @@ impl Chooser {
         routes
     }
 
-    /// All receivers, each with the best carrier that reaches it.
+    /// Returns all receivers, each with the best carrier that reaches it.
     pub fn chosen(&self) -> impl Iterator<Item = (HostId, Carrier)> + '_ {
         self.receivers.iter().map(|(host, one)| (*host, one.best()))
     }
 
-    /// Begins a round, and gives the number for its probes.
+    /// Starts a new round, and returns its number for use in probes.
     pub fn next_round(&mut self) -> u64 {
         self.round += 1;
         for receiver in self.receivers.values_mut() {
@@ -71,7 +72,7 @@ impl Chooser {
         self.round
     }
 
-    /// A receiver says that a probe has arrived.
+    /// Records a receiver's acknowledgement of a probe.
     pub fn arrived(&mut self, host: HostId, probe: Probe) {
         let Some(receiver) = self.receivers.get_mut(&host) else {
             return;
@@ -83,7 +84,8 @@ impl Chooser {
         }
     }
 
-    /// Forgets the other receivers: they begin with TCP when something is sent to them again.
+    /// Forgets the receivers for which `stays` is false. They start again with TCP on the next
+    /// send.
     pub fn retain(&mut self, stays: impl Fn(HostId) -> bool) {
         self.receivers.retain(|host, _| stays(*host));
     }
@@ -119,7 +121,7 @@ impl Path {
         let three_in_a_row = self.arrived & (self.arrived >> 1) & (self.arrived >> 2);
         if !self.works && three_in_a_row != 0 {
             self.works = true;
-            // What was lost before them is not held against it.
+            // Ignore the losses before the three successful probes.
             self.arrived |= u16::MAX << three_in_a_row.trailing_zeros();
         }
     }
@@ -132,7 +134,8 @@ mod tests {
 
     const HOSTS: [HostId; 3] = [HostId(0), HostId(1), HostId(2)];
 
-    /// For each round, which probes arrive (`b`oth, `u`dp, none), and the carrier after it.
+    /// `rounds` has a letter for the probes that arrive in each round: `b` for both, `u` for UDP
+    /// only, `.` for none. `expected` has the initial of the carrier chosen after each round.
     fn check(rounds: &str, expected: &str) {
         let mut chooser = Chooser::default();
         chooser.route(&HOSTS[..1]);
@@ -155,19 +158,19 @@ mod tests {
     }
 
     #[test]
-    fn some_loss_changes_nothing_and_much_loss_does() {
+    fn carrier_survives_light_loss_and_fails_under_heavy_loss() {
         check("bbb...bbbbb.bb.bbb", "ttmmmmmmmmmmmmmmmm");
         check("bbb.b.b.b.b.b", "ttmmmmmmmmmtt");
     }
 
     #[test]
-    fn a_blocked_carrier_gives_way_and_comes_back_after_a_rest() {
+    fn blocked_carrier_is_replaced_and_retried_after_a_pause() {
         check("bbbuuuuuu......", "ttmmmmmmuuuuuut");
         check("bbbuuuuuubbbbbbbbbbbbb", "ttmmmmmmuuuuuuuuuuuumm");
     }
 
     #[test]
-    fn late_answers_count_and_repeated_or_impossible_ones_do_not() {
+    fn late_acknowledgements_count_but_duplicate_or_invalid_ones_do_not() {
         let mut chooser = Chooser::default();
         chooser.route(&HOSTS[..1]);
         while chooser.next_round() < 40 {}
@@ -185,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn each_receiver_has_its_carrier_and_one_alone_needs_no_multicast() {
+    fn carrier_is_chosen_per_receiver_and_single_receiver_avoids_multicast() {
         let mut chooser = Chooser::default();
         chooser.route(&HOSTS);
         for _ in 0..3 {

@@ -1,29 +1,29 @@
-//! What kernels tell each other about their datagrams, over their connections.
+//! Control messages about datagrams, which kernels exchange over their connections.
 
 use crate::identity::Secret;
 use crate::transport::Carrier;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// A datagram of full size that only shows whether it arrives.
+/// A full-size datagram that tests whether a carrier works.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Probe {
-    /// How it was sent.
+    /// The carrier that the probe was sent on.
     pub carrier: Carrier,
-    /// In which round of its sender.
+    /// The sender's round at the time of sending.
     pub round: u64,
 }
 
-/// From one kernel to another.
+/// A control message from one kernel to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// This opens my datagrams. Repeated in every round.
+    /// The key that decrypts the sender's datagrams. It is resent in every round.
     Key {
-        /// The key.
         secret: Secret,
-        /// The number of my next datagram: if the key is new to you, take none before it.
+        /// The number of the sender's next datagram. A receiver to which the key is new must reject
+        /// lower numbers.
         next: u32,
     },
-    /// This probe of yours has arrived.
+    /// Acknowledges a probe.
     Arrived(Probe),
 }
 

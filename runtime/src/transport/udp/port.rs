@@ -1,7 +1,8 @@
 //! UDP sockets that send and receive many datagrams in one system call.
 //!
-//! The system cuts what is sent into datagrams and joins what arrives (GSO and GRO), where it can.
-//! It never fragments them: a probe arrives only where every datagram fits.
+//! Where supported, the operating system splits sent data into datagrams and coalesces received
+//! ones (GSO and GRO). It never fragments a datagram, so a probe arrives only on a path that can
+//! carry every datagram.
 
 use super::Datagrams;
 use crate::identity::HostId;
@@ -13,42 +14,43 @@ use std::os::fd::{AsFd, BorrowedFd};
 
 /// The port of every cluster's multicast group.
 const GROUP_PORT: u16 = 9622;
-/// What is asked for as the buffer of each direction.
+/// Requested size of the send buffer and of the receive buffer.
 const BUFFER_BYTES: usize = 4 << 20;
-/// What Linux grants at most, unless it was told otherwise.
+/// Linux's default limit for a socket buffer.
 const USUAL_BUFFER_BYTES: usize = 208 << 10;
-/// What Linux charges to the buffer for a datagram of full size.
+/// Buffer space that Linux charges for one full-size datagram.
 const CHARGED_BYTES: usize = 2304;
-/// What one call sends at most: the largest payload of UDP.
+/// Maximum size of one send call: the largest UDP payload.
 const SEND_BYTES_MAX: usize = 65_507;
-/// Holds whatever the system has joined.
+/// Size of a receive slot, which is enough for any coalesced datagrams.
 const SLOT_BYTES: usize = 1 << 16;
-/// How many of those one call receives.
+/// Number of slots that one receive call can fill.
 const SLOTS: usize = 16;
 
-/// The multicast group of a cluster, among the addresses that are local to an organization.
+/// Returns a cluster's multicast group, in the organization-local address range.
 #[must_use]
 pub fn group_of(cluster: u128) -> SocketAddrV4 {
     let [high, low, ..] = cluster.to_le_bytes();
     SocketAddrV4::new(Ipv4Addr::new(239, 192, high, low), GROUP_PORT)
 }
 
-/// How many packets of full size the receive buffer of a [`Port`] will hold. Opens no socket.
+/// Returns the number of full-size packets that fit in the receive buffer of a [`Port`]. Does not
+/// open a socket.
 #[must_use]
 pub fn receive_packets() -> usize {
     let limit = std::fs::read_to_string("/proc/sys/net/core/rmem_max").ok();
     let limit = limit.and_then(|text| text.trim().parse().ok());
-    // Linux doubles what it grants, to make up for what it charges.
+    // Linux doubles the granted size to allow for its bookkeeping overhead.
     2 * BUFFER_BYTES.min(limit.unwrap_or(USUAL_BUFFER_BYTES)) / CHARGED_BYTES
 }
 
-/// A socket that never waits.
+/// A non-blocking UDP socket.
 pub struct Port {
     socket: Socket,
     state: UdpSocketState,
 }
 
-/// Room for what one call receives.
+/// The buffer for one receive call.
 pub struct Inbox(Vec<u8>);
 
 impl Default for Inbox {
@@ -58,23 +60,23 @@ impl Default for Inbox {
 }
 
 impl Port {
-    /// For datagrams to this address and from it.
+    /// Opens a unicast socket at this address.
     ///
     /// # Errors
-    /// If the address cannot be bound.
+    /// Fails if the address cannot be bound.
     pub fn bind(address: SocketAddr) -> io::Result<Self> {
         let socket = Socket::new(Domain::for_address(address), Type::DGRAM, None)?;
         socket.bind(&address.into())?;
         Self::new(socket)
     }
 
-    /// For the datagrams of a group, by the interface that has the address `own` and by no other.
+    /// Opens a socket for a multicast group, using only the interface that has the address `own`.
     ///
     /// # Errors
-    /// If no interface has that address, or the system has no multicast.
+    /// Fails if no interface has that address, or the system does not support multicast.
     pub fn join(group: SocketAddrV4, own: Ipv4Addr, me: HostId) -> io::Result<Self> {
         if own.is_unspecified() {
-            // The system would choose an interface.
+            // The operating system would pick an arbitrary interface.
             return Err(io::ErrorKind::AddrNotAvailable.into());
         }
         let socket = Socket::new(Domain::IPV4, Type::DGRAM, None)?;
@@ -96,10 +98,10 @@ impl Port {
         Ok(Self { socket, state })
     }
 
-    /// Sends datagrams.
+    /// Sends datagrams without blocking.
     ///
     /// # Errors
-    /// If the system did not take all of them.
+    /// Fails if the operating system did not accept all of them.
     pub fn send(&self, destination: SocketAddr, datagrams: &Datagrams) -> io::Result<()> {
         let each_bytes = datagrams.each_bytes.clamp(1, SEND_BYTES_MAX);
         let at_once = self
@@ -120,12 +122,13 @@ impl Port {
         Ok(())
     }
 
-    /// Hands over the datagrams that one call brings, and says whether more may wait.
+    /// Makes one receive call and passes each datagram to `take`. Returns whether more may be
+    /// waiting.
     pub fn receive(&self, inbox: &mut Inbox, mut take: impl FnMut(&mut [u8])) -> bool {
         let mut room = inbox.0.chunks_mut(SLOT_BYTES);
         let mut slots = [(); SLOTS].map(|()| IoSliceMut::new(room.next().unwrap_or_default()));
         let mut came = [RecvMeta::default(); SLOTS];
-        // An error is a loss like any other.
+        // An error is treated as packet loss.
         let count = self
             .state
             .recv((&self.socket).into(), &mut slots, &mut came)
@@ -144,12 +147,12 @@ impl AsFd for Port {
     }
 }
 
-/// Lets the system drop what this host has sent itself, and what comes by other interfaces. Where
-/// it refuses, such datagrams wake a thread in vain.
+/// Asks the operating system to drop this host's own datagrams, and those that arrive on other
+/// interfaces. If that fails, such datagrams only cause needless wake-ups.
 #[cfg(target_os = "linux")]
 fn narrow(socket: &Socket, me: HostId) {
     use socket2::SockFilter;
-    // Classic BPF, which reads numbers with the high byte first.
+    // Classic BPF, which loads numbers as big-endian.
     const LOAD_TWO_BYTES: u16 = 0x28;
     const JUMP_IF_EQUAL: u16 = 0x15;
     const KEEP_BYTES: u16 = 0x06;
@@ -173,7 +176,7 @@ mod tests {
     use crate::transport::udp::Sealer;
     use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-    /// More than one call sends.
+    /// Returns more datagrams than fit in one send call.
     fn many(from: HostId) -> Datagrams {
         let mut packets = vec![vec![7; 1400]; 60];
         packets.push(vec![7; 5]);
@@ -203,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn datagrams_that_are_sent_at_once_arrive_one_by_one() {
+    fn batched_datagrams_arrive_separately() {
         let port = Port::bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
         let address = port.socket.local_addr().unwrap().as_socket().unwrap();
         let sent = many(HostId(1));
@@ -221,6 +224,8 @@ mod tests {
         let sent = many(HostId(1));
         sender.send(group.into(), &sent).unwrap();
         others.iter().for_each(|port| receives(port, &sent));
-        sender.receive(&mut Inbox::default(), |_| panic!("its own"));
+        sender.receive(&mut Inbox::default(), |_| {
+            panic!("the sender received its own datagram")
+        });
     }
 }

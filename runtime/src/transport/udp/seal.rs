@@ -1,45 +1,48 @@
-//! What a datagram looks like.
+//! The datagram format and its encryption.
 //!
-//! In the clear: the sender (2 bytes) and the number of the datagram (4); together they are the
-//! nonce. Under AES-256-GCM: the server (8), a length (2), so many bytes of whole packets, padding.
-//! Then the tag (16). A key is drawn by the one [`Sealer`] that uses it and is never stored, so no
-//! restart can repeat a nonce.
+//! | part | fields, with sizes in bytes |
+//! | --- | --- |
+//! | plaintext header, also the nonce | sender (2), datagram number (4) |
+//! | encrypted with AES-256-GCM | server (8), payload length (2), whole packets, padding |
+//! | trailer | authentication tag (16) |
+//!
+//! Each [`Sealer`] generates its own key, which is never stored, so a restart cannot reuse a nonce.
 
 use super::{Notice, Probe};
 use crate::identity::{HostId, NoRandomness, Secret, ServerId};
 use crate::wire::{Reader, Wire};
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
-/// What a datagram carries at most. With our 32 bytes and the headers of UDP and IPv4 it fills an
-/// MTU of 1,460.
+/// Maximum payload of a datagram. With our 32 bytes of overhead and the UDP and IPv4 headers, it
+/// fills an MTU of 1,460.
 pub const PACKET_BYTES_MAX: usize = 1400;
 const CLEAR_BYTES: usize = 6;
 const HEAD_BYTES: usize = CLEAR_BYTES + 10;
 const TAG_BYTES: usize = 16;
-/// Stands in the place of the server in a probe.
+/// The server id that marks a datagram as a probe.
 const PROBE: ServerId = ServerId(u64::MAX);
-/// After so many datagrams a key is to be replaced: AES-GCM weakens with what one key has sealed.
+/// Number of datagrams after which a key should be replaced. The security margin of AES-GCM shrinks
+/// with the amount of data under one key.
 const WORN: u32 = 1 << 26;
 
-/// Datagrams in a row, as the system takes them in one call.
+/// Concatenated datagrams, in the layout that one send call takes.
 #[derive(Debug, Default)]
 pub struct Datagrams {
-    /// All of them.
     pub bytes: Vec<u8>,
-    /// The size of each; the last may be shorter.
+    /// Size of each datagram. The last may be shorter.
     pub each_bytes: usize,
 }
 
-/// What was in a datagram.
+/// The decrypted content of a datagram.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Content<'a> {
-    /// Whole packets of a server, joined.
+    /// Whole packets of one server, concatenated.
     Packets(ServerId, &'a [u8]),
-    /// A probe, which its sender wants to hear of.
+    /// A probe, which the receiver should acknowledge.
     Probe(Probe),
 }
 
-/// Seals the datagrams of one host.
+/// Encrypts the datagrams of one host.
 pub struct Sealer {
     me: HostId,
     secret: Secret,
@@ -48,10 +51,10 @@ pub struct Sealer {
 }
 
 impl Sealer {
-    /// With a new key.
+    /// Creates a sealer with a new key.
     ///
     /// # Errors
-    /// If the system gives no random bytes.
+    /// Fails if the operating system provides no random bytes.
     pub fn generate(me: HostId) -> Result<Self, NoRandomness> {
         let secret = Secret::generate()?;
         Ok(Self {
@@ -62,7 +65,7 @@ impl Sealer {
         })
     }
 
-    /// What a receiver needs for the datagrams from now on.
+    /// Returns the notice that lets a receiver decrypt all future datagrams.
     #[must_use]
     pub fn notice(&self) -> Notice {
         Notice::Key {
@@ -71,14 +74,14 @@ impl Sealer {
         }
     }
 
-    /// Whether it is time for another key.
+    /// Whether the key should be replaced.
     #[must_use]
     pub fn is_worn(&self) -> bool {
         self.next >= WORN
     }
 
-    /// Seals packets, as many in each datagram as fit. None if one is too large, or the key has no
-    /// numbers left.
+    /// Encrypts packets, with as many in each datagram as fit. Returns `None` if a packet is too
+    /// large or the key's datagram numbers are exhausted.
     pub fn packets(&mut self, server: ServerId, packets: &[Vec<u8>]) -> Option<Datagrams> {
         let (mut loads, mut rest, mut room) = (Vec::new(), packets, 0);
         while !rest.is_empty() {
@@ -101,7 +104,7 @@ impl Sealer {
         Some(Datagrams { bytes, each_bytes })
     }
 
-    /// Seals a probe; none if the key has no numbers left.
+    /// Encrypts a probe. Returns `None` if the key's datagram numbers are exhausted.
     pub fn probe(&mut self, probe: Probe) -> Option<Datagrams> {
         let mut bytes = Vec::new();
         self.append(&mut bytes, PROBE, &[probe.to_bytes()], PACKET_BYTES_MAX)?;
@@ -111,7 +114,7 @@ impl Sealer {
         })
     }
 
-    /// Appends a datagram whose load is padded to `room` bytes.
+    /// Appends a datagram whose payload is padded to `room` bytes.
     fn append(
         &mut self,
         to: &mut Vec<u8>,
@@ -142,13 +145,14 @@ pub(super) fn key_of(secret: &Secret) -> LessSafeKey {
     LessSafeKey::new(key.expect("a secret has 32 bytes"))
 }
 
-/// The sender and the number that a datagram claims.
+/// Returns the sender and number in a datagram's header, without authenticating them.
 pub(super) fn claim(datagram: &[u8]) -> Option<(HostId, u32)> {
     let mut from = Reader::new(datagram);
     Some((HostId(from.u16().ok()?), from.u32().ok()?))
 }
 
-/// What is in a datagram, if it was sealed with this key and its claim is true.
+/// Decrypts a datagram in place. Returns `None` unless it was encrypted with this key and its
+/// header is authentic.
 pub(super) fn open<'a>(key: &LessSafeKey, datagram: &'a mut [u8]) -> Option<Content<'a>> {
     let (clear, hidden) = datagram.split_first_chunk_mut()?;
     let opened = key.open_in_place(nonce(*clear), Aad::empty(), hidden);
@@ -175,7 +179,7 @@ mod tests {
     const SERVER: ServerId = ServerId(3);
 
     #[test]
-    fn packets_share_datagrams_and_are_never_cut() {
+    fn packets_share_datagrams_and_are_never_split() {
         let mut sealer = Sealer::generate(HostId(1)).unwrap();
         let packets = [700, 700, 1, 1400, 900, 600, 20].map(|bytes| vec![7; bytes]);
         let mut sealed = sealer.packets(SERVER, &packets).unwrap();
@@ -206,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_without_numbers_seals_nothing() {
+    fn exhausted_key_encrypts_nothing() {
         let mut sealer = Sealer::generate(HostId(1)).unwrap();
         sealer.next = u32::MAX - 1;
         assert!(sealer.is_worn());

@@ -1,8 +1,8 @@
-//! Whose datagrams a host takes.
+//! Authenticates received datagrams and rejects replays.
 //!
-//! A datagram counts once, and only while its sender repeats the key over their connection. So
-//! datagrams that somebody has held back cannot keep a failed host alive, and neither can those of
-//! a host whose connection is dead.
+//! A datagram is accepted once, and only while its sender keeps resending the key over their
+//! connection. So an attacker cannot make a failed host look alive by delaying its datagrams, and a
+//! host whose connection is dead does not look alive either.
 
 use super::seal::{Content, claim, key_of, open};
 use super::window::Window;
@@ -10,23 +10,23 @@ use crate::identity::{HostId, Secret};
 use ring::aead::LessSafeKey;
 use std::collections::BTreeMap;
 
-/// For so many rounds a key counts after it was last told.
+/// Number of rounds for which a key stays valid after it was last received.
 const VALID_ROUNDS: u32 = 5;
 
-/// The hosts that have told their keys.
+/// The keys and replay windows of all senders.
 #[derive(Default)]
 pub struct Sources(BTreeMap<HostId, Source>);
 
 struct Source {
     secret: Secret,
     key: LessSafeKey,
-    /// Outlives `rounds_left`: the same key may be told again.
+    /// Kept after `rounds_left` reaches zero, because the same key may be received again.
     window: Window,
     rounds_left: u32,
 }
 
 impl Sources {
-    /// A host has told its key, and the number of its next datagram.
+    /// Records a host's key and the number of its next datagram.
     pub fn told(&mut self, host: HostId, secret: Secret, next: u32) {
         match self.0.get_mut(&host) {
             Some(known) if known.secret == secret => known.rounds_left = VALID_ROUNDS,
@@ -42,7 +42,7 @@ impl Sources {
         }
     }
 
-    /// The connection to a host has ended.
+    /// Invalidates a host's key because its connection has closed.
     pub fn lost(&mut self, host: HostId) {
         if let Some(source) = self.0.get_mut(&host) {
             source.rounds_left = 0;
@@ -54,18 +54,18 @@ impl Sources {
         self.0.retain(|host, _| stays(*host));
     }
 
-    /// A round has passed.
     pub fn next_round(&mut self) {
         for source in self.0.values_mut() {
             source.rounds_left = source.rounds_left.saturating_sub(1);
         }
     }
 
-    /// Who sent these bytes, and what; none if they do not count.
+    /// Decrypts a datagram in place, and returns its sender and content. Returns `None` if the
+    /// datagram is forged or replayed, or the sender has no valid key.
     pub fn open<'a>(&mut self, datagram: &'a mut [u8]) -> Option<(HostId, Content<'a>)> {
         let (host, number) = claim(datagram)?;
         let source = self.0.get_mut(&host).filter(|one| one.rounds_left > 0)?;
-        // First the seal: a forged number must not move the window.
+        // Authenticate first: a forged number must not move the window.
         let content = open(&source.key, datagram)?;
         source.window.take(number).then_some((host, content))
     }
@@ -81,7 +81,7 @@ mod tests {
 
     fn tell(sources: &mut Sources, notice: Notice) {
         let Notice::Key { secret, next } = notice else {
-            panic!("no key")
+            panic!("expected a key notice")
         };
         sources.told(SENDER, secret, next);
     }
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_or_cut_datagram_does_not_count_and_displaces_none() {
+    fn corrupt_datagram_is_rejected_and_does_not_block_the_original() {
         let (mut sealer, mut sources) = pair();
         let right = datagram(&mut sealer);
         for bit in 0..right.len() * 8 {
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_datagram_counts_once_also_after_a_new_connection_or_a_restart() {
+    fn replay_is_rejected_even_after_reconnect_or_restart() {
         let (mut sealer, mut sources) = pair();
         let delayed = sealer.notice();
         let first = datagram(&mut sealer);
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_counts_only_while_its_host_repeats_it() {
+    fn key_expires_unless_it_is_resent() {
         let (mut sealer, mut sources) = pair();
         for _ in 0..VALID_ROUNDS {
             assert!(counts(&mut sources, &datagram(&mut sealer)));
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_latest_key_counts() {
+    fn only_the_latest_key_is_valid() {
         let (mut former, mut sources) = pair();
         let mut later = Sealer::generate(SENDER).unwrap();
         assert!(!counts(&mut sources, &datagram(&mut later)));

@@ -1,19 +1,20 @@
-//! Which numbers of datagrams were taken, so that none is taken twice.
+//! The replay window, which records datagram numbers so that none is accepted twice.
 
-/// With 64 numbers in each. A sender counts what it sends to others too, and one socket of a
-/// receiver may be a full buffer behind the other.
+/// Window size in 64-bit words. It is large because a sender's numbers include its datagrams to
+/// other hosts, and one of a receiver's sockets may lag a full buffer behind the other.
 const WORDS: u32 = 512;
 
-/// The latest numbers; all before them count as taken.
+/// A bitmap of the most recent numbers. All older numbers count as already seen.
 pub(super) struct Window {
     first: u32,
-    /// A ring: which 64 numbers a place stands for, and a bit for each that was taken.
+    /// Ring buffer. Each slot holds a word index (the number divided by 64) and a bit for each
+    /// number seen in that word.
     words: Vec<(u32, u64)>,
     highest_word: u32,
 }
 
 impl Window {
-    /// All before `first` count as taken.
+    /// Creates a window in which all numbers below `first` count as already seen.
     pub(super) fn new(first: u32) -> Self {
         Self {
             first,
@@ -22,7 +23,7 @@ impl Window {
         }
     }
 
-    /// Whether the number was still to be taken.
+    /// Marks a number as seen, and returns whether it was new.
     pub(super) fn take(&mut self, number: u32) -> bool {
         let (word, bit) = (number / u64::BITS, 1 << (number % u64::BITS));
         if number < self.first || word + WORDS <= self.highest_word {
@@ -30,7 +31,7 @@ impl Window {
         }
         self.highest_word = self.highest_word.max(word);
         let place = self.words.get_mut((word % WORDS) as usize);
-        let (known, taken) = place.expect("there are so many words");
+        let (known, taken) = place.expect("the ring has WORDS slots");
         if *known != word {
             (*known, *taken) = (word, 0);
         }
@@ -45,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_number_is_taken_once_in_any_order() {
+    fn each_number_is_accepted_once_in_any_order() {
         let mut window = Window::new(0);
         for number in (0..200_000).map(|number| number ^ 0x2aa5) {
             assert!(window.take(number) && !window.take(number), "{number}");
@@ -53,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lies_before_the_window_is_refused() {
+    fn numbers_below_the_window_are_rejected() {
         let mut window = Window::new(5);
         let around = 5 + WORDS * u64::BITS;
         let taken = [4, 5, around, 5, 6, 64, u32::MAX, around + 1].map(|one| window.take(one));
