@@ -9,11 +9,11 @@
 //!
 //! [`again`] runs these steps incrementally for a file that is being edited.
 
-mod again;
 mod brackets;
 mod build;
 mod explain;
 mod grammar;
+mod incremental;
 mod nesting;
 mod piece;
 mod scan;
@@ -24,14 +24,14 @@ mod tests;
 
 use crate::ast::File;
 use crate::diagnostic::NOT_TEXT;
-use crate::source::{Damage, SOURCE_BYTES_MAX};
+use crate::source::{InvalidText, SOURCE_BYTES_MAX};
 use crate::{Diagnostic, FileId, Sources, Span};
-pub use again::{Document, Map, Reading};
 use build::Names;
 pub(crate) use build::Node;
 pub(crate) use explain::{skip_blank, token};
 pub(crate) use grammar::Rule;
-use piece::Assembly;
+pub use incremental::{Document, Map, Reading};
+use piece::TreeAssembler;
 pub(crate) use squeeze::would_join;
 
 /// Maximum number of syntax errors reported per file. Users fix the first errors first, so more
@@ -43,7 +43,7 @@ const DIAGNOSTICS_MAX: usize = 200;
 #[must_use]
 pub fn parse(sources: &Sources, file: FileId) -> (File, Vec<Diagnostic>) {
     let source = sources.source(file);
-    let mut tree = Assembly::new(file);
+    let mut tree = TreeAssembler::new(file);
     if let Some(damage) = source.damage() {
         tree.report(damaged(file, damage, 0));
         return tree.finish();
@@ -62,19 +62,19 @@ pub(crate) fn nodes(sources: &Sources, file: FileId) -> Vec<Node> {
 }
 
 /// Creates the diagnostic for a file that is not valid text. `base` is added to its offset.
-fn damaged(file: FileId, damage: Damage, base: usize) -> Diagnostic {
+fn damaged(file: FileId, damage: InvalidText, base: usize) -> Diagnostic {
     let (at, message, help) = match damage {
-        Damage::TooLarge => (
+        InvalidText::TooLarge => (
             0,
             format!("the file is larger than {SOURCE_BYTES_MAX} bytes"),
             "split it and `import` the parts",
         ),
-        Damage::NotUtf8 { at } => (
+        InvalidText::NotUtf8 { at } => (
             at,
             "the file contains invalid UTF-8".to_owned(),
             "save the file with UTF-8 encoding",
         ),
-        Damage::Nul { at } => (
+        InvalidText::Nul { at } => (
             at,
             "the file contains a NUL character".to_owned(),
             "remove it, or write `\\0` inside a string or character literal",

@@ -1,7 +1,7 @@
 //! The source files of one compilation, and spans that point into them.
 //!
 //! Adding a file never fails. If it is too large, is not UTF-8 or contains NUL bytes, the problem
-//! is recorded as `Damage` and reported when the file is parsed. A byte order mark is removed, and
+//! is recorded as `InvalidText` and reported when the file is parsed. A byte order mark is removed, and
 //! offsets count from the first byte after it.
 
 use std::fmt;
@@ -86,7 +86,7 @@ impl fmt::Display for Position {
 
 /// The reason why a file is not valid source text, detected before parsing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Damage {
+pub(crate) enum InvalidText {
     TooLarge,
     NotUtf8 { at: usize },
     Nul { at: usize },
@@ -98,7 +98,7 @@ pub struct Source {
     name: String,
     text: String,
     line_starts: Vec<u32>,
-    damage: Option<Damage>,
+    damage: Option<InvalidText>,
 }
 
 impl Source {
@@ -151,7 +151,7 @@ impl Source {
         }
     }
 
-    pub(crate) fn damage(&self) -> Option<Damage> {
+    pub(crate) fn damage(&self) -> Option<InvalidText> {
         self.damage
     }
 
@@ -177,9 +177,9 @@ fn count(index: usize) -> u32 {
     u32::try_from(index).unwrap_or(u32::MAX).saturating_add(1)
 }
 
-pub(crate) fn decode(mut bytes: Vec<u8>) -> (String, Option<Damage>) {
+pub(crate) fn decode(mut bytes: Vec<u8>) -> (String, Option<InvalidText>) {
     if bytes.len() > SOURCE_BYTES_MAX {
-        return (String::new(), Some(Damage::TooLarge));
+        return (String::new(), Some(InvalidText::TooLarge));
     }
     if bytes.starts_with(b"\xef\xbb\xbf") {
         bytes.drain(..3);
@@ -189,10 +189,10 @@ pub(crate) fn decode(mut bytes: Vec<u8>) -> (String, Option<Damage>) {
         Err(error) => {
             let at = error.utf8_error().valid_up_to();
             let text = String::from_utf8_lossy(error.as_bytes()).into_owned();
-            (text, Some(Damage::NotUtf8 { at }))
+            (text, Some(InvalidText::NotUtf8 { at }))
         }
     };
-    let damage = damage.or_else(|| text.find('\0').map(|at| Damage::Nul { at }));
+    let damage = damage.or_else(|| text.find('\0').map(|at| InvalidText::Nul { at }));
     (text, damage)
 }
 

@@ -58,12 +58,12 @@ pub(crate) const ITEMS: [&str; 9] = [
 /// Whether `word` is reserved and so cannot be used as a name.
 #[must_use]
 pub fn is_keyword(word: &str) -> bool {
-    is_no_type(word) || is_type(word)
+    is_non_type_keyword(word) || is_type(word)
 }
 
 /// Whether `word` is one of [`KEYWORDS`].
 #[must_use]
-pub fn is_no_type(word: &str) -> bool {
+pub fn is_non_type_keyword(word: &str) -> bool {
     KEYWORDS.binary_search(&word).is_ok()
 }
 

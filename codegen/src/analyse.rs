@@ -116,7 +116,7 @@ impl Incremental {
         let mut files = Vec::new();
         let mut work = Work::default();
         let mut declarations = DefaultHasher::new();
-        let mut is_anew = false;
+        let mut was_reset = false;
         let (sources, documents) = (&mut self.sources, &mut self.documents);
         let mut parse = |path: &Path, bytes: Vec<u8>| {
             let document = documents
@@ -124,7 +124,7 @@ impl Incremental {
                 .or_insert_with(|| Document::new(sources, &path.to_string_lossy()));
             let reading = document.read(sources, bytes);
             (document.file(), reading.declarations).hash(&mut declarations);
-            is_anew |= reading.is_anew;
+            was_reset |= reading.was_reset;
             work.parsed += reading.parsed;
             files.push(VersionFile {
                 path: path.to_path_buf(),
@@ -144,7 +144,7 @@ impl Incremental {
         checker.form = Form::new(&self.sources, &trees, &form);
         let maps = files.iter().map(|file| (file.id, &file.map)).collect();
         let lives = Lives { maps };
-        checker.bodies = Some(if declarations == self.declarations && !is_anew {
+        checker.bodies = Some(if declarations == self.declarations && !was_reset {
             checker.program.types = std::mem::take(&mut self.types);
             known.kept(|span| lives.has(span))
         } else {

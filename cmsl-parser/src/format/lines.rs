@@ -5,17 +5,17 @@ use super::marks::Mark;
 use super::spacing::{Piece, space};
 
 /// Extra indentation of a continuation line.
-pub(super) const CONTINUED: usize = 8;
+pub(super) const CONTINUATION_INDENT: usize = 8;
 
 /// Cost of a last-resort line break. A break that costs this much or more is only used if the next
 /// token then fits on the continuation line.
-const DEAR: usize = 45;
+const LAST_RESORT_COST: usize = 45;
 
 /// One output line.
 struct Line {
     text: String,
     /// The trailing comment, if any.
-    behind: Option<String>,
+    trailing: Option<String>,
 }
 
 /// The output lines of a file.
@@ -31,7 +31,7 @@ impl Lines {
         if last.is_some_and(|line| !line.text.is_empty() && !line.text.ends_with('{')) {
             self.lines.push(Line {
                 text: String::new(),
-                behind: None,
+                trailing: None,
             });
         }
     }
@@ -46,19 +46,22 @@ impl Lines {
     /// Adds a comment on its own line.
     pub fn comment(&mut self, indent: usize, text: &str) {
         let text = format!("{}{}", " ".repeat(indent), text.trim_end());
-        self.lines.push(Line { text, behind: None });
+        self.lines.push(Line {
+            text,
+            trailing: None,
+        });
     }
 
     /// Appends a trailing comment to the last line.
-    pub fn behind(&mut self, text: &str) {
+    pub fn trailing(&mut self, text: &str) {
         let text = text.trim_end();
         match self.lines.last_mut() {
-            Some(line) => match &mut line.behind {
-                Some(behind) => {
-                    behind.push(' ');
-                    behind.push_str(text);
+            Some(line) => match &mut line.trailing {
+                Some(trailing) => {
+                    trailing.push(' ');
+                    trailing.push_str(text);
                 }
-                None => line.behind = Some(text.to_owned()),
+                None => line.trailing = Some(text.to_owned()),
             },
             None => self.comment(0, text),
         }
@@ -68,7 +71,7 @@ impl Lines {
     pub fn code(&mut self, indent: usize, pieces: &[Piece<'_>], continued: bool) {
         let mut rest = pieces;
         let mut indent = if continued {
-            indent + CONTINUED
+            indent + CONTINUATION_INDENT
         } else {
             indent
         };
@@ -77,10 +80,13 @@ impl Lines {
             let count = fitting(rest, indent);
             let (line, next) = rest.split_at(count.clamp(1, rest.len()));
             let text = format!("{}{}", " ".repeat(indent), text_of(line));
-            self.lines.push(Line { text, behind: None });
+            self.lines.push(Line {
+                text,
+                trailing: None,
+            });
             rest = next;
             if !continued {
-                indent += CONTINUED;
+                indent += CONTINUATION_INDENT;
                 continued = true;
             }
         }
@@ -93,7 +99,10 @@ impl Lines {
         let mut rest = self.lines.as_slice();
         while !rest.is_empty() {
             // Align the trailing comments of consecutive lines.
-            let group = rest.iter().take_while(|line| line.behind.is_some()).count();
+            let group = rest
+                .iter()
+                .take_while(|line| line.trailing.is_some())
+                .count();
             let (lines, next) = rest.split_at(group.max(1));
             let width = |line: &Line| {
                 line.text
@@ -104,9 +113,9 @@ impl Lines {
             let column = lines.iter().map(width).max().unwrap_or_default();
             for line in lines {
                 text.push_str(&line.text);
-                if let Some(behind) = &line.behind {
+                if let Some(trailing) = &line.trailing {
                     text.push_str(&" ".repeat(column - width(line) + 1));
-                    text.push_str(behind);
+                    text.push_str(trailing);
                 }
                 text.push('\n');
             }
@@ -145,7 +154,8 @@ fn fitting(pieces: &[Piece<'_>], indent: usize) -> usize {
         if let Some(before) = before {
             width += usize::from(space(before, piece));
             if let Some(cost) = cost(before, piece, depth)
-                && (cost < DEAR || indent + CONTINUED + piece.text.chars().count() <= LINE_COLUMNS)
+                && (cost < LAST_RESORT_COST
+                    || indent + CONTINUATION_INDENT + piece.text.chars().count() <= LINE_COLUMNS)
                 && best.is_none_or(|(least, _)| cost <= least || width > LINE_COLUMNS)
             {
                 // Once the line is too long, use the best break found so far, or else the first one
@@ -183,9 +193,9 @@ fn cost(before: &Piece<'_>, piece: &Piece<'_>, depth: usize) -> Option<usize> {
         (_, _, _, Some(Mark::Property)) => 0,
         (_, _, _, Some(Mark::Binary(tightness))) => 1 + usize::from(tightness),
         (_, _, "?" | ":", None) => 1,
-        (_, Some(Mark::Assign), _, _) | ("=", _, _, _) => DEAR,
+        (_, Some(Mark::Assign), _, _) | ("=", _, _, _) => LAST_RESORT_COST,
         (")", None, word, None) if depth == 0 && word.bytes().all(|b| b.is_ascii_lowercase()) => 0,
-        ("(", _, next, _) if next != ")" => DEAR + 15,
+        ("(", _, next, _) if next != ")" => LAST_RESORT_COST + 15,
         _ => return None,
     };
     Some(depth * 10 + class)

@@ -9,11 +9,11 @@ pub(super) enum Kind {
     /// Anything other than a comment.
     Code,
     /// A comment on a line of its own.
-    Alone,
+    OwnLineComment,
     /// A trailing comment, which follows other text and ends its line.
-    Behind,
+    TrailingComment,
     /// A block comment that is followed by more text on the same line.
-    Before,
+    InlineComment,
 }
 
 /// A token or a comment.
@@ -73,8 +73,8 @@ fn kind_of(comment: &Comment, first_of_line: bool, rest: &str) -> Kind {
     let line = rest.split('\n').next().unwrap_or_default();
     let last_of_line = comment.kind != CommentKind::Block || line.trim().is_empty();
     match (first_of_line, last_of_line) {
-        (true, true) => Kind::Alone,
-        (false, true) => Kind::Behind,
-        (_, false) => Kind::Before,
+        (true, true) => Kind::OwnLineComment,
+        (false, true) => Kind::TrailingComment,
+        (_, false) => Kind::InlineComment,
     }
 }

@@ -7,7 +7,7 @@ use super::spacing::Piece;
 use super::tokens::{Kind, Token};
 
 /// Indentation per level of braces.
-const STEP: usize = 4;
+const INDENT: usize = 4;
 
 /// The contents of a pair of braces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,9 +65,9 @@ impl<'a> Walk<'a> {
             self.at += 1;
             match token.kind {
                 Kind::Code => self.code(token),
-                Kind::Alone => self.comment_alone(token),
-                Kind::Behind => self.comment_behind(token),
-                Kind::Before => {
+                Kind::OwnLineComment => self.comment_alone(token),
+                Kind::TrailingComment => self.trailing_comment(token),
+                Kind::InlineComment => {
                     self.blank_line(token);
                     self.push(token);
                 }
@@ -87,15 +87,15 @@ impl<'a> Walk<'a> {
                 Braces::Inline => 0,
             })
             .sum();
-        steps * STEP
+        steps * INDENT
     }
 
     fn line_indent(&self) -> usize {
         let sections = matches!(self.braces.last(), Some(Braces::Sections(_)));
         match (self.in_contract, self.outdented) {
-            (true, _) => self.indent() + STEP,
-            (_, true) if sections => self.indent().saturating_sub(STEP),
-            (_, true) => self.indent().saturating_sub(STEP / 2),
+            (true, _) => self.indent() + INDENT,
+            (_, true) if sections => self.indent().saturating_sub(INDENT),
+            (_, true) => self.indent().saturating_sub(INDENT / 2),
             _ => self.indent(),
         }
     }
@@ -131,10 +131,10 @@ impl<'a> Walk<'a> {
         }
         let is_comment = |piece: &&Piece<'_>| piece.is_comment;
         let comments = pieces.iter().rev().take_while(is_comment).count();
-        let (code, behind) = pieces.split_at((pieces.len() - comments).max(1));
+        let (code, trailing) = pieces.split_at((pieces.len() - comments).max(1));
         self.lines.code(self.line_indent(), code, self.continued);
-        for comment in behind {
-            self.lines.behind(comment.text);
+        for comment in trailing {
+            self.lines.trailing(comment.text);
         }
         self.continued = true;
     }
@@ -153,7 +153,7 @@ impl<'a> Walk<'a> {
         }
         let mut indent = self.line_indent();
         if self.continued {
-            indent += super::lines::CONTINUED;
+            indent += super::lines::CONTINUATION_INDENT;
         } else if self
             .next_code()
             .is_some_and(|next| self.marks.get(next.start) == Some(Mark::Label))
@@ -165,9 +165,9 @@ impl<'a> Walk<'a> {
         self.lines.comment(indent, token.text);
     }
 
-    fn comment_behind(&mut self, token: Token<'a>) {
+    fn trailing_comment(&mut self, token: Token<'a>) {
         self.print();
-        self.lines.behind(token.text);
+        self.lines.trailing(token.text);
     }
 
     fn next_code(&self) -> Option<Token<'a>> {
@@ -210,7 +210,7 @@ impl<'a> Walk<'a> {
                 _ => token.text == ";",
             };
         if mark == Some(Mark::LabelEnd) {
-            self.shared_line = self.at + self.statements_behind_label();
+            self.shared_line = self.at + self.statements_after_label();
         }
         let ends = ends || matches!(mark, Some(Mark::LabelEnd | Mark::AccessEnd));
         if ends && self.at >= self.shared_line {
@@ -220,7 +220,7 @@ impl<'a> Walk<'a> {
 
     /// Returns the number of tokens after a label that stay on its line. Simple statements stay if
     /// they were on that line in the input and still fit.
-    fn statements_behind_label(&self) -> usize {
+    fn statements_after_label(&self) -> usize {
         let rest = self.tokens.get(self.at..).unwrap_or_default();
         let length = rest.iter().position(|token| token.starts_line);
         let line = rest.get(..length.unwrap_or(rest.len())).unwrap_or_default();
@@ -228,9 +228,11 @@ impl<'a> Walk<'a> {
             .iter()
             .take_while(|token| token.kind == Kind::Code)
             .count();
-        let (code, behind) = line.split_at(code);
+        let (code, trailing) = line.split_at(code);
         let simple = code.last().is_some_and(|last| last.is(";"))
-            && behind.iter().all(|token| token.kind == Kind::Behind)
+            && trailing
+                .iter()
+                .all(|token| token.kind == Kind::TrailingComment)
             && code.iter().all(|token| {
                 let label = self.marks.get(token.start) == Some(Mark::Label);
                 !label && !matches!(token.text, "{" | "}")
@@ -287,9 +289,9 @@ impl<'a> Walk<'a> {
         let Some(next) = next.filter(|next| next.kind == Kind::Code) else {
             return self.end_line();
         };
-        let goes_on = matches!(next.text, ";" | "," | ")" | "else" | "catch")
+        let continues = matches!(next.text, ";" | "," | ")" | "else" | "catch")
             || self.marks.get(next.start) == Some(Mark::DoWhile);
-        if !goes_on && self.brackets == 0 {
+        if !continues && self.brackets == 0 {
             self.end_line();
         }
     }
@@ -322,9 +324,9 @@ impl<'a> Walk<'a> {
         if mark != Some(Mark::Values) && !statement {
             return false;
         }
-        let behind = rest.get(length + 1).is_some_and(|next| next.is(";"));
+        let trailing = rest.get(length + 1).is_some_and(|next| next.is(";"));
         self.fits(
-            rest.get(..=length + usize::from(behind))
+            rest.get(..=length + usize::from(trailing))
                 .unwrap_or_default(),
         )
     }

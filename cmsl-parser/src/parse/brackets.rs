@@ -177,8 +177,8 @@ impl Brackets {
 
     /// Handles a `;`, and returns the brackets that it shows to be unclosed.
     pub fn semicolon(&mut self) -> Vec<Bracket> {
-        let goes_on = |open: &Bracket| open.byte == b'{' || open.of_for;
-        let kept = self.open.iter().rposition(goes_on).map_or(0, |at| at + 1);
+        let continues = |open: &Bracket| open.byte == b'{' || open.of_for;
+        let kept = self.open.iter().rposition(continues).map_or(0, |at| at + 1);
         let mut unclosed = self.open.split_off(kept);
         unclosed.reverse();
         unclosed

@@ -49,7 +49,7 @@ pub(super) struct Builder<'a> {
     names: &'a mut Names,
     /// Whether earlier pieces have already reached the diagnostic limit. If so, skipped text gets a
     /// generic message, which is cheaper than a diagnosis.
-    pub(super) is_brief: bool,
+    pub(super) is_over_error_limit: bool,
 }
 
 impl<'a> Builder<'a> {
@@ -73,7 +73,7 @@ impl<'a> Builder<'a> {
             diagnostics,
             damage,
             names,
-            is_brief: false,
+            is_over_error_limit: false,
         }
     }
 
@@ -111,12 +111,12 @@ impl<'a> Builder<'a> {
 
     /// Returns the ranges whose structure is uncertain because of an unmatched brace or an
     /// unterminated comment.
-    pub(super) fn doubtful(&self) -> impl Iterator<Item = Span> {
+    pub(super) fn uncertain_spans(&self) -> impl Iterator<Item = Span> {
         let scanned = self.diagnostics.get(..self.scanned).unwrap_or_default();
-        let leaks = scanned
+        let obscures_structure = scanned
             .iter()
-            .filter(|wrong| damage::leaks(self.text, wrong));
-        leaks.flat_map(|wrong| damage::of(self.text, self.start, wrong))
+            .filter(|wrong| damage::obscures_structure(self.text, wrong));
+        obscures_structure.flat_map(|wrong| damage::of(self.text, self.start, wrong))
     }
 
     fn is_damaged(&self, span: Span) -> bool {
@@ -155,7 +155,7 @@ impl<'a> Builder<'a> {
     fn skipped(&mut self, pair: Pair<'a>) -> Span {
         let span = self.span(pair);
         let full = self.diagnostics.len() >= DIAGNOSTICS_MAX;
-        if self.is_brief {
+        if self.is_over_error_limit {
             self.error(
                 UNEXPECTED,
                 span,

@@ -21,7 +21,7 @@ use super::grammar::{Grammar, Rule};
 use super::squeeze::Squeezed;
 use crate::{Diagnostic, FileId};
 use expected::Expected;
-use place::Place;
+use place::ErrorSite;
 pub(crate) use place::{skip_blank, token};
 
 /// Text that was skipped by a `bad_…` rule.
@@ -54,7 +54,7 @@ pub(super) fn explain(region: &Region<'_>) -> Option<Diagnostic> {
     drop(recording);
     let furthest = region.piece.start + failure.as_ref().map_or(0, furthest);
     let furthest = region.squeezed.original(furthest);
-    let place = Place::find(region.text, region.start, furthest);
+    let place = ErrorSite::find(region.text, region.start, furthest);
     let expected = Expected::of(failure.as_ref());
     if place.first == "try" && matches!(place.found, "finally" | "catch") {
         return None;

@@ -36,7 +36,7 @@ pub(super) fn parse_all(
     names: &mut Names,
 ) -> Vec<Parsed> {
     let mut parsed: Vec<Parsed> = Vec::with_capacity(pieces.len());
-    let mut told = 0;
+    let mut reported = 0;
     let mut rest = pieces.iter();
     while let Some(piece) = rest.next() {
         let scan = scan_piece(file, text, piece);
@@ -45,8 +45,8 @@ pub(super) fn parse_all(
             parsed.extend(parse_deep(file, text, piece, rest, names));
             return parsed;
         }
-        let piece = apply(file, text, piece, scan, told, names);
-        told += piece.diagnostics.len();
+        let piece = apply(file, text, piece, scan, reported, names);
+        reported += piece.diagnostics.len();
         parsed.push(piece);
     }
     parsed
@@ -62,17 +62,17 @@ fn parse_deep(
 ) -> Vec<Parsed> {
     let all = || std::iter::once(first).chain(rest);
     let run = |names: &mut Names| -> Vec<Parsed> {
-        let mut told = 0;
+        let mut reported = 0;
         let mut parse = |piece| {
             let piece = apply(
                 file,
                 text,
                 piece,
                 scan_piece(file, text, piece),
-                told,
+                reported,
                 names,
             );
-            told += piece.diagnostics.len();
+            reported += piece.diagnostics.len();
             piece
         };
         all().map(&mut parse).collect()
@@ -106,13 +106,13 @@ fn scan_piece(file: FileId, text: &str, piece: &Piece) -> Scan {
     scan(file, text, start..end, piece.modules)
 }
 
-/// Parses a scanned piece. `told` is the number of diagnostics in earlier pieces.
+/// Parses a scanned piece. `reported` is the number of diagnostics in earlier pieces.
 fn apply(
     file: FileId,
     text: &str,
     piece: &Piece,
     mut scan: Scan,
-    told: usize,
+    reported: usize,
     names: &mut Names,
 ) -> Parsed {
     if scan.fatal {
@@ -132,7 +132,7 @@ fn apply(
     let parsed = Grammar::parse(Rule::file, &squeezed.text);
     let parsed = parsed.map(|pairs| Nodes::new(squeezed, pairs));
     let mut builder = Builder::new(file, text, start, squeezed, comments, diagnostics, names);
-    builder.is_brief = told >= DIAGNOSTICS_MAX;
+    builder.is_over_error_limit = reported >= DIAGNOSTICS_MAX;
     let mut items = match &parsed {
         Ok(nodes) => builder.file(nodes.outermost()),
         Err(error) => {
@@ -140,7 +140,7 @@ fn apply(
             Vec::new()
         }
     };
-    items.extend(builder.doubtful().map(error));
+    items.extend(builder.uncertain_spans().map(error));
     let (comments, diagnostics) = builder.finish();
     Parsed {
         items,
@@ -187,7 +187,7 @@ struct Open {
 }
 
 /// A syntax tree under construction.
-pub(super) struct Assembly {
+pub(super) struct TreeAssembler {
     file: FileId,
     items: Vec<Arc<Item>>,
     comments: Vec<Comment>,
@@ -195,7 +195,7 @@ pub(super) struct Assembly {
     open: Vec<Open>,
 }
 
-impl Assembly {
+impl TreeAssembler {
     pub fn new(file: FileId) -> Self {
         Self {
             file,

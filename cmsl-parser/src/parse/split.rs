@@ -37,7 +37,8 @@ pub struct Piece {
 
 /// Whether `word` can start a line inside an item but cannot start an item.
 fn is_inside(word: &str) -> bool {
-    matches!(word, "post" | "pre") || (words::is_no_type(word) && !words::ITEMS.contains(&word))
+    matches!(word, "post" | "pre")
+        || (words::is_non_type_keyword(word) && !words::ITEMS.contains(&word))
 }
 
 /// Splits a file into pieces. If its braces are unbalanced, splits again using indentation.
@@ -54,7 +55,7 @@ pub fn split(text: &str) -> Vec<Piece> {
 
 /// Progress in matching `module name {` at the start of the current piece.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Met {
+enum HeaderState {
     Nothing,
     Module,
     Name,
@@ -73,7 +74,7 @@ struct Splitter<'a> {
     end: usize,
     /// Column of the piece's first token, or `usize::MAX` if that token does not start a line.
     column: usize,
-    met: Met,
+    met: HeaderState,
     brackets: Brackets,
     lines: Lines,
     /// Columns of the open modules.
@@ -91,7 +92,7 @@ impl<'a> Splitter<'a> {
             start: 0,
             end: 0,
             column: 0,
-            met: Met::Nothing,
+            met: HeaderState::Nothing,
             brackets: Brackets::new(by_column),
             lines: Lines::new(),
             modules: Vec::new(),
@@ -136,7 +137,7 @@ impl<'a> Splitter<'a> {
                     self.brackets.semicolon();
                     self.token(byte);
                     self.end = self.at;
-                    if self.brackets.is_empty() && !self.goes_deeper() {
+                    if self.brackets.is_empty() && !self.next_is_nested() {
                         self.cut(Kind::Items);
                     }
                 }
@@ -174,18 +175,21 @@ impl<'a> Splitter<'a> {
             self.push(kind, self.start..self.end);
         }
         self.start = self.end;
-        self.met = Met::Nothing;
+        self.met = HeaderState::Nothing;
     }
 
     /// Records a token as part of the current piece.
     fn token(&mut self, byte: u8) {
-        if self.met == Met::Nothing {
+        if self.met == HeaderState::Nothing {
             self.column = self.lines.column().unwrap_or(usize::MAX);
-            self.met = Met::Other;
+            self.met = HeaderState::Other;
         } else if self.brackets.is_empty()
-            && !matches!((self.met, byte), (_, b'{') | (Met::Former, b':' | b','))
+            && !matches!(
+                (self.met, byte),
+                (_, b'{') | (HeaderState::Former, b':' | b',')
+            )
         {
-            self.met = Met::Other;
+            self.met = HeaderState::Other;
         }
         self.lines.token(byte);
     }
@@ -198,10 +202,10 @@ impl<'a> Splitter<'a> {
             self.begins_item(column);
         }
         let met = match (self.met, word) {
-            (Met::Nothing, "module") => Met::Module,
-            (Met::Module, _) => Met::Name,
-            (Met::Name, "was") | (Met::Former, _) => Met::Former,
-            _ => Met::Other,
+            (HeaderState::Nothing, "module") => HeaderState::Module,
+            (HeaderState::Module, _) => HeaderState::Name,
+            (HeaderState::Name, "was") | (HeaderState::Former, _) => HeaderState::Former,
+            _ => HeaderState::Other,
         };
         self.token(b'a');
         self.met = met;
@@ -211,11 +215,11 @@ impl<'a> Splitter<'a> {
     /// indented further than that piece, then closes the modules that are indented at least as far
     /// as the line.
     fn begins_item(&mut self, column: usize) {
-        if self.met != Met::Nothing && self.column != usize::MAX && column <= self.column {
+        if self.met != HeaderState::Nothing && self.column != usize::MAX && column <= self.column {
             self.brackets.clear();
             self.cut(Kind::Items);
         }
-        while self.met == Met::Nothing
+        while self.met == HeaderState::Nothing
             && let Some(&module) = self.modules.last()
             && column <= module
             && module != usize::MAX
@@ -226,7 +230,7 @@ impl<'a> Splitter<'a> {
     }
 
     fn open(&mut self, byte: u8, of_for: bool) {
-        let has_head = matches!(self.met, Met::Name | Met::Former);
+        let has_head = matches!(self.met, HeaderState::Name | HeaderState::Former);
         let is_module = byte == b'{' && has_head && self.brackets.is_empty();
         let start = self.at;
         self.at += 1;
@@ -248,7 +252,7 @@ impl<'a> Splitter<'a> {
         let (_, found) = self.brackets.close(byte, &self.lines);
         let ends_module = byte == b'}' && !found && self.is_end(column);
         self.unbalanced |= byte == b'}' && !found && !ends_module;
-        if ends_module && self.met != Met::Nothing {
+        if ends_module && self.met != HeaderState::Nothing {
             // An unfinished item before the module's `}` becomes a separate piece.
             self.brackets.clear();
             self.cut(Kind::Items);
@@ -259,7 +263,10 @@ impl<'a> Splitter<'a> {
         if ends_module {
             self.modules.pop();
             self.cut(Kind::End);
-        } else if byte == b'}' && self.brackets.is_empty() && !self.goes_on() && !self.goes_deeper()
+        } else if byte == b'}'
+            && self.brackets.is_empty()
+            && !self.continues()
+            && !self.next_is_nested()
         {
             self.cut(Kind::Items);
         }
@@ -277,7 +284,7 @@ impl<'a> Splitter<'a> {
     /// Whether the layout shows that the next token belongs to the current item: it is on the same
     /// line, is indented further, or is the item's `}`. Always false unless splitting by
     /// indentation.
-    fn goes_deeper(&self) -> bool {
+    fn next_is_nested(&self) -> bool {
         if !self.by_column || self.column == usize::MAX {
             return false;
         }
@@ -291,7 +298,7 @@ impl<'a> Splitter<'a> {
 
     /// Whether the token after a `}` continues the current item because it cannot start a new one.
     /// A `;` is consumed as the end of the current item instead.
-    fn goes_on(&mut self) -> bool {
+    fn continues(&mut self) -> bool {
         let rest = self.text.get(self.at..).unwrap_or_default();
         let trimmed = rest.trim_start_matches([' ', '\t', '\r', '\n']);
         let blanks = rest.len() - trimmed.len();

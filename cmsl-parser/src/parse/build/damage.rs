@@ -25,7 +25,7 @@ pub(super) fn all(text: &str, start: usize, diagnostics: &[Diagnostic]) -> Vec<S
 }
 
 /// Whether a scanner error makes the structure of the surrounding code uncertain.
-pub(super) fn leaks(text: &str, diagnostic: &Diagnostic) -> bool {
+pub(super) fn obscures_structure(text: &str, diagnostic: &Diagnostic) -> bool {
     let at = diagnostic.span.start as usize;
     let is_brace = matches!(text.as_bytes().get(at), Some(b'{' | b'}'));
     diagnostic.code == UNFINISHED_COMMENT || (diagnostic.code == UNBALANCED && is_brace)

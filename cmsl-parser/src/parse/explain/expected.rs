@@ -71,7 +71,7 @@ impl Expected {
     }
 
     /// Whether the expected letters could merely be a continuation of the previous word.
-    pub fn goes_on(&self) -> bool {
+    pub fn continues(&self) -> bool {
         self.has("0..9") && !self.expression()
     }
 

@@ -1,7 +1,7 @@
 //! Diagnoses a declaration or statement that starts with a misspelled or superfluous word.
 
 use super::Region;
-use super::place::{Place, skip_blank, token};
+use super::place::{ErrorSite, skip_blank, token};
 use crate::Diagnostic;
 use crate::diagnostic::{UNEXPECTED, nearest};
 use crate::parse::grammar::Rule;
@@ -21,7 +21,7 @@ const STATEMENTS: [&str; 16] = [
 const MODIFIERS: [&str; 4] = ["export", "internal", "private", "public"];
 
 /// Detects a modifier on a top-level item, an unquoted import path or a misspelled keyword.
-pub(super) fn mistake(region: &Region<'_>, place: &Place<'_>) -> Option<Diagnostic> {
+pub(super) fn diagnose(region: &Region<'_>, place: &ErrorSite<'_>) -> Option<Diagnostic> {
     let first = place.first;
     let is_item = matches!(region.rule, Rule::bad_item | Rule::bad_extern_item);
     let start = skip_blank(region.text, region.start);
@@ -74,7 +74,7 @@ pub(super) fn mistake(region: &Region<'_>, place: &Place<'_>) -> Option<Diagnost
 }
 
 /// Detects an unknown word in front of a declaration.
-pub(super) fn stray(region: &Region<'_>, place: &Place<'_>) -> Option<Diagnostic> {
+pub(super) fn stray(region: &Region<'_>, place: &ErrorSite<'_>) -> Option<Diagnostic> {
     const DECLARE: [&str; 5] = ["attribute", "class", "const", "relation", "server"];
     let word = place.first;
     let start = skip_blank(region.text, region.start);

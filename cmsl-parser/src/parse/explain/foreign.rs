@@ -2,7 +2,7 @@
 
 use super::Region;
 use super::expected::Expected;
-use super::place::Place;
+use super::place::ErrorSite;
 use crate::Diagnostic;
 use crate::diagnostic::UNEXPECTED;
 use crate::parse::grammar::Rule;
@@ -112,7 +112,7 @@ const WORDS: [(&str, &str); 41] = [
 ];
 
 /// Detects a keyword or destructor from another language.
-pub(super) fn word(region: &Region<'_>, place: &Place<'_>) -> Option<Diagnostic> {
+pub(super) fn word(region: &Region<'_>, place: &ErrorSite<'_>) -> Option<Diagnostic> {
     if place.first == "using"
         && [place.before, place.found].contains(&"namespace")
         && let Some(start) = region.find("namespace")
@@ -149,7 +149,7 @@ pub(super) fn word(region: &Region<'_>, place: &Place<'_>) -> Option<Diagnostic>
 /// Detects a construct that is written as in another language.
 pub(super) fn idiom(
     region: &Region<'_>,
-    place: &Place<'_>,
+    place: &ErrorSite<'_>,
     expected: &Expected,
 ) -> Option<Diagnostic> {
     let advice = of_value(region, place, expected)
@@ -164,8 +164,8 @@ pub(super) fn idiom(
 type Advice = Option<(&'static str, &'static str)>;
 
 /// Checks for foreign syntax in numbers, strings and collections.
-fn of_value(region: &Region<'_>, place: &Place<'_>, expected: &Expected) -> Advice {
-    let (rest, piece) = around(region, place);
+fn of_value(region: &Region<'_>, place: &ErrorSite<'_>, expected: &Expected) -> Advice {
+    let (rest, piece) = split_at_error(region, place);
     Some(match place.found {
         ":" if place.first == "for" && !piece.contains([';', '<']) => {
             ("the loop variable must be declared with a type", EACH)
@@ -201,14 +201,14 @@ fn of_value(region: &Region<'_>, place: &Place<'_>, expected: &Expected) -> Advi
 }
 
 /// Checks for foreign syntax in statements.
-fn of_statement(region: &Region<'_>, place: &Place<'_>) -> Advice {
-    let (rest, piece) = around(region, place);
+fn of_statement(region: &Region<'_>, place: &ErrorSite<'_>) -> Advice {
+    let (rest, piece) = split_at_error(region, place);
     Some(match place.found {
         "while" if place.first == "do" => (
             "a `do` loop must end with `;` after its condition",
             "write `do { … } while (c);`",
         ),
-        ")" | ";" | "," if matches!(place.before, "(" | ">") && makes_a_collection(piece) => (
+        ")" | ";" | "," if matches!(place.before, "(" | ">") && is_new_collection(piece) => (
             "a collection is a value and cannot be created with `new`",
             "declaring a collection creates an empty one: `list<int> c;`",
         ),
@@ -264,8 +264,8 @@ fn of_statement(region: &Region<'_>, place: &Place<'_>) -> Advice {
 }
 
 /// Checks for foreign syntax in items, members and types.
-fn of_declaration(region: &Region<'_>, place: &Place<'_>, expected: &Expected) -> Advice {
-    let (rest, piece) = around(region, place);
+fn of_declaration(region: &Region<'_>, place: &ErrorSite<'_>, expected: &Expected) -> Advice {
+    let (rest, piece) = split_at_error(region, place);
     Some(match place.found {
         _ if place.before == "const" && place.first != "const" && expected.only_more_letters() => (
             "a parameter cannot be `const`",
@@ -298,7 +298,7 @@ fn of_declaration(region: &Region<'_>, place: &Place<'_>, expected: &Expected) -
             "a constructor's initialiser list can only call the base class constructor",
             "assign to attributes in the body: `this->x = x;`",
         ),
-        _ if is_inside(region) && stands_outside(place) => (
+        _ if is_inside(region) && starts_like_item(place) => (
             "this declaration is not allowed inside a class or function",
             "move it before the enclosing class or function; use a module, `module m { … }`, to \
              keep names separate",
@@ -312,7 +312,7 @@ fn of_declaration(region: &Region<'_>, place: &Place<'_>, expected: &Expected) -
 }
 
 /// Returns the source from the unexpected token onwards, and the part of the region before it.
-fn around<'a>(region: &Region<'a>, place: &Place<'_>) -> (&'a str, &'a str) {
+fn split_at_error<'a>(region: &Region<'a>, place: &ErrorSite<'_>) -> (&'a str, &'a str) {
     let rest = region.text.get(place.at..).unwrap_or_default();
     let piece = region.text.get(region.start..place.at).unwrap_or_default();
     (rest, piece)
@@ -330,7 +330,7 @@ fn is_inside(region: &Region<'_>) -> bool {
 }
 
 /// Whether the region starts with a keyword that is only allowed at the top level or in a module.
-fn stands_outside(place: &Place<'_>) -> bool {
+fn starts_like_item(place: &ErrorSite<'_>) -> bool {
     let items = [
         "class", "enum", "extern", "import", "module", "typedef", "using",
     ];
@@ -359,7 +359,7 @@ fn is_name(word: &str) -> bool {
 }
 
 /// Whether the region starts like the C++ declaration `track t (`.
-fn declares(place: &Place<'_>) -> bool {
+fn declares(place: &ErrorSite<'_>) -> bool {
     place.first != place.before && is_name(place.first) && is_name(place.before)
 }
 
@@ -370,7 +370,7 @@ fn has_body(rest: &str) -> bool {
 }
 
 /// Whether `piece` ends in an expression like `new X<…> (`.
-fn makes_a_collection(piece: &str) -> bool {
+fn is_new_collection(piece: &str) -> bool {
     piece.rfind("new ").is_some_and(|at| {
         let made = piece.get(at..).unwrap_or_default();
         made.contains('<') && made.contains('>') && !made.contains(';')

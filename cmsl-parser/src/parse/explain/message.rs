@@ -5,23 +5,27 @@ use super::Region;
 use super::expected::Expected;
 use super::first_word;
 use super::foreign;
-use super::place::Place;
+use super::place::ErrorSite;
 use super::server;
 use crate::diagnostic::{ASSIGNMENT_VALUE, KEYWORD, UNEXPECTED};
 use crate::parse::span;
 use crate::words::is_keyword;
 use crate::{Diagnostic, Span};
 
-pub(super) fn message(region: &Region<'_>, place: &Place<'_>, expected: &Expected) -> Diagnostic {
+pub(super) fn message(
+    region: &Region<'_>,
+    place: &ErrorSite<'_>,
+    expected: &Expected,
+) -> Diagnostic {
     let found = span(region.file, place.at, place.at + place.found.len());
     let before = span(
         region.file,
         place.before_end - place.before.len(),
         place.before_end,
     );
-    first_word::mistake(region, place)
+    first_word::diagnose(region, place)
         .or_else(|| foreign::word(region, place))
-        .or_else(|| server::mistake(region, place, expected))
+        .or_else(|| server::diagnose(region, place, expected))
         .or_else(|| foreign::idiom(region, place, expected))
         .or_else(|| orphan(region, place))
         .or_else(|| missing_semicolon(region, place, expected))
@@ -33,7 +37,7 @@ pub(super) fn message(region: &Region<'_>, place: &Place<'_>, expected: &Expecte
 }
 
 /// Detects `else`, `catch`, `case` or `default` outside the statement that it belongs to.
-fn orphan(region: &Region<'_>, place: &Place<'_>) -> Option<Diagnostic> {
+fn orphan(region: &Region<'_>, place: &ErrorSite<'_>) -> Option<Diagnostic> {
     let (belongs, help) = match place.first {
         "else" => (
             "if",
@@ -58,7 +62,7 @@ fn orphan(region: &Region<'_>, place: &Place<'_>) -> Option<Diagnostic> {
 
 fn missing_semicolon(
     region: &Region<'_>,
-    place: &Place<'_>,
+    place: &ErrorSite<'_>,
     expected: &Expected,
 ) -> Option<Diagnostic> {
     let ended = place.new_line || matches!(place.found, "}" | "");
@@ -75,7 +79,7 @@ fn missing_semicolon(
     }))
 }
 
-fn pointer(place: &Place<'_>, expected: &Expected, found: Span) -> Option<Diagnostic> {
+fn pointer(place: &ErrorSite<'_>, expected: &Expected, found: Span) -> Option<Diagnostic> {
     let fits = expected.expression() || expected.name();
     if !matches!(place.found, "*" | "&") || !fits {
         return None;
@@ -86,7 +90,7 @@ fn pointer(place: &Place<'_>, expected: &Expected, found: Span) -> Option<Diagno
     Some(Diagnostic::new(UNEXPECTED, found, message).help(help))
 }
 
-fn assignment(place: &Place<'_>, expected: &Expected, found: Span) -> Option<Diagnostic> {
+fn assignment(place: &ErrorSite<'_>, expected: &Expected, found: Span) -> Option<Diagnostic> {
     let assigns = place.found == "="
         || (place.found.len() > 1
             && place.found.ends_with('=')
@@ -106,7 +110,7 @@ fn assignment(place: &Place<'_>, expected: &Expected, found: Span) -> Option<Dia
 }
 
 fn keyword(
-    place: &Place<'_>,
+    place: &ErrorSite<'_>,
     expected: &Expected,
     before: Span,
     found: Span,
@@ -124,13 +128,13 @@ fn keyword(
 
 fn unexpected(
     region: &Region<'_>,
-    place: &Place<'_>,
+    place: &ErrorSite<'_>,
     expected: &Expected,
     found: Span,
 ) -> Diagnostic {
     let mut words = expected.words();
     let is_named = place.before.ends_with(is_letter) && !is_keyword(place.before);
-    if is_named && expected.goes_on() {
+    if is_named && expected.continues() {
         words.retain(|word| word != "a name");
     }
     let condition = [

@@ -1,7 +1,7 @@
 //! Finds the tokens around the position at which parsing failed.
 
 /// The tokens around the furthest position that the parser reached.
-pub(super) struct Place<'a> {
+pub(super) struct ErrorSite<'a> {
     /// The first token of the skipped region.
     pub first: &'a str,
     /// The unexpected token; empty at the end of the file.
@@ -16,7 +16,7 @@ pub(super) struct Place<'a> {
     pub new_line: bool,
 }
 
-impl<'a> Place<'a> {
+impl<'a> ErrorSite<'a> {
     /// Tokenises `text` from `start` up to the offset `furthest`.
     pub fn find(text: &'a str, start: usize, furthest: usize) -> Self {
         let (mut before, mut before_end) = ("", start);
@@ -31,7 +31,7 @@ impl<'a> Place<'a> {
             at = skip_blank(text, before_end);
         }
         let between = text.get(before_end..at).unwrap_or_default();
-        Place {
+        ErrorSite {
             found: token(text, at),
             first,
             at,
@@ -95,10 +95,10 @@ fn number_length(rest: &str) -> usize {
     let mut length = 0;
     loop {
         let signed = !hexadecimal && length > 0 && matches!(at(length - 1), b'e' | b'E');
-        let goes_on = is_word(at(length))
+        let continues = is_word(at(length))
             || (at(length) == b'.' && at(length + 1).is_ascii_digit() && !hexadecimal)
             || (signed && matches!(at(length), b'+' | b'-') && at(length + 1).is_ascii_digit());
-        if !goes_on {
+        if !continues {
             return length;
         }
         length += 1;

@@ -2,7 +2,7 @@
 
 use super::Region;
 use super::expected::Expected;
-use super::place::{Place, skip_blank, token};
+use super::place::{ErrorSite, skip_blank, token};
 use crate::Diagnostic;
 use crate::diagnostic::UNEXPECTED;
 use crate::parse::build::switch_help;
@@ -47,7 +47,11 @@ fn is_name_of_server(piece: Option<&str>) -> bool {
 /// Returns the previous token and the unexpected token. If a keyword was used where a name is
 /// required, the parser only fails after it, having tried it as the start of a longer name. In that
 /// case the keyword is the unexpected token.
-fn tokens<'a>(region: &Region<'a>, place: &Place<'a>, expected: &Expected) -> (&'a str, &'a str) {
+fn tokens<'a>(
+    region: &Region<'a>,
+    place: &ErrorSite<'a>,
+    expected: &Expected,
+) -> (&'a str, &'a str) {
     if !is_keyword(place.before) || !expected.only_more_letters() {
         return (place.before, place.found);
     }
@@ -65,9 +69,9 @@ fn tokens<'a>(region: &Region<'a>, place: &Place<'a>, expected: &Expected) -> (&
 }
 
 /// The context of a syntax error.
-struct Clue<'a> {
+struct ErrorContext<'a> {
     region: &'a Region<'a>,
-    place: &'a Place<'a>,
+    place: &'a ErrorSite<'a>,
     expected: &'a Expected,
     /// The part of the region before the error position.
     piece: &'a str,
@@ -79,9 +83,9 @@ struct Clue<'a> {
     start: usize,
 }
 
-impl Clue<'_> {
+impl ErrorContext<'_> {
     /// Whether `word` occurs in the region before the error position.
-    fn says(&self, word: &str) -> bool {
+    fn has_word(&self, word: &str) -> bool {
         self.piece.split_whitespace().any(|known| known == word)
     }
 }
@@ -90,9 +94,9 @@ impl Clue<'_> {
 type Advice = Option<(String, String)>;
 
 /// Returns a diagnostic if the error matches one of this module's patterns.
-pub(super) fn mistake(
+pub(super) fn diagnose(
     region: &Region<'_>,
-    place: &Place<'_>,
+    place: &ErrorSite<'_>,
     expected: &Expected,
 ) -> Option<Diagnostic> {
     let (before, found) = tokens(region, place, expected);
@@ -101,7 +105,7 @@ pub(super) fn mistake(
     } else {
         place.before_end - found.len()
     };
-    let clue = Clue {
+    let clue = ErrorContext {
         region,
         place,
         expected,
@@ -122,8 +126,8 @@ pub(super) fn mistake(
 
 /// Detects a missing `;` after a `server` expression, which makes the first word of the next line
 /// look like a property.
-fn unfinished_server(clue: &Clue<'_>) -> Option<Diagnostic> {
-    if !clue.expected.has(";") || !clue.says("server") || !is_name(clue.before) {
+fn unfinished_server(clue: &ErrorContext<'_>) -> Option<Diagnostic> {
+    if !clue.expected.has(";") || !clue.has_word("server") || !is_name(clue.before) {
         return None;
     }
     let region = clue.region;
@@ -143,8 +147,8 @@ fn unfinished_server(clue: &Clue<'_>) -> Option<Diagnostic> {
 }
 
 /// Checks for errors in server properties.
-fn of_property(clue: &Clue<'_>) -> Advice {
-    let Clue { region, piece, .. } = *clue;
+fn of_property(clue: &ErrorContext<'_>) -> Advice {
+    let ErrorContext { region, piece, .. } = *clue;
     Some(match (clue.before, clue.found) {
         (property, "=") if WITH_VALUE.contains(&property) && in_arguments(piece, property) => (
             "server properties cannot be passed as constructor arguments".to_owned(),
@@ -154,7 +158,7 @@ fn of_property(clue: &Clue<'_>) -> Advice {
             ),
         ),
         (property, found)
-            if WITH_VALUE.contains(&property) && clue.says("server") && found != "(" =>
+            if WITH_VALUE.contains(&property) && clue.has_word("server") && found != "(" =>
         {
             let message = format!("the value of `{property}` must be in parentheses");
             let behind = skip_blank(region.text, clue.place.at + 1);
@@ -165,15 +169,19 @@ fn of_property(clue: &Clue<'_>) -> Advice {
             };
             (message, format!("write `{property} ({value})`"))
         }
-        (switch @ ("durable" | "disjoint"), found) if clue.says("server") && is_value(found) => (
-            format!("`{switch}` cannot be followed directly by a value"),
-            switch_help(switch),
-        ),
+        (switch @ ("durable" | "disjoint"), found)
+            if clue.has_word("server") && is_value(found) =>
+        {
+            (
+                format!("`{switch}` cannot be followed directly by a value"),
+                switch_help(switch),
+            )
+        }
         ("(", found) if is_name_of_server(piece.get(..clue.start - region.start)) => (
             "the name of a server must be a string".to_owned(),
             format!("write `name (\"{found}\")`"),
         ),
-        (named @ ("model" | "protocol"), "(") if clue.says("server") => (
+        (named @ ("model" | "protocol"), "(") if clue.has_word("server") => (
             format!("the value of `{named}` must not be in parentheses"),
             format!(
                 "write `{named} {}`",
@@ -189,7 +197,7 @@ fn of_property(clue: &Clue<'_>) -> Advice {
 }
 
 /// Checks for errors in server creation and in timeouts.
-fn of_creation(clue: &Clue<'_>) -> Advice {
+fn of_creation(clue: &ErrorContext<'_>) -> Advice {
     Some(match (clue.before, clue.found) {
         ("new", "server") => (
             "a server cannot be created with `new`".to_owned(),
@@ -208,21 +216,27 @@ fn of_creation(clue: &Clue<'_>) -> Advice {
                 _ => format!("write `timeout ({found})`"),
             },
         ),
-        (")", found) if clue.says("timeout") && clue.expected.has(";") && !found.is_empty() => (
-            "the body of a `timeout` must be a block".to_owned(),
-            format!("write `{{` before `{found}` and `}}` after the statement"),
-        ),
-        (_, found) if WITH_VALUE.contains(&found) && clue.says("new") && !clue.says("server") => (
-            format!("`{found}` is a server property and cannot be used with `new`"),
-            "write `server` instead of `new`".to_owned(),
-        ),
+        (")", found) if clue.has_word("timeout") && clue.expected.has(";") && !found.is_empty() => {
+            (
+                "the body of a `timeout` must be a block".to_owned(),
+                format!("write `{{` before `{found}` and `}}` after the statement"),
+            )
+        }
+        (_, found)
+            if WITH_VALUE.contains(&found) && clue.has_word("new") && !clue.has_word("server") =>
+        {
+            (
+                format!("`{found}` is a server property and cannot be used with `new`"),
+                "write `server` instead of `new`".to_owned(),
+            )
+        }
         _ => return None,
     })
 }
 
 /// Checks for errors in `for every` loops.
-fn of_for_every(clue: &Clue<'_>) -> Advice {
-    let is_for_every = clue.place.first == "for" && clue.says("every");
+fn of_for_every(clue: &ErrorContext<'_>) -> Advice {
+    let is_for_every = clue.place.first == "for" && clue.has_word("every");
     Some(match (clue.before, clue.found) {
         ("every", "(") => (
             "the header of a `for every` must not be in parentheses".to_owned(),

@@ -179,7 +179,7 @@ fn is_name(word: &str) -> bool {
 
 /// Whether a word is neither a type nor a name.
 fn is_no_name(word: &str) -> bool {
-    words::is_no_type(word) || matches!(word, "inverse" | "post" | "pre" | "was")
+    words::is_non_type_keyword(word) || matches!(word, "inverse" | "post" | "pre" | "was")
 }
 
 /// Returns the identifiers and keywords in source code.

@@ -14,14 +14,14 @@ use std::sync::Arc;
 use super::build::Names;
 use super::damaged;
 use super::explain::{skip_blank, token};
-use super::piece::{Assembly, Parsed, parse_all};
+use super::piece::{Parsed, TreeAssembler, parse_all};
 use super::split::{Kind, Piece, split};
 use crate::ast::{File, Function, Item, ItemKind};
 use crate::source::decode;
 use crate::{Diagnostic, FileId, Sources, Span};
 
 /// Buffer size above which the cache is discarded and the file is parsed from scratch.
-const KEPT_BYTES_MAX: usize = 64 << 20;
+const CACHE_BYTES_MAX: usize = 64 << 20;
 
 /// A source file that is parsed incrementally as it is edited.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ pub struct Document {
     names: Names,
     /// Cache of all pieces parsed so far, keyed by everything that affects their trees. A key has
     /// several entries if a version contained the same piece more than once.
-    known: BTreeMap<Key, Vec<Arc<Known>>>,
+    known: BTreeMap<Key, Vec<Arc<CachedPiece>>>,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,7 +41,7 @@ struct Key {
 }
 
 #[derive(Debug)]
-struct Known {
+struct CachedPiece {
     /// Offset of the piece in the source buffer.
     start: usize,
     parsed: Parsed,
@@ -61,7 +61,7 @@ pub struct Reading {
     /// A hash that changes when any token outside a function body changes.
     pub declarations: u64,
     /// Whether the cache was discarded, which invalidates all spans from earlier versions.
-    pub is_anew: bool,
+    pub was_reset: bool,
     /// Number of pieces that were parsed rather than found in the cache.
     pub parsed: usize,
 }
@@ -84,18 +84,18 @@ impl Document {
 
     /// Parses a new version of the document, reusing unchanged pieces.
     pub fn read(&mut self, sources: &mut Sources, bytes: Vec<u8>) -> Reading {
-        let is_anew = sources.source(self.file).text().len() > KEPT_BYTES_MAX;
-        if is_anew {
+        let was_reset = sources.source(self.file).text().len() > CACHE_BYTES_MAX;
+        if was_reset {
             sources.clear(self.file);
             self.known.clear();
         }
         let (text, damage) = decode(bytes);
-        let mut tree = Assembly::new(self.file);
+        let mut tree = TreeAssembler::new(self.file);
         if let Some(damage) = damage {
             let start = sources.append(self.file, &text);
             tree.report(damaged(self.file, damage, start));
             let map = Map::new(vec![(0, start, text.len())]);
-            return Self::reading(tree, map, 0, is_anew, 0);
+            return Self::reading(tree, map, 0, was_reset, 0);
         }
         let (found, parsed) = self.find(sources, &text);
         let mut hasher = DefaultHasher::new();
@@ -106,14 +106,14 @@ impl Document {
             (piece.kind, known.declarations).hash(&mut hasher);
             tree.add(piece.kind, range, known.parsed.clone());
         }
-        Self::reading(tree, Map::new(places), hasher.finish(), is_anew, parsed)
+        Self::reading(tree, Map::new(places), hasher.finish(), was_reset, parsed)
     }
 
     fn reading(
-        tree: Assembly,
+        tree: TreeAssembler,
         map: Map,
         declarations: u64,
-        is_anew: bool,
+        was_reset: bool,
         parsed: usize,
     ) -> Reading {
         let (file, diagnostics) = tree.finish();
@@ -122,16 +122,20 @@ impl Document {
             diagnostics,
             map,
             declarations,
-            is_anew,
+            was_reset,
             parsed,
         }
     }
 
     /// Splits `text` and parses the pieces that are not cached. Returns all pieces and the number
     /// that were parsed.
-    fn find(&mut self, sources: &mut Sources, text: &str) -> (Vec<(Piece, Arc<Known>)>, usize) {
+    fn find(
+        &mut self,
+        sources: &mut Sources,
+        text: &str,
+    ) -> (Vec<(Piece, Arc<CachedPiece>)>, usize) {
         let mut taken: BTreeMap<usize, usize> = BTreeMap::new();
-        let mut found: Vec<(Piece, Option<Arc<Known>>)> = Vec::new();
+        let mut found: Vec<(Piece, Option<Arc<CachedPiece>>)> = Vec::new();
         let mut new: Vec<Piece> = Vec::new();
         let mut keys: Vec<Key> = Vec::new();
         for piece in split(text) {
@@ -163,7 +167,7 @@ impl Document {
         let parsed = parse_all(self.file, source, &new, &mut self.names);
         let mut fresh = Vec::with_capacity(count);
         for ((piece, key), parsed) in new.iter().zip(keys).zip(parsed) {
-            let known = Arc::new(Known {
+            let known = Arc::new(CachedPiece {
                 start: piece.range.start,
                 declarations: declarations(source, piece, &parsed.items),
                 parsed,
