@@ -15,7 +15,7 @@ use cmsl_parser::{Diagnostic, Document, FileId, Map, Sources, Span, ast};
 
 pub(crate) use bodies::Bodies;
 
-use crate::check::form::Form;
+use crate::check::form::SyntaxDamage;
 use crate::check::run;
 use crate::index::Index;
 use crate::ir::{Program, Types};
@@ -40,14 +40,14 @@ pub struct Analysis {
 #[must_use]
 pub fn analyse(sources: &Sources, files: &[ast::File], form: &[Diagnostic]) -> Analysis {
     let mut checker = Checker::new(sources);
-    checker.form = Form::new(sources, files, form);
+    checker.form = SyntaxDamage::new(sources, files, form);
     checker.index = Some(Index::default());
     analyse_with(checker, files).0
 }
 
 fn analyse_with<'a>(mut checker: Checker<'a>, files: &'a [ast::File]) -> (Analysis, Bodies) {
     let diagnostics = run(&mut checker, files);
-    if checker.form.is_right() && !diagnostics.iter().any(Diagnostic::is_error) {
+    if checker.form.is_error_free() && !diagnostics.iter().any(Diagnostic::is_error) {
         crate::fingerprint::compute_for_editor(&mut checker, files);
     }
     let index = checker.index.take().unwrap_or_default();
@@ -141,9 +141,9 @@ impl Incremental {
         let known = std::mem::take(&mut self.bodies);
         let mut checker = Checker::new(&self.sources);
         checker.index = Some(Index::default());
-        checker.form = Form::new(&self.sources, &trees, &form);
+        checker.form = SyntaxDamage::new(&self.sources, &trees, &form);
         let maps = files.iter().map(|file| (file.id, &file.map)).collect();
-        let lives = Lives { maps };
+        let lives = LiveSpans { maps };
         checker.bodies = Some(if declarations == self.declarations && !was_reset {
             checker.program.types = std::mem::take(&mut self.types);
             known.kept(|span| lives.has(span))
@@ -165,11 +165,11 @@ impl Incremental {
 }
 
 /// The spans that still exist in the current versions of the files.
-struct Lives<'m> {
+struct LiveSpans<'m> {
     maps: BTreeMap<FileId, &'m Map>,
 }
 
-impl Lives<'_> {
+impl LiveSpans<'_> {
     fn has(&self, span: Span) -> bool {
         let map = self.maps.get(&span.file);
         map.is_some_and(|map| map.range(span).is_some())

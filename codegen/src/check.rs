@@ -31,7 +31,7 @@ use crate::fingerprint;
 use crate::index::Index;
 use crate::ir::{ClassId, Program};
 use crate::resolve::Checker;
-use form::Form;
+use form::SyntaxDamage;
 
 /// All diagnostic codes of this crate, grouped by family.
 pub static RULES: &[&[Code]] = &[
@@ -54,13 +54,13 @@ pub fn check(
     form: &[Diagnostic],
 ) -> (Option<Program>, Vec<Diagnostic>) {
     let mut checker = Checker::new(sources);
-    checker.form = Form::new(sources, files, form);
-    if checker.form.is_open() {
+    checker.form = SyntaxDamage::new(sources, files, form);
+    if checker.form.has_too_many_errors() {
         return (None, Vec::new());
     }
     checker.index = fingerprint::are_needed(files).then(Index::default);
     let diagnostics = run(&mut checker, files);
-    if !checker.form.is_right() || diagnostics.iter().any(Diagnostic::is_error) {
+    if !checker.form.is_error_free() || diagnostics.iter().any(Diagnostic::is_error) {
         return (None, diagnostics);
     }
     fingerprint::compute(&mut checker);
@@ -81,7 +81,7 @@ pub(crate) fn run<'a>(checker: &mut Checker<'a>, files: &'a [ast::File]) -> Vec<
         bodies.forget();
     }
     // A body with a syntax error may be the one that determines the type of an untyped future.
-    let is_unknown = checker.program.types.has_unknown() && !checker.form.is_right();
+    let is_unknown = checker.program.types.has_unknown() && !checker.form.is_error_free();
     checker.lower();
     effects::follow(checker);
     consts::check(checker);
@@ -91,11 +91,11 @@ pub(crate) fn run<'a>(checker: &mut Checker<'a>, files: &'a [ast::File]) -> Vec<
     recursion::mark(checker);
     checker.program.types.settle();
     let mut diagnostics = std::mem::take(&mut checker.diagnostics);
-    if checker.form.is_open() || is_unknown {
+    if checker.form.has_too_many_errors() || is_unknown {
         diagnostics.clear();
     }
-    let is_reason = |wrong: &Diagnostic| !checker.form.is_consequence(checker.sources, wrong);
-    if !checker.form.is_right() || diagnostics.iter().any(|d| d.is_error() && is_reason(d)) {
+    let is_reason = |wrong: &Diagnostic| !checker.form.is_follow_on_error(checker.sources, wrong);
+    if !checker.form.is_error_free() || diagnostics.iter().any(|d| d.is_error() && is_reason(d)) {
         diagnostics.retain(is_reason);
     }
     for diagnostic in &mut diagnostics {

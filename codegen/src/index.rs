@@ -124,7 +124,7 @@ impl Index {
     }
 
     /// Restores cached names and creations.
-    pub(crate) fn recall(&mut self, uses: &[Use], creations: &[Area<ClassId>]) {
+    pub(crate) fn restore_cached(&mut self, uses: &[Use], creations: &[Area<ClassId>]) {
         self.uses.extend_from_slice(uses);
         self.creations.extend_from_slice(creations);
     }

@@ -20,7 +20,7 @@ use cmsl_parser::diagnostic::Severity;
 use cmsl_parser::{Diagnostic, FileId, Sources, Span, ast};
 
 use crate::analyse::Bodies;
-use crate::check::form::Form;
+use crate::check::form::SyntaxDamage;
 use crate::index::{Entity, Index};
 use crate::ir::{
     ClassId, ConstructorId, EnumId, FieldId, FunctionId, GlobalId, MethodId, ModuleId, Program,
@@ -202,7 +202,7 @@ pub(crate) struct Checker<'a> {
     pub method_facts: Vec<Facts>,
     pub constructor_facts: Vec<Facts>,
     /// The locations of syntax errors, used to suppress follow-on errors.
-    pub form: Form,
+    pub form: SyntaxDamage,
     /// The `server` expressions that create replicated servers.
     pub replicated: Vec<Replicated>,
     /// The facts about each class's initial attribute values and invariants.
@@ -247,7 +247,7 @@ impl<'a> Checker<'a> {
             function_facts: Vec::new(),
             method_facts: Vec::new(),
             constructor_facts: Vec::new(),
-            form: Form::default(),
+            form: SyntaxDamage::default(),
             replicated: Vec::new(),
             class_facts: BTreeMap::new(),
             index: None,
@@ -265,7 +265,7 @@ impl<'a> Checker<'a> {
             Severity::Warning => &mut self.warnings,
         };
         if *count < REPORTED_MAX && self.diagnostics.len() < KEPT_MAX {
-            *count += usize::from(!self.form.is_consequence(self.sources, &diagnostic));
+            *count += usize::from(!self.form.is_follow_on_error(self.sources, &diagnostic));
             self.diagnostics.push(diagnostic);
         }
     }

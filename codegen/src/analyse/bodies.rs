@@ -16,13 +16,13 @@ use crate::resolve::{Checker, Source};
 /// version, and `next` collects those of the current one.
 #[derive(Debug, Default)]
 pub(crate) struct Bodies {
-    known: BTreeMap<CallTarget, Known>,
-    next: BTreeMap<CallTarget, Known>,
+    known: BTreeMap<CallTarget, CachedBody>,
+    next: BTreeMap<CallTarget, CachedBody>,
     checked: usize,
 }
 
 #[derive(Debug)]
-struct Known {
+struct CachedBody {
     places: Places,
     /// The body's local variables, without its statements.
     body: Body,
@@ -81,7 +81,7 @@ fn places(source: &Source<'_>) -> Places {
 impl Checker<'_> {
     /// Restores the cached results for a body and returns `None`. On a cache miss, returns the mark
     /// to pass to `remember` after the body has been checked.
-    pub fn recall(&mut self, target: CallTarget, source: &Source<'_>) -> Option<Mark> {
+    pub fn restore_cached(&mut self, target: CallTarget, source: &Source<'_>) -> Option<Mark> {
         let mark = self.mark();
         let Some(bodies) = &mut self.bodies else {
             return Some(mark);
@@ -93,7 +93,7 @@ impl Checker<'_> {
         self.diagnostics.extend(known.diagnostics.iter().cloned());
         self.replicated.extend(&known.replicated);
         if let Some(index) = &mut self.index {
-            index.recall(&known.uses, &known.creations);
+            index.restore_cached(&known.uses, &known.creations);
         }
         if let Some(body) = self.program.body_of_mut(target) {
             *body = known.body.clone();
@@ -109,7 +109,7 @@ impl Checker<'_> {
 
     /// Discards the diagnostics and facts recorded for a body since `mark`, but keeps its resolved
     /// names. Used when the body has a syntax error, which makes those results unreliable.
-    pub fn disown(&mut self, target: CallTarget, mark: &Mark) {
+    pub fn discard_results(&mut self, target: CallTarget, mark: &Mark) {
         self.diagnostics.truncate(mark.diagnostics);
         self.replicated.truncate(mark.replicated);
         if let Some(facts) = self.facts_mut(target) {
@@ -119,7 +119,7 @@ impl Checker<'_> {
 
     /// Rolls back everything recorded for a body since `mark`, and restores its facts to `facts`.
     pub fn retract(&mut self, target: CallTarget, mark: &Mark, facts: Facts) {
-        self.disown(target, mark);
+        self.discard_results(target, mark);
         if let Some(slot) = self.facts_mut(target) {
             *slot = facts;
         }
@@ -154,7 +154,7 @@ impl Checker<'_> {
         let (uses, creations) = index
             .map(|index| index.since(mark.uses, mark.creations))
             .unwrap_or_default();
-        let mut known = Known {
+        let mut known = CachedBody {
             places,
             body,
             facts,
@@ -194,7 +194,7 @@ impl Checker<'_> {
     }
 }
 
-impl Known {
+impl CachedBody {
     fn elsewhere(&self) -> Vec<Span> {
         let said = self.diagnostics.iter().flat_map(|wrong| {
             let labels = wrong.labels.iter().map(|label| label.span);

@@ -11,10 +11,10 @@ use crate::resolve::Checker;
 pub(super) fn check(checker: &mut Checker<'_>) {
     for index in 0..checker.program.methods.len() {
         let id = MethodId::at(index);
-        let Some(promise) = promised(checker, id) else {
+        let Some(promise) = const_declaration(checker, id) else {
             continue;
         };
-        let Some(place) = culprit(checker, id) else {
+        let Some(place) = first_state_change(checker, id) else {
             continue;
         };
         let method = checker.program.method(id);
@@ -36,7 +36,7 @@ pub(super) fn check(checker: &mut Checker<'_>) {
 
 /// Returns the span of the nearest `const` declaration: the method's own, or that of a method it
 /// overrides.
-fn promised(checker: &Checker<'_>, id: MethodId) -> Option<Span> {
+fn const_declaration(checker: &Checker<'_>, id: MethodId) -> Option<Span> {
     std::iter::successors(Some(id), |&id| checker.program.method(id).overrides)
         .map(|id| checker.program.method(id))
         .find(|method| method.is_const)
@@ -45,7 +45,7 @@ fn promised(checker: &Checker<'_>, id: MethodId) -> Option<Span> {
 
 /// Returns the span of the method's first direct write to state or, if there is none, of its first
 /// call that changes state.
-fn culprit(checker: &Checker<'_>, id: MethodId) -> Option<Span> {
+fn first_state_change(checker: &Checker<'_>, id: MethodId) -> Option<Span> {
     let facts = effects::facts_of(checker, CallTarget::Method(id));
     let write = facts
         .writes

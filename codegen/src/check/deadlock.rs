@@ -53,7 +53,7 @@ pub(super) fn check(checker: &mut Checker<'_>) {
         if declared.kind != ClassKind::Server || !declared.calls_servers {
             continue;
         }
-        for path in search.ways_back(class) {
+        for path in search.paths_back(class) {
             // A cycle through several classes is found once from each of them. Report it only once.
             let program = &search.checker.program;
             let waits = path.iter().filter(|step| step.is_remote);
@@ -87,7 +87,7 @@ struct Search<'s, 'a> {
 impl Search<'_, '_> {
     /// For each remote call that a server of `class` may wait for, returns the shortest path
     /// through that call back to `class`, if there is one.
-    fn ways_back(&mut self, class: ClassId) -> Vec<Vec<Step>> {
+    fn paths_back(&mut self, class: ClassId) -> Vec<Vec<Step>> {
         let program = &self.checker.program;
         let entries = program
             .ancestry(class)
@@ -101,7 +101,7 @@ impl Search<'_, '_> {
         let mut begun: BTreeMap<(CallTarget, CallTarget), Vec<Step>> = BTreeMap::new();
         while let Some((from, before)) = queue.pop_front() {
             for step in calls(self.checker, from, before, self.overriders) {
-                if self.is_over() {
+                if self.is_out_of_budget() {
                     return Vec::new();
                 }
                 steps.push(step);
@@ -122,7 +122,7 @@ impl Search<'_, '_> {
             })
             .collect::<Vec<_>>();
         let all = 0..any.len();
-        if self.way_back(class, any, all).is_none() {
+        if self.path_back(class, any, all).is_none() {
             return Vec::new();
         }
         let mut found = Vec::new();
@@ -131,14 +131,14 @@ impl Search<'_, '_> {
                 step.before = place.checked_sub(1);
             }
             let last = path.len().saturating_sub(1)..path.len();
-            found.extend(self.way_back(class, path, last));
+            found.extend(self.path_back(class, path, last));
         }
         found
     }
 
     /// Extends the steps at the indexes `starts` and returns the shortest path that ends in a
     /// remote call to `class`.
-    fn way_back(
+    fn path_back(
         &mut self,
         class: ClassId,
         mut steps: Vec<Step>,
@@ -149,7 +149,7 @@ impl Search<'_, '_> {
         let mut queue: VecDeque<(CallTarget, Option<usize>)> = begun.collect();
         while let Some((from, before)) = queue.pop_front() {
             for step in calls(self.checker, from, before, self.overriders) {
-                if self.is_over() {
+                if self.is_out_of_budget() {
                     return None;
                 }
                 steps.push(step);
@@ -165,7 +165,7 @@ impl Search<'_, '_> {
     }
 
     /// Consumes one step of the budget. Returns true if the budget was already exhausted.
-    fn is_over(&mut self) -> bool {
+    fn is_out_of_budget(&mut self) -> bool {
         let left = self.steps_left.checked_sub(1);
         self.steps_left = left.unwrap_or(0);
         left.is_none()

@@ -95,7 +95,7 @@ pub fn embedding(program: &mut Program, files: &[RustFile]) -> Vec<Diagnostic> {
     for mut declared in declarations(program) {
         let function = declared.provided(&provided);
         declared.signature.names_outside = function.is_some_and(signature::names_outside);
-        if let Some(message) = declared.mistake(&provided, &root.name) {
+        if let Some(message) = declared.find_mismatch(&provided, &root.name) {
             found.push(declared.diagnostic(message));
         }
         if let Some(target) = declared.target
@@ -212,17 +212,17 @@ impl Declared {
     }
 
     /// Returns an error message if the Rust code definitely does not match this declaration.
-    fn mistake(&self, provided: &Provided, file: &str) -> Option<String> {
+    fn find_mismatch(&self, provided: &Provided, file: &str) -> Option<String> {
         let name = &self.signature.name;
         let Some(class) = &self.class else {
             return match self.provided(provided) {
-                None if provided.is_whole => Some(format!("`{file}` has no function `{name}`")),
+                None if provided.is_complete => Some(format!("`{file}` has no function `{name}`")),
                 None => None,
-                Some(function) => self.signature.mistake(function),
+                Some(function) => self.signature.find_mismatch(function),
             };
         };
         if self.is_class {
-            let is_missing = provided.is_whole && !provided.has_class(class);
+            let is_missing = provided.is_complete && !provided.has_class(class);
             return is_missing.then(|| format!("`{file}` has no struct `{class}`"));
         }
         if !provided.has_class(class) {
@@ -230,11 +230,11 @@ impl Declared {
             return None;
         }
         match self.provided(provided) {
-            None if provided.is_whole && !provided.has_other_files => {
+            None if provided.is_complete && !provided.has_other_files => {
                 Some(format!("`{class}` in `{file}` has no function `{name}`"))
             }
             None => None,
-            Some(function) => self.signature.mistake(function),
+            Some(function) => self.signature.find_mismatch(function),
         }
     }
 

@@ -19,7 +19,7 @@ use crate::resolve::PREDEFINED_TYPES;
 use lost::{Declares, Names, quoted, words};
 
 /// Maximum number of syntax errors for which the parser's list is known to be complete.
-const MISTAKES_MAX: usize = 100;
+const SYNTAX_ERRORS_MAX: usize = 100;
 
 /// Maximum length of the source code under a diagnostic's span that is searched for names.
 const SEARCHED_BYTES_MAX: usize = 4 << 10;
@@ -49,11 +49,11 @@ const UNSURE: [Code; 2] = [types::UNKNOWN_FUTURE, types::OVERLOAD_TIE];
 
 /// The syntax errors of a program and the declarations that they damage.
 #[derive(Debug, Default)]
-pub(crate) struct Form {
+pub(crate) struct SyntaxDamage {
     /// The spans of the syntax errors, sorted.
-    mistakes: Vec<Span>,
+    syntax_errors: Vec<Span>,
     /// The spans of the damaged declarations.
-    spoiled: Vec<Span>,
+    damaged: Vec<Span>,
     /// The names that occur in the damaged declarations.
     names: Names,
     /// The names of the classes that have an unknown base.
@@ -64,17 +64,17 @@ pub(crate) struct Form {
     heads: Vec<Span>,
     /// Whether any name may be missing, because an import, a module or the name of a declaration is
     /// damaged.
-    is_blind: bool,
+    any_name_may_be_missing: bool,
     /// Whether a declaration has lost its name.
     is_nameless: bool,
     /// Whether some function lacks a return type. It may be the definition of any undefined
     /// function.
     defines_any: bool,
     /// Whether there are so many syntax errors that the list may be incomplete.
-    is_open: bool,
+    has_too_many_errors: bool,
 }
 
-impl Form {
+impl SyntaxDamage {
     /// Determines the damage from the syntax and import diagnostics of a program.
     pub fn new(sources: &Sources, files: &[ast::File], diagnostics: &[Diagnostic]) -> Self {
         let errors: Vec<&Diagnostic> = diagnostics.iter().filter(|d| d.is_error()).collect();
@@ -82,12 +82,12 @@ impl Form {
             return Self::default();
         }
         let mut form = Self {
-            mistakes: errors.iter().map(|error| error.span).collect(),
-            is_open: errors.len() > MISTAKES_MAX,
+            syntax_errors: errors.iter().map(|error| error.span).collect(),
+            has_too_many_errors: errors.len() > SYNTAX_ERRORS_MAX,
             ..Self::default()
         };
-        form.mistakes.sort_unstable();
-        if form.is_open {
+        form.syntax_errors.sort_unstable();
+        if form.has_too_many_errors {
             return form;
         }
         let mut bodies = Vec::new();
@@ -98,31 +98,31 @@ impl Form {
         let is_spoiled =
             |error: &&&Diagnostic| error.code != FIELD_KEYWORD && !contains(&bodies, error.span);
         for error in errors.iter().filter(is_spoiled) {
-            form.spoil(sources, files, error.span);
+            form.record_damage(sources, files, error.span);
         }
         let is_of_no_module =
             |error: &&Diagnostic| error.code == UNBALANCED && leaves_modules(sources, files, error);
-        form.is_blind |= errors.iter().any(is_of_no_module);
+        form.any_name_may_be_missing |= errors.iter().any(is_of_no_module);
         form.defines_any = errors.iter().any(|error| error.code == RESULT_MISSING);
         form.read_names(sources, files);
         form
     }
 
     /// Records the damage done by a syntax error outside any body.
-    fn spoil(&mut self, sources: &Sources, files: &[ast::File], mistake: Span) {
-        if self.spoiled.iter().any(|&span| holds(span, mistake)) {
+    fn record_damage(&mut self, sources: &Sources, files: &[ast::File], error_span: Span) {
+        if self.damaged.iter().any(|&span| holds(span, error_span)) {
             return;
         }
         let mut files = files.iter();
-        match files.find_map(|file| spoiled(&file.items, mistake)) {
-            Some(Spoiled::Text(span)) => self.spoiled.push(span),
-            Some(Spoiled::Class(span)) => {
-                self.spoiled.push(span);
+        match files.find_map(|file| damaged(&file.items, error_span)) {
+            Some(Damage::Text(span)) => self.damaged.push(span),
+            Some(Damage::Class(span)) => {
+                self.damaged.push(span);
                 if !sources.slice(span).contains('{') {
                     self.heads.push(span);
                 }
             }
-            Some(Spoiled::Names) | None => self.is_blind = true,
+            Some(Damage::Names) | None => self.any_name_may_be_missing = true,
         }
     }
 
@@ -138,7 +138,7 @@ impl Form {
             .map(|(name, _)| *name)
             .chain(predefined)
             .collect();
-        for &span in &self.spoiled {
+        for &span in &self.damaged {
             let around = types
                 .iter()
                 .filter(|(_, whole)| *whole != span && holds(*whole, span));
@@ -148,27 +148,30 @@ impl Form {
             match self.names.read(sources.slice(span), is_type) {
                 Declares::These => {}
                 Declares::Another => self.is_nameless = true,
-                Declares::Imports => self.is_blind = true,
+                Declares::Imports => self.any_name_may_be_missing = true,
             }
         }
-        self.is_blind |= self.is_nameless;
+        self.any_name_may_be_missing |= self.is_nameless;
     }
 
     /// Whether there are too many syntax errors to report any semantic diagnostics.
-    pub fn is_open(&self) -> bool {
-        self.is_open
+    pub fn has_too_many_errors(&self) -> bool {
+        self.has_too_many_errors
     }
 
     /// Whether the program has no syntax or import errors.
-    pub fn is_right(&self) -> bool {
-        self.mistakes.is_empty()
+    pub fn is_error_free(&self) -> bool {
+        self.syntax_errors.is_empty()
     }
 
     /// Whether a body contains a syntax error.
     pub fn is_broken(&self, body: Span) -> bool {
-        let first = self.mistakes.partition_point(|mistake| mistake < &body);
-        let mistake = self.mistakes.get(first);
-        mistake.is_some_and(|mistake| mistake.file == body.file && mistake.start < body.end)
+        let first = self
+            .syntax_errors
+            .partition_point(|error_span| error_span < &body);
+        let error_span = self.syntax_errors.get(first);
+        error_span
+            .is_some_and(|error_span| error_span.file == body.file && error_span.start < body.end)
     }
 
     /// Whether the base clause of a class could not be parsed. `class` is the span of its name.
@@ -184,12 +187,12 @@ impl Form {
 
     /// Whether a semantic diagnostic may merely follow from a syntax error or an unknown base.
     /// While any declaration is damaged, all warnings count as such.
-    pub fn is_consequence(&self, sources: &Sources, wrong: &Diagnostic) -> bool {
-        if self.is_right() && self.baseless.is_empty() {
+    pub fn is_follow_on_error(&self, sources: &Sources, wrong: &Diagnostic) -> bool {
+        if self.is_error_free() && self.baseless.is_empty() {
             return false;
         }
         let is_inside = |&span: &Span| holds(span, wrong.span);
-        if self.spoiled.iter().any(is_inside) || (!self.spoiled.is_empty() && !wrong.is_error()) {
+        if self.damaged.iter().any(is_inside) || (!self.damaged.is_empty() && !wrong.is_error()) {
             return true;
         }
         let text = |span: Span| {
@@ -207,12 +210,12 @@ impl Form {
         if self.defines_any && wrong.code == names::UNDEFINED {
             return true;
         }
-        if UNSURE.contains(&wrong.code) && !self.spoiled.is_empty() {
+        if UNSURE.contains(&wrong.code) && !self.damaged.is_empty() {
             return true;
         }
         if NOT_FOUND.contains(&wrong.code) {
             let may_inherit = self.baseless_text.iter().any(is_inside);
-            return self.is_blind
+            return self.any_name_may_be_missing
                 || may_inherit
                 || words(text(wrong.span)).any(|word| self.names.mentions(word));
         }
@@ -221,7 +224,7 @@ impl Form {
         let mut underlined = labels
             .chain([wrong.span])
             .flat_map(|span| words(text(span)));
-        (self.is_blind && is_of_several)
+        (self.any_name_may_be_missing && is_of_several)
             || (self.is_nameless && ANOTHER_IS_CALLED.contains(&wrong.code))
             || underlined.any(|word| {
                 self.names.declares(word) || (is_of_several && self.names.mentions(word))
@@ -234,13 +237,13 @@ impl Form {
         let body = |function: &ast::Function| function.body.as_ref().map(|body| body.span);
         for item in items {
             match &item.kind {
-                ast::ItemKind::Error => self.spoiled.push(item.span),
+                ast::ItemKind::Error => self.damaged.push(item.span),
                 ast::ItemKind::Function(function) => bodies.extend(body(function)),
                 ast::ItemKind::Class(class) => {
                     for member in class.members.iter().flatten() {
                         bodies.extend(member.kind.function().and_then(body));
                         if matches!(member.kind, ast::MemberKind::Error) {
-                            self.spoiled.push(member.span);
+                            self.damaged.push(member.span);
                         }
                     }
                 }
@@ -286,7 +289,7 @@ fn leaves_modules(sources: &Sources, files: &[ast::File], brace: &Diagnostic) ->
 }
 
 /// The extent of the damage done by a syntax error outside any body.
-enum Spoiled {
+enum Damage {
     /// A declaration.
     Text(Span),
     /// A class, from its start to the error.
@@ -297,38 +300,38 @@ enum Spoiled {
 
 /// Returns the damage done by a syntax error, if it lies in one of `items` or in an item of a
 /// nested module.
-fn spoiled(items: &[Arc<ast::Item>], mistake: Span) -> Option<Spoiled> {
+fn damaged(items: &[Arc<ast::Item>], error_span: Span) -> Option<Damage> {
     items.iter().find_map(|item| match &item.kind {
-        ast::ItemKind::Module(module) => spoiled(&module.items, mistake),
-        _ => holds(item.span, mistake).then(|| spoiled_in(item, mistake)),
+        ast::ItemKind::Module(module) => damaged(&module.items, error_span),
+        _ => holds(item.span, error_span).then(|| damage_in(item, error_span)),
     })
 }
 
-fn spoiled_in(item: &ast::Item, mistake: Span) -> Spoiled {
+fn damage_in(item: &ast::Item, error_span: Span) -> Damage {
     let whole = |function: &ast::Function| {
-        let end = function.body.as_ref().map_or(mistake, |body| body.span);
-        Spoiled::Text(function.head.to(end))
+        let end = function.body.as_ref().map_or(error_span, |body| body.span);
+        Damage::Text(function.head.to(end))
     };
     match &item.kind {
-        ast::ItemKind::Import(_) | ast::ItemKind::Using(_) => Spoiled::Names,
+        ast::ItemKind::Import(_) | ast::ItemKind::Using(_) => Damage::Names,
         ast::ItemKind::Extern(inner) => {
-            spoiled(&inner.items, mistake).unwrap_or(Spoiled::Text(item.span))
+            damaged(&inner.items, error_span).unwrap_or(Damage::Text(item.span))
         }
         ast::ItemKind::Class(class) => {
             let mut members = class.members.iter().flatten();
-            match members.find(|member| holds(member.span, mistake)) {
+            match members.find(|member| holds(member.span, error_span)) {
                 Some(member) => member
                     .kind
                     .function()
-                    .map_or(Spoiled::Text(member.span), whole),
-                None => Spoiled::Class(Span {
-                    end: mistake.end,
+                    .map_or(Damage::Text(member.span), whole),
+                None => Damage::Class(Span {
+                    end: error_span.end,
                     ..item.span
                 }),
             }
         }
         ast::ItemKind::Function(function) => whole(function),
-        _ => Spoiled::Text(item.span),
+        _ => Damage::Text(item.span),
     }
 }
 

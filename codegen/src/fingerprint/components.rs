@@ -2,18 +2,18 @@
 
 /// The state of a visited node.
 #[derive(Clone, Copy)]
-struct Met {
+struct Visited {
     /// The lowest visit number reachable from this node (Tarjan's lowlink).
     low: usize,
     /// Whether the node is still on the stack, not yet assigned to a component.
-    is_open: bool,
+    is_on_stack: bool,
 }
 
 /// Returns the strongly connected components of a graph given as adjacency lists. Each component
 /// comes after all components that it can reach.
 pub(super) fn components(edges: &[Vec<usize>]) -> Vec<Vec<usize>> {
     let mut numbers: Vec<usize> = vec![usize::MAX; edges.len()];
-    let mut met: Vec<Met> = Vec::new();
+    let mut visited: Vec<Visited> = Vec::new();
     let mut open: Vec<usize> = Vec::new();
     let mut groups = Vec::new();
     for root in 0..edges.len() {
@@ -27,38 +27,41 @@ pub(super) fn components(edges: &[Vec<usize>]) -> Vec<Vec<usize>> {
                 if *number != usize::MAX {
                     continue;
                 }
-                *number = met.len();
-                met.push(Met {
-                    low: met.len(),
-                    is_open: true,
+                *number = visited.len();
+                visited.push(Visited {
+                    low: visited.len(),
+                    is_on_stack: true,
                 });
                 open.push(node);
             }
             let number = *number;
             let low_of = |node: usize| {
-                let met = met.get(*numbers.get(node)?)?;
-                met.is_open.then_some(met.low)
+                let visited = visited.get(*numbers.get(node)?)?;
+                visited.is_on_stack.then_some(visited.low)
             };
             let next = edges.get(node).and_then(|edges| edges.get(followed));
             // The target of the previous edge has now been visited, so take over its lowlink.
             let before = followed.checked_sub(1);
             let before = before.and_then(|before| edges.get(node)?.get(before).copied());
             let low = before.and_then(low_of).unwrap_or(number);
-            if let Some(met) = met.get_mut(number) {
-                met.low = met.low.min(low);
+            if let Some(visited) = visited.get_mut(number) {
+                visited.low = visited.low.min(low);
             }
             if let Some(next) = next {
                 path.push((node, followed + 1));
                 path.push((*next, 0));
                 continue;
             }
-            if met.get(number).is_some_and(|met| met.low == number) {
+            if visited
+                .get(number)
+                .is_some_and(|visited| visited.low == number)
+            {
                 let begin = open.iter().rposition(|one| *one == node).unwrap_or(0);
                 let group = open.split_off(begin);
                 for one in &group {
                     let number = numbers.get(*one).copied().unwrap_or(usize::MAX);
-                    if let Some(met) = met.get_mut(number) {
-                        met.is_open = false;
+                    if let Some(visited) = visited.get_mut(number) {
+                        visited.is_on_stack = false;
                     }
                 }
                 groups.push(group);

@@ -59,7 +59,7 @@ impl<'a> Checker<'a> {
             CallTarget::Constructor(id) => Some(self.constructor_source(id)),
         };
         let Some(source) = source else { return true };
-        let Some(mark) = self.recall(target, &source) else {
+        let Some(mark) = self.restore_cached(target, &source) else {
             return true;
         };
         self.meets_unknown = false;
@@ -79,7 +79,7 @@ impl<'a> Checker<'a> {
             .with_body()
             .and_then(|function| function.body.as_ref());
         if body.is_some_and(|body| self.form.is_broken(body.span)) {
-            self.disown(target, &mark);
+            self.discard_results(target, &mark);
         }
         self.remember(target, &source, &mark);
         true

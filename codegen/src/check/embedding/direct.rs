@@ -38,7 +38,7 @@ const INPUT: &str = "a file, because a simulation has no standard input";
 const TOKIO: &str = "`outside` and its threads, because other runtimes ignore simulated time";
 
 /// The disallowed paths, each with its recommended replacement.
-const WALL: [(&str, Kind, &str); 59] = [
+const DISALLOWED: [(&str, Kind, &str); 59] = [
     ("std::time::Instant::now", Function, "`outside.monotonic`"),
     ("std::time::SystemTime::now", Function, TIME),
     ("std::thread::sleep", Function, "`outside.sleep`"),
@@ -117,7 +117,7 @@ pub fn lint_settings() -> String {
     );
     for (key, kind) in [("disallowed-methods", Function), ("disallowed-types", Type)] {
         let _ = writeln!(text, "{key} = [");
-        for (path, _, instead) in WALL.iter().filter(|(_, of, _)| *of == kind) {
+        for (path, _, instead) in DISALLOWED.iter().filter(|(_, of, _)| *of == kind) {
             let reason = format!("use {instead}").replace('`', "'");
             let _ = writeln!(text, "    {{ path = {path:?}, reason = {reason:?} }},");
         }
@@ -137,7 +137,7 @@ pub fn direct_uses(files: &[RustFile]) -> (Sources, Vec<Diagnostic>) {
         let text = file.text.strip_prefix('\u{feff}').unwrap_or(&file.text);
         let id = sources.add(file.name.clone(), text);
         if let Ok(parsed) = syn::parse_file(text)
-            && !is_excused(&parsed.attrs)
+            && !is_exempt(&parsed.attrs)
         {
             let mut search = Search {
                 file: id,
@@ -151,7 +151,7 @@ pub fn direct_uses(files: &[RustFile]) -> (Sources, Vec<Diagnostic>) {
 }
 
 /// Whether the attributes suppress the clippy lint or mark test code.
-fn is_excused(attributes: &[Attribute]) -> bool {
+fn is_exempt(attributes: &[Attribute]) -> bool {
     attributes.iter().any(|attribute| {
         let text = attribute.to_token_stream().to_string();
         text.contains("disallowed_methods")
@@ -178,21 +178,21 @@ impl Search<'_> {
         for item in items {
             match item {
                 Item::Use(_) => {}
-                Item::Fn(item) if is_excused(&item.attrs) => {}
+                Item::Fn(item) if is_exempt(&item.attrs) => {}
                 Item::Mod(item) => {
                     if let Some((_, items)) =
-                        item.content.as_ref().filter(|_| !is_excused(&item.attrs))
+                        item.content.as_ref().filter(|_| !is_exempt(&item.attrs))
                     {
                         let outer = std::mem::take(&mut self.names);
                         self.items(items);
                         self.names = outer;
                     }
                 }
-                Item::Impl(item) if is_excused(&item.attrs) => {}
+                Item::Impl(item) if is_exempt(&item.attrs) => {}
                 Item::Impl(item) => {
                     for inner in &item.items {
                         match inner {
-                            ImplItem::Fn(inner) if is_excused(&inner.attrs) => {}
+                            ImplItem::Fn(inner) if is_exempt(&inner.attrs) => {}
                             inner => self.tokens(inner.to_token_stream()),
                         }
                     }
@@ -279,7 +279,7 @@ impl Search<'_> {
             .last()
             .is_some_and(|last| last.starts_with(char::is_lowercase));
         let whole = whole.replacen("core::", "std::", 1);
-        let wall = WALL.iter().find(|(path, kind, _)| match kind {
+        let wall = DISALLOWED.iter().find(|(path, kind, _)| match kind {
             Function => whole == *path,
             Type | Foreign => {
                 let inside = whole.strip_prefix(path);

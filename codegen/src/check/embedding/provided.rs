@@ -34,7 +34,7 @@ struct Module {
 pub(super) struct Provided {
     modules: BTreeMap<ModulePath, Module>,
     /// Whether all items are known, because none can come from a macro, type alias or `pub use`.
-    pub is_whole: bool,
+    pub is_complete: bool,
     /// Whether the root declares modules in separate files, which may contain more impls.
     pub has_other_files: bool,
 }
@@ -44,7 +44,7 @@ impl Provided {
     pub(super) fn of(files: &[RustFile]) -> Option<Provided> {
         let mut provided = Provided {
             modules: BTreeMap::new(),
-            is_whole: true,
+            is_complete: true,
             has_other_files: false,
         };
         for (number, file) in files.iter().enumerate() {
@@ -127,12 +127,12 @@ impl Provided {
             Item::Union(item) => module.take_class(&item.ident),
             Item::Type(item) => {
                 // The methods of an alias are defined on the aliased type.
-                self.is_whole &= !is_root;
+                self.is_complete &= !is_root;
                 module.take_class(&item.ident);
             }
             Item::Impl(item) => {
-                let is_whole = module.take_implementation(item);
-                self.is_whole &= is_whole;
+                let is_complete = module.take_implementation(item);
+                self.is_complete &= is_complete;
             }
             Item::Mod(item) => match item.content {
                 Some((_, items)) => {
@@ -143,10 +143,10 @@ impl Provided {
             },
             Item::Use(item) => {
                 let is_private = matches!(item.vis, Visibility::Inherited);
-                self.is_whole &= is_private || !is_root;
+                self.is_complete &= is_private || !is_root;
                 module.take_use(&item.tree, &mut Vec::new());
             }
-            Item::Macro(_) | Item::Verbatim(_) if is_root => self.is_whole = false,
+            Item::Macro(_) | Item::Verbatim(_) if is_root => self.is_complete = false,
             _ => {}
         }
     }
@@ -189,7 +189,7 @@ impl Module {
             return true;
         };
         let class = class.ident.to_string();
-        let mut is_whole = true;
+        let mut is_complete = true;
         for inner in item.items {
             match inner {
                 ImplItem::Fn(function) => {
@@ -204,11 +204,11 @@ impl Module {
                         .entry((class.clone(), name))
                         .or_insert(function);
                 }
-                ImplItem::Macro(_) | ImplItem::Verbatim(_) => is_whole = false,
+                ImplItem::Macro(_) | ImplItem::Verbatim(_) => is_complete = false,
                 _ => {}
             }
         }
-        is_whole
+        is_complete
     }
 }
 

@@ -61,7 +61,7 @@ impl Signature {
     }
 
     /// Returns an error message if `found` definitely does not match this signature.
-    pub(super) fn mistake(&self, found: &Function) -> Option<String> {
+    pub(super) fn find_mismatch(&self, found: &Function) -> Option<String> {
         let (name, signature) = (&self.name, &found.signature);
         if !found.is_public {
             return Some(format!("`{name}` is not `pub`"));
