@@ -37,7 +37,7 @@ use crate::resolve::{Checker, Scope};
 use visible::Visible;
 
 pub(crate) use builtin::{function_names, method_names, predefined_signature};
-pub(crate) use facts::{Call, ClassPart, Facts, Receiver, Replicated, Varying, Write};
+pub(crate) use facts::{Call, ClassPart, Facts, Nondeterminism, Receiver, Replicated, Write};
 
 /// An enclosing loop or `switch`, which `break` or `continue` can target.
 #[derive(Clone, Copy, Debug)]

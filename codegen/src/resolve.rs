@@ -164,7 +164,7 @@ pub(crate) struct Checker<'a> {
     pub program: Program,
     pub diagnostics: Vec<Diagnostic>,
     /// The current recursion depth of typedef resolution.
-    pub typedefs_open: usize,
+    pub typedef_depth: usize,
     errors: usize,
     warnings: usize,
 
@@ -181,11 +181,11 @@ pub(crate) struct Checker<'a> {
     pub typedef_sources: Vec<(&'a ast::Typedef, Scope, TypedefState)>,
     pub global_sources: Vec<GlobalSource<'a>>,
     /// The current recursion depth of lowering globals that depend on one another.
-    pub(crate) globals_open: usize,
+    pub(crate) global_depth: usize,
     /// The total bytes of constant strings concatenated, compared or used as `case` labels so far.
     pub(crate) text_bytes: usize,
     /// Whether the current body needed the result type of a future that is not inferred yet.
-    pub(crate) meets_unknown: bool,
+    pub(crate) needs_unknown_future: bool,
     pub function_sources: Vec<Source<'a>>,
     pub method_sources: Vec<Source<'a>>,
     pub constructor_sources: Vec<Source<'a>>,
@@ -231,10 +231,10 @@ impl<'a> Checker<'a> {
             class_sources: Vec::new(),
             typedef_sources: Vec::new(),
             global_sources: Vec::new(),
-            globals_open: 0,
+            global_depth: 0,
             text_bytes: 0,
-            meets_unknown: false,
-            typedefs_open: 0,
+            needs_unknown_future: false,
+            typedef_depth: 0,
             function_sources: Vec::new(),
             method_sources: Vec::new(),
             constructor_sources: Vec::new(),
@@ -271,7 +271,7 @@ impl<'a> Checker<'a> {
     }
 
     /// Whether `report` would still record another error.
-    pub fn hears_more(&self) -> bool {
+    pub fn has_error_capacity(&self) -> bool {
         self.errors < REPORTED_MAX && self.diagnostics.len() < KEPT_MAX
     }
 

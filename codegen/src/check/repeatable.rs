@@ -14,7 +14,7 @@ use cmsl_parser::{Code, Diagnostic, Span};
 
 use super::{effects, servers};
 use crate::ir::{CallTarget, ClassId, ClassKind, Program};
-use crate::lower::{ClassPart, Varying};
+use crate::lower::{ClassPart, Nondeterminism};
 use crate::resolve::Checker;
 use reach::{Graph, Node, Reach, Step};
 
@@ -174,46 +174,46 @@ impl Server<'_> {
 }
 
 /// Returns the code, message, description of the operation and help text of a warning.
-fn words(varying: Varying, class: &str) -> (Code, String, &'static str, &'static str) {
+fn words(varying: Nondeterminism, class: &str) -> (Code, String, &'static str, &'static str) {
     let fixed =
         |function| format!("one replica of `{class}` chooses `{function} ()` for all replicas");
     let agree =
         |what| format!("the replicas of `{class}` need a round of messages to agree on {what}");
     match varying {
-        Varying::Now => (
+        Nondeterminism::Now => (
             servers::LOGICAL_STAMP,
             fixed("now"),
             "reads the clock",
             "the next call may use the clock of another host, which can be behind: pass the time \
              as an argument if that matters",
         ),
-        Varying::Random => (
+        Nondeterminism::Random => (
             servers::LOGICAL_STAMP,
             fixed("random"),
             "generates a random number",
             "all replicas generate the same numbers from a seed that is sent with the call: pass \
              the number as an argument to make that explicit",
         ),
-        Varying::MyHost => (
+        Nondeterminism::MyHost => (
             servers::LOGICAL_STAMP,
             fixed("my_host"),
             "asks for its host",
             "this is the host that received the call, which may differ for the next call: pass the \
              host as an argument if that matters",
         ),
-        Varying::ReplyOrder => (
+        Nondeterminism::ReplyOrder => (
             servers::LOGICAL_ROUND,
             agree("which reply came first"),
             "accepts replies in order of arrival",
             "read `->result` of the futures in a fixed order, or use `protocol executive`",
         ),
-        Varying::Timeout => (
+        Nondeterminism::Timeout => (
             servers::LOGICAL_ROUND,
             agree("whether the timeout has expired"),
             "waits with a timeout",
             "leave the timeout to the caller, or use `protocol executive`",
         ),
-        Varying::Output => (
+        Nondeterminism::Output => (
             servers::LOGICAL_OUTPUT,
             format!("every replica of `{class}` prints this"),
             "prints",

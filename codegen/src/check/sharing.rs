@@ -16,7 +16,7 @@ pub(super) fn check(checker: &mut Checker<'_>) {
     let touching = touching(checker);
     for index in 0..checker.program.classes.len() {
         let id = ClassId::at(index);
-        if checker.program.class(id).kind == ClassKind::Server && checker.hears_more() {
+        if checker.program.class(id).kind == ClassKind::Server && checker.has_error_capacity() {
             check_class(checker, id, &touching);
         }
     }

@@ -2,7 +2,7 @@
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
-use super::{Lower, Varying, poison, typed};
+use super::{Lower, Nondeterminism, poison, typed};
 use crate::check::servers;
 use crate::ir::{Accept, Expr, ExprKind, Timeout, Type};
 
@@ -22,9 +22,9 @@ impl<'a> Lower<'_, 'a> {
         if let Some(timeout) = &timeout {
             self.facts
                 .varying
-                .push((Varying::Timeout, timeout.seconds.span));
+                .push((Nondeterminism::Timeout, timeout.seconds.span));
         } else if !matches!(futures.ty, Type::Future(_)) {
-            self.facts.varying.push((Varying::ReplyOrder, span));
+            self.facts.varying.push((Nondeterminism::ReplyOrder, span));
         }
         let element = self.checker.program.types.element(futures.ty);
         let fits = match futures.ty {

@@ -62,7 +62,7 @@ impl<'a> Checker<'a> {
         let Some(mark) = self.restore_cached(target, &source) else {
             return true;
         };
-        self.meets_unknown = false;
+        self.needs_unknown_future = false;
         let facts = may_wait.then(|| self.facts_mut(target).cloned()).flatten();
         match target {
             CallTarget::Function(id) => self.lower_function(id),
@@ -70,7 +70,7 @@ impl<'a> Checker<'a> {
             CallTarget::Constructor(id) => self.lower_constructor(id),
         }
         if let Some(facts) = facts
-            && self.meets_unknown
+            && self.needs_unknown_future
         {
             self.retract(target, &mark, facts);
             return false;
@@ -99,7 +99,7 @@ impl<'a> Checker<'a> {
         lower.enter(parameters, definition);
         let (pre, post) = lower.contracts(&source);
         lower.scope = source.body_scope;
-        lower.see_parameters(definition);
+        lower.bind_parameters(definition);
         let block = lower.code(definition, result);
         let (body, facts) = lower.leave(block, definition.parameters.len());
         if let Some(function) = self.program.functions.get_mut(id.index()) {
@@ -130,7 +130,7 @@ impl<'a> Checker<'a> {
         let mut block = Block::default();
         if let Some(definition) = source.with_body() {
             lower.scope = source.body_scope;
-            lower.see_parameters(definition);
+            lower.bind_parameters(definition);
             block = lower.code(definition, result);
         }
         let (body, facts) = lower.leave(block, declaration.parameters.len());
@@ -169,7 +169,7 @@ impl<'a> Checker<'a> {
         let definition = source.with_body();
         if let Some(definition) = definition {
             lower.scope = source.body_scope;
-            lower.see_parameters(definition);
+            lower.bind_parameters(definition);
         }
         let written = definition
             .and_then(|function| function.base_call.as_ref())
@@ -268,11 +268,11 @@ impl<'a> Lower<'_, 'a> {
     fn enter(&mut self, parameters: Body, function: &'a ast::Function) {
         self.fresh = vec![false; parameters.locals.len()];
         self.locals = parameters.locals;
-        self.see_parameters(function);
+        self.bind_parameters(function);
     }
 
     /// Brings the parameters into scope under the names that `function` gives them.
-    fn see_parameters(&mut self, function: &'a ast::Function) {
+    fn bind_parameters(&mut self, function: &'a ast::Function) {
         self.visible.truncate(0);
         for (position, parameter) in function.parameters.iter().enumerate() {
             if let Some(name) = &parameter.name {
@@ -332,7 +332,7 @@ impl<'a> Lower<'_, 'a> {
         for (function, scope) in parts {
             let Some(function) = function else { continue };
             self.scope = scope;
-            self.see_parameters(function);
+            self.bind_parameters(function);
             for contract in &function.contracts {
                 let condition = self.contract(&contract.condition);
                 match contract.kind {

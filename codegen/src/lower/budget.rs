@@ -191,7 +191,7 @@ impl<'a> Lower<'_, 'a> {
             },
             span,
         };
-        let possible = self.possible_numbers(&budget);
+        let possible = self.check_property_ranges(&budget);
         let protocol = self.protocol_and_model(&budget, properties);
         if !possible || !protocol {
             return None;
@@ -201,7 +201,7 @@ impl<'a> Lower<'_, 'a> {
         self.tolerance_of_correct(&budget, properties);
         self.placement(&budget, properties);
         if budget.replicas() > 1 || budget.is_logical() {
-            let protocol = place_of(properties, |kind| {
+            let protocol = property_span(properties, |kind| {
                 matches!(kind, ast::PropertyKind::Protocol(_))
             });
             self.checker.replicated.push(Replicated {
@@ -214,7 +214,7 @@ impl<'a> Lower<'_, 'a> {
         budget.replicas_known().zip(hosts)
     }
 
-    fn possible_numbers(&mut self, budget: &Budget<'_>) -> bool {
+    fn check_property_ranges(&mut self, budget: &Budget<'_>) -> bool {
         let creation = budget.creation;
         let at = |expr: &Option<Expr>| expr.as_ref().map_or(budget.span, |expr| expr.span);
         let (place, message) = if budget.replicas.is_some_and(|count| count < 1) {
@@ -225,13 +225,13 @@ impl<'a> Lower<'_, 'a> {
         } else if budget.faults() < 0 {
             (at(&creation.tolerance), "tolerance cannot be negative")
         } else {
-            return self.possible_group(budget);
+            return self.check_group_size(budget);
         };
         self.report(Diagnostic::new(servers::PROPERTY_RANGE, place, message));
         false
     }
 
-    fn possible_group(&mut self, budget: &Budget<'_>) -> bool {
+    fn check_group_size(&mut self, budget: &Budget<'_>) -> bool {
         let (needed, rule) = budget.needed();
         let wanted = budget.replicas();
         if wanted <= REPLICAS_MAX {
@@ -263,7 +263,7 @@ impl<'a> Lower<'_, 'a> {
             Protocol::Executive => "executive",
             Protocol::Logical => "logical",
         };
-        let named = |wanted: fn(&ast::PropertyKind) -> bool| place_of(properties, wanted);
+        let named = |wanted: fn(&ast::PropertyKind) -> bool| property_span(properties, wanted);
         let protocol = named(|kind| matches!(kind, ast::PropertyKind::Protocol(_)));
         let model = named(|kind| matches!(kind, ast::PropertyKind::Model(_)));
         let message = format!("`protocol {name}` does not tolerate byzantine faults");
@@ -279,7 +279,7 @@ impl<'a> Lower<'_, 'a> {
     }
 
     fn no_byzantine(&mut self, budget: &Budget<'_>, properties: &[ast::Property]) {
-        let written = place_of(properties, |kind| {
+        let written = property_span(properties, |kind| {
             matches!(kind, ast::PropertyKind::Model(_))
         });
         if let (Some(place), FaultModel::Byzantine) = (written, budget.creation.model) {
@@ -296,7 +296,7 @@ impl<'a> Lower<'_, 'a> {
     }
 
     fn tolerance_of_correct(&mut self, budget: &Budget<'_>, properties: &[ast::Property]) {
-        let written = place_of(properties, |kind| {
+        let written = property_span(properties, |kind| {
             matches!(kind, ast::PropertyKind::Tolerance(_))
         });
         let correct = matches!(budget.creation.model, FaultModel::Correct);
@@ -314,7 +314,7 @@ impl<'a> Lower<'_, 'a> {
     }
 
     fn replicas_raised(&mut self, budget: &Budget<'_>, properties: &[ast::Property]) {
-        let written = place_of(properties, |kind| {
+        let written = property_span(properties, |kind| {
             matches!(kind, ast::PropertyKind::Replicas(_))
         });
         let (needed, rule) = budget.needed();
@@ -343,13 +343,13 @@ impl<'a> Lower<'_, 'a> {
     /// Checks `hosts`, `disjoint` and `name` against the numbers of replicas and servers.
     fn placement(&mut self, budget: &Budget<'_>, properties: &[ast::Property]) {
         let creation = budget.creation;
-        let hosts = place_of(properties, |kind| {
+        let hosts = property_span(properties, |kind| {
             matches!(kind, ast::PropertyKind::Hosts(_))
         });
-        let disjoint = place_of(properties, |kind| {
+        let disjoint = property_span(properties, |kind| {
             matches!(kind, ast::PropertyKind::Disjoint)
         });
-        let named = place_of(properties, |kind| {
+        let named = property_span(properties, |kind| {
             matches!(kind, ast::PropertyKind::Name(_))
         });
         let single = |host: &Expr| matches!(host.kind, ExprKind::Convert(Conversion::ListOfOne, _));
@@ -394,7 +394,7 @@ impl<'a> Lower<'_, 'a> {
     }
 }
 
-fn place_of(
+fn property_span(
     properties: &[ast::Property],
     wanted: impl Fn(&ast::PropertyKind) -> bool,
 ) -> Option<Span> {

@@ -4,7 +4,7 @@ use cmsl_parser::diagnostic::nearest;
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::operator::is_ordered;
-use super::{Lower, Varying, poison, typed};
+use super::{Lower, Nondeterminism, poison, typed};
 use crate::check::{names, types};
 use crate::index::predefined;
 use crate::ir::{Builtin, Expr, ExprKind, Mutation, Type, Types};
@@ -271,9 +271,9 @@ impl Lower<'_, '_> {
         if let Some(&(_, builtin, parameters, result)) = fixed {
             self.note_effects(builtin);
             self.facts.varying.extend(match builtin {
-                Builtin::Now => Some((Varying::Now, span)),
-                Builtin::Random => Some((Varying::Random, span)),
-                Builtin::MyHost => Some((Varying::MyHost, span)),
+                Builtin::Now => Some((Nondeterminism::Now, span)),
+                Builtin::Random => Some((Nondeterminism::Random, span)),
+                Builtin::MyHost => Some((Nondeterminism::MyHost, span)),
                 _ => None,
             });
             let kind = self

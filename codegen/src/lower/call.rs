@@ -141,7 +141,7 @@ impl<'a> Lower<'_, 'a> {
             .collect();
         let chosen = self.choose(path.name.as_str(), &candidates, values, span);
         let Some((CallTarget::Function(id), arguments)) = chosen else {
-            return self.result_of_failed(&candidates, span);
+            return self.failed_call(&candidates, span);
         };
         self.checker.note(path.name.span, Entity::Function(id));
         let function = self.checker.program.function(id);
@@ -161,7 +161,7 @@ impl<'a> Lower<'_, 'a> {
 
     /// Returns a placeholder for an erroneous call. If all candidates have the same return type,
     /// the placeholder has that type.
-    fn result_of_failed(&mut self, candidates: &[CallTarget], span: Span) -> Expr {
+    fn failed_call(&mut self, candidates: &[CallTarget], span: Span) -> Expr {
         let program = &self.checker.program;
         let mut results = candidates.iter().map(|&target| match target {
             CallTarget::Function(id) => program.function(id).result,
@@ -284,7 +284,7 @@ impl<'a> Lower<'_, 'a> {
         else {
             let candidates: Vec<CallTarget> =
                 methods.iter().map(|&id| CallTarget::Method(id)).collect();
-            return self.result_of_failed(&candidates, span);
+            return self.failed_call(&candidates, span);
         };
         let dispatch = dispatch.unwrap_or_else(|| self.dispatch(&object, method));
         let may_be_remote = dispatch == Dispatch::MaybeServer;

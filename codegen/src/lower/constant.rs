@@ -132,13 +132,13 @@ impl Checker<'_> {
             let Some(Literal::String(part)) = self.evaluate(part)? else {
                 return Ok(None);
             };
-            self.take_text(part.len())?;
+            self.charge_string_bytes(part.len())?;
             text.push_str(&part);
         }
         Ok(Some(Literal::String(text.into())))
     }
 
-    fn take_text(&mut self, bytes: usize) -> Result<(), Fault> {
+    fn charge_string_bytes(&mut self, bytes: usize) -> Result<(), Fault> {
         self.text_bytes = self.text_bytes.saturating_add(bytes);
         if self.text_bytes > TEXT_BYTES_MAX {
             return Err(TOO_LONG);
@@ -176,7 +176,7 @@ impl Checker<'_> {
         b: &Literal,
     ) -> Result<Option<Literal>, Fault> {
         if let (Literal::String(a), Literal::String(b)) = (a, b) {
-            self.take_text(a.len().min(b.len()))?;
+            self.charge_string_bytes(a.len().min(b.len()))?;
         }
         let number = |literal: &Literal| match *literal {
             Literal::Enum(id, position) => Literal::Integer(self.number_of(id, position).into()),
@@ -199,7 +199,7 @@ impl Checker<'_> {
         let value = self.evaluate(expr);
         let value = value.and_then(|value| match value {
             Some(Literal::String(text)) => {
-                self.take_text(text.len())?;
+                self.charge_string_bytes(text.len())?;
                 Ok(Some(Literal::String(text)))
             }
             value => Ok(value),
@@ -215,7 +215,7 @@ impl Checker<'_> {
                 None
             }
             Err(fault) => {
-                self.report(faulty(expr.span, fault));
+                self.report(evaluation_error(expr.span, fault));
                 None
             }
         }
@@ -223,7 +223,7 @@ impl Checker<'_> {
 }
 
 /// Builds the diagnostic for a constant expression whose evaluation failed.
-pub(super) fn faulty(span: Span, fault: Fault) -> Diagnostic {
+pub(super) fn evaluation_error(span: Span, fault: Fault) -> Diagnostic {
     let diagnostic = Diagnostic::new(types::CONSTANT_FAULT, span, fault);
     if fault == TOO_LONG {
         return diagnostic

@@ -117,7 +117,7 @@ impl<'a> Lower<'_, 'a> {
         match (from, to) {
             (Type::Future(a), Type::Future(b)) if a != b => match (types.at(a), types.at(b)) {
                 // Neither is known yet, but lowering another body may determine one of them.
-                (Type::Null, Type::Null) => self.checker.meets_unknown = true,
+                (Type::Null, Type::Null) => self.checker.needs_unknown_future = true,
                 (Type::Null, known) if known != Type::Null => types.resolve(a, known),
                 (known, Type::Null) if known != Type::Null => types.resolve(b, known),
                 _ => {}

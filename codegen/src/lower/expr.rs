@@ -239,7 +239,7 @@ impl<'a> Lower<'_, 'a> {
             return Some((a, b));
         }
         if a.ty.is_number() && b.ty.is_number() {
-            return self.meet_numbers(a, b, span);
+            return self.unify_numbers(a, b, span);
         }
         if self.fit(&b, a.ty).is_some() {
             let ty = a.ty;

@@ -38,7 +38,7 @@ pub(crate) struct Call {
 
 /// An operation whose outcome can differ between replicas that run the same method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Varying {
+pub(crate) enum Nondeterminism {
     Now,
     Random,
     MyHost,
@@ -74,7 +74,7 @@ pub(crate) struct Facts {
     pub calls: Vec<Call>,
     /// Uses of global variables. Constants are excluded.
     pub globals: Vec<(GlobalId, Span)>,
-    pub varying: Vec<(Varying, Span)>,
+    pub varying: Vec<(Nondeterminism, Span)>,
 }
 
 impl Facts {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
-use super::constant::faulty;
+use super::constant::evaluation_error;
 use super::{ClassPart, Facts, Lower};
 use crate::check::{names, types};
 use crate::ir::{Body, ClassId, EnumId, Expr, FieldId, GlobalId, Literal, Type};
@@ -13,7 +13,7 @@ use crate::resolve::{Checker, GlobalState, Scope};
 
 impl<'a> Checker<'a> {
     /// Lowers an expression outside a body, and converts it to `ty`.
-    fn loose_value(
+    fn lower_initialiser(
         &mut self,
         value: &'a ast::Expr,
         ty: Type,
@@ -23,7 +23,7 @@ impl<'a> Checker<'a> {
         self.value_of_member(value, ty, scope, note, None)
     }
 
-    /// Like `loose_value`. `class` is set if the expression is the initial value of an attribute.
+    /// Like `lower_initialiser`. `class` is set if the expression is the initial value of an attribute.
     fn value_of_member(
         &mut self,
         value: &'a ast::Expr,
@@ -56,7 +56,7 @@ impl<'a> Checker<'a> {
             for (position, value) in item.values.iter().enumerate() {
                 if let Some(expr) = &value.value {
                     let note = "the number of an enumeration value";
-                    let (number, ..) = self.loose_value(expr, Type::Long, scope, note);
+                    let (number, ..) = self.lower_initialiser(expr, Type::Long, scope, note);
                     if let Some(Literal::Integer(number)) = self.constant(&number, note) {
                         next = i64::try_from(number).unwrap_or(next);
                     }
@@ -94,7 +94,7 @@ impl<'a> Checker<'a> {
                 self.report(diagnostic);
                 return;
             }
-            GlobalState::Waiting if self.globals_open >= ast::NESTING_MAX => {
+            GlobalState::Waiting if self.global_depth >= ast::NESTING_MAX => {
                 let name = &source.declarator.name;
                 let message = "the chain of dependencies between constants is too long";
                 let diagnostic = Diagnostic::new(types::NOT_CONSTANT, name.span, message)
@@ -106,9 +106,9 @@ impl<'a> Checker<'a> {
             GlobalState::Waiting => source.state = GlobalState::Lowering,
         }
         let source = *source;
-        self.globals_open += 1;
+        self.global_depth += 1;
         self.lower_global(id, source.declarator, source.scope);
-        self.globals_open -= 1;
+        self.global_depth -= 1;
         if let Some(source) = self.global_sources.get_mut(id.index()) {
             source.state = GlobalState::Done;
         }
@@ -120,14 +120,14 @@ impl<'a> Checker<'a> {
         let length = self.fixed_length(declarator.size.as_ref(), scope);
         let lowered = declarator.value.as_ref().map(|value| {
             let note = format!("the value of `{}`", declarator.name);
-            self.loose_value(value, ty, scope, &note)
+            self.lower_initialiser(value, ty, scope, &note)
         });
         let mut known = None;
         if let Some((init, ..)) = &lowered {
             match self.evaluate(init) {
                 Ok(value) => known = value,
                 Err(fault) => {
-                    self.report(faulty(init.span, fault));
+                    self.report(evaluation_error(init.span, fault));
                 }
             }
         }
@@ -168,7 +168,7 @@ impl<'a> Checker<'a> {
     }
 
     fn fixed_length(&mut self, size: Option<&'a ast::Expr>, scope: Scope) -> Option<u64> {
-        let (size, ..) = self.loose_value(size?, Type::Long, scope, "the length of an array");
+        let (size, ..) = self.lower_initialiser(size?, Type::Long, scope, "the length of an array");
         let value = self.constant(&size, "the length of an array outside functions")?;
         let Literal::Integer(number) = value else {
             return None;

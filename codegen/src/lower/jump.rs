@@ -156,7 +156,7 @@ impl<'a> Lower<'_, 'a> {
         }
         if ty != Type::Poison && bounds.0.ty != Type::Poison && bounds.1.ty != Type::Poison {
             let (low, high) = bounds;
-            let Some(met) = self.meet_numbers(low, high, span) else {
+            let Some(met) = self.unify_numbers(low, high, span) else {
                 self.scoped(|lower| {
                     lower.declare(&item.name, Type::Poison);
                     lower.inside(true, |lower| lower.body(&item.body))

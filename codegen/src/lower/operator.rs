@@ -189,7 +189,7 @@ impl<'a> Lower<'_, 'a> {
         if !a.is_number() || !b.is_number() || (bitwise && !(a.is_integer() && b.is_integer())) {
             return self.bad_operands(symbol, op_span, &left, &right, span);
         }
-        match self.meet_numbers(left, right, span) {
+        match self.unify_numbers(left, right, span) {
             Some((left, right)) => {
                 let ty = left.ty;
                 build(left, right, ty)
@@ -199,7 +199,7 @@ impl<'a> Lower<'_, 'a> {
     }
 
     /// Converts two numbers to the smallest type that can represent both.
-    pub fn meet_numbers(&mut self, left: Expr, right: Expr, span: Span) -> Option<(Expr, Expr)> {
+    pub fn unify_numbers(&mut self, left: Expr, right: Expr, span: Span) -> Option<(Expr, Expr)> {
         let (a, b) = (left.ty, right.ty);
         if let Some(ty) = meet(a, b) {
             return Some((self.convert(left, ty, ""), self.convert(right, ty, "")));

@@ -3,7 +3,7 @@
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::builtin::is_printable;
-use super::{Lower, Varying, poison, typed};
+use super::{Lower, Nondeterminism, poison, typed};
 use crate::check::types;
 use crate::ir::{Expr, ExprKind, Template, TemplatePiece, Type};
 
@@ -18,7 +18,7 @@ impl<'a> Lower<'_, 'a> {
         };
         if template != Template::Format {
             self.facts.effects.output = true;
-            self.facts.varying.push((Varying::Output, span));
+            self.facts.varying.push((Nondeterminism::Output, span));
         }
         let kind = match self.template_parts(template, name, arguments, span) {
             Some((pieces, values)) => ExprKind::Template(template, pieces, values),

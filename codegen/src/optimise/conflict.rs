@@ -8,12 +8,12 @@ use super::independent::obstacle;
 use crate::ir::{CallTarget, ClassId, ClassKind, Expr, FieldId, MethodId, Obstacle, Program, Type};
 
 /// The accesses of the code that remains in the loop, before and after the call.
-pub(super) struct Stays {
+pub(super) struct RemainingAccesses {
     pub before: Accesses,
     pub after: Accesses,
 }
 
-impl Stays {
+impl RemainingAccesses {
     /// Checks the remaining code for conflicts with the hoisted code (`moved`) and with the server
     /// method.
     pub fn against(

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use cmsl_parser::Span;
 
 use super::access::{Accesses, Collector};
-use super::conflict::Stays;
+use super::conflict::RemainingAccesses;
 use super::server_call;
 use crate::ir::{
     CallTarget, ClassId, Effects, Expr, ExprKind, Label, LocalId, MethodId, Obstacle, Program,
@@ -50,7 +50,7 @@ pub(super) fn examine(
     let statements = &body.statements;
     let position = only_call(statements)?;
     let holder = statements.get(position).unwrap_or(stmt);
-    let call = reach_call(holder)?;
+    let call = unconditional_call(holder)?;
     let ExprKind::CallMethod {
         object,
         method,
@@ -88,7 +88,7 @@ pub(super) fn examine(
             after.stmt(stmt);
         }
     }
-    let stays = Stays {
+    let stays = RemainingAccesses {
         before: before.found,
         after: after.found,
     };
@@ -122,7 +122,7 @@ fn only_call(statements: &[Stmt]) -> Result<usize, Obstacle> {
 }
 
 /// Returns the server call in `stmt`. Fails unless the statement makes it unconditionally.
-fn reach_call(stmt: &Stmt) -> Result<&Expr, Obstacle> {
+fn unconditional_call(stmt: &Stmt) -> Result<&Expr, Obstacle> {
     let mut found: Option<Result<&Expr, Span>> = None;
     // Use a loop here: a reference passed to a visitor closure cannot outlive the closure call.
     for expr in direct(stmt) {

@@ -17,7 +17,7 @@ use crate::ir::{
 const IN_FLIGHT_MAX: i128 = 64;
 
 /// Whether the bounds are literals that allow all calls to be in flight at once.
-pub(super) fn are_few(low: &Expr, high: &Expr) -> bool {
+pub(super) fn fits_in_flight(low: &Expr, high: &Expr) -> bool {
     let number = |bound: &Expr| match bound.kind {
         ExprKind::Literal(Literal::Integer(number)) => Some(number),
         _ => None,
@@ -36,7 +36,7 @@ pub(super) struct Replies {
     /// The list index of the future for the current iteration.
     pub position: Expr,
     /// Whether all calls can be in flight at once, so that the sending loop never has to wait.
-    pub are_few: bool,
+    pub fits_in_flight: bool,
 }
 
 impl Replies {
@@ -145,7 +145,7 @@ impl Rewriting<'_> {
         let all = std::mem::take(&mut body.statements);
         let needed = all.into_iter().zip(0..);
         let needed = needed.filter(|(_, number)| plan.needed.contains(number));
-        let wait = (!replies.are_few).then(|| replies.wait());
+        let wait = (!replies.fits_in_flight).then(|| replies.wait());
         body.statements = needed
             .map(|(stmt, _)| stmt)
             .chain(wait)

@@ -15,7 +15,7 @@
 use cmsl_parser::Span;
 
 use super::independent::Plan;
-use super::send::{Replies, are_few};
+use super::send::{Replies, fits_in_flight};
 use super::{Rewriting, server_call};
 use crate::ir::{
     BinaryOp, Block, Conversion, Expr, ExprKind, Literal, Local, LocalId, PlaceRoot, Stmt,
@@ -51,7 +51,7 @@ impl Rewriting<'_> {
             list,
             future,
             position: self.position_of(index, low, *low_exclusive, span),
-            are_few: are_few(low, high),
+            fits_in_flight: fits_in_flight(low, high),
         };
         let mut sent: Option<Expr> = None;
         if let Some(stmt) = block.statements.get_mut(plan.position) {
@@ -67,7 +67,7 @@ impl Rewriting<'_> {
             return;
         };
         let first = self.sending(stmt, plan, &replies, sent);
-        keep_used(stmt, plan);
+        remove_unused_declarations(stmt, plan);
         out.push(first);
         out.push(Stmt {
             kind: std::mem::replace(&mut stmt.kind, StmtKind::Rethrow),
@@ -217,7 +217,7 @@ pub(super) fn uses(statements: &[Stmt], local: LocalId) -> bool {
 }
 
 /// Removes the declarations that only the call used from the second loop.
-fn keep_used(stmt: &mut Stmt, plan: &Plan) {
+fn remove_unused_declarations(stmt: &mut Stmt, plan: &Plan) {
     let StmtKind::ForEvery { body: block, .. } = &mut stmt.kind else {
         return;
     };

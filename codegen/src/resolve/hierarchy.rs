@@ -48,13 +48,13 @@ impl Checker<'_> {
             }
             self.set_base(id, base);
         }
-        self.cut_hierarchy();
-        self.spread_along_hierarchy();
+        self.limit_hierarchy_depth();
+        self.propagate_class_flags();
     }
 
     /// Reports and truncates inheritance chains that exceed `BASES_MAX`. `base_problem` misses
     /// those in which a base is declared after its subclass.
-    fn cut_hierarchy(&mut self) {
+    fn limit_hierarchy_depth(&mut self) {
         for index in 0..self.program.classes.len() {
             let above = self.program.ancestry(ClassId::at(index)).skip(BASES_MAX);
             let [last, base] = above.take(2).collect::<Vec<_>>()[..] else {
@@ -102,7 +102,7 @@ impl Checker<'_> {
     }
 
     /// Propagates `is_exception` down to subclasses and `may_be_server` up to bases.
-    fn spread_along_hierarchy(&mut self) {
+    fn propagate_class_flags(&mut self) {
         let all = self.base_first();
         for &id in &all {
             let base = self.program.class(id).base;

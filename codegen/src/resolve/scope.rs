@@ -239,7 +239,11 @@ impl<'a> Checker<'a> {
     /// Returns the number of names to consider for a suggestion, which is zero once the error limit
     /// has been reached.
     pub fn candidates_max(&self) -> usize {
-        if self.hears_more() { CANDIDATES_MAX } else { 0 }
+        if self.has_error_capacity() {
+            CANDIDATES_MAX
+        } else {
+            0
+        }
     }
 
     /// Returns the names visible in a scope, for suggestions.

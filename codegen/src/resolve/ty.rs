@@ -44,7 +44,7 @@ impl<'a> Checker<'a> {
         if self.program.types.depth(resolved) <= ast::NESTING_MAX {
             return resolved;
         }
-        self.report(made_of_too_many(ty.span));
+        self.report(type_too_deep(ty.span));
         Type::Poison
     }
 
@@ -209,14 +209,14 @@ impl<'a> Checker<'a> {
             TypedefState::Waiting => {}
         }
         self.set_typedef(index, TypedefState::Resolving);
-        self.typedefs_open += 1;
+        self.typedef_depth += 1;
         let mut ty = Type::Poison;
-        if self.typedefs_open <= ast::NESTING_MAX {
+        if self.typedef_depth <= ast::NESTING_MAX {
             ty = self.value_type(&item.ty, scope);
         }
-        self.typedefs_open -= 1;
-        if self.typedefs_open >= ast::NESTING_MAX {
-            self.report(made_of_too_many(item.name.span));
+        self.typedef_depth -= 1;
+        if self.typedef_depth >= ast::NESTING_MAX {
+            self.report(type_too_deep(item.name.span));
             ty = Type::Poison;
         }
         self.set_typedef(index, TypedefState::Done(ty));
@@ -251,7 +251,7 @@ impl<'a> Checker<'a> {
     }
 }
 
-fn made_of_too_many(span: Span) -> Diagnostic {
+fn type_too_deep(span: Span) -> Diagnostic {
     let message = "types or typedefs are nested too deeply";
     Diagnostic::new(diagnostic::TOO_DEEP, span, message).help("move part of the type into a class")
 }
