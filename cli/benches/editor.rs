@@ -66,7 +66,7 @@ fn measure(rounds: usize, json: bool) -> Option<()> {
         .iter()
         .flat_map(|(_, times)| times.clone())
         .collect();
-    let (p50, p99, _) = figures(&mut all)?;
+    let (p50, p99, _) = percentiles(&mut all)?;
     if json {
         println!("{{\"editor_p50_ms\": {p50:.2}, \"editor_p99_ms\": {p99:.2}}}");
         return Some(());
@@ -75,14 +75,14 @@ fn measure(rounds: usize, json: bool) -> Option<()> {
     answers.push(("diagnostics", checks));
     answers.push(("all responses", all));
     for (what, mut times) in answers {
-        let (p50, p99, most) = figures(&mut times)?;
+        let (p50, p99, most) = percentiles(&mut times)?;
         println!("{what:>18}  p50 {p50:>7.2} ms  p99 {p99:>7.2} ms  max {most:>7.2} ms");
     }
     Some(())
 }
 
 /// Returns the median, 99th percentile and maximum, in milliseconds.
-fn figures(times: &mut [Duration]) -> Option<(f64, f64, f64)> {
+fn percentiles(times: &mut [Duration]) -> Option<(f64, f64, f64)> {
     times.sort();
     let at = |percent: usize| {
         let place = (times.len() * percent / 100).min(times.len().saturating_sub(1));

@@ -61,7 +61,7 @@ fn measure(objects: &str, bytes: &str) -> Outcome<()> {
         return Err("the backup failed".into());
     }
     usual.push(touch(&hosts, USUAL_SECONDS)?);
-    let (usual, busy) = (slowest_of_100(&usual)?, slowest_of_100(&busy)?);
+    let (usual, busy) = (p99(&usual)?, p99(&busy)?);
     println!(
         "p99 latency is {usual} us normally and {busy} us during a snapshot: {:.1} times",
         busy as f64 / usual as f64
@@ -85,7 +85,7 @@ fn measure(objects: &str, bytes: &str) -> Outcome<()> {
 }
 
 /// Returns the 99th percentile of the latencies that `touch` printed.
-fn slowest_of_100(printed: &[String]) -> Outcome<u64> {
+fn p99(printed: &[String]) -> Outcome<u64> {
     let lines = printed.iter().flat_map(|text| text.lines());
     let mut times: Vec<u64> = lines.map(str::parse).collect::<Result<_, _>>()?;
     times.sort_unstable();

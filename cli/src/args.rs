@@ -3,7 +3,7 @@
 //! Only syntax is checked here. Each command checks for itself that the files and hosts exist.
 
 use crate::project::HOSTS_MAX;
-use crate::schedule::Act;
+use crate::schedule::TimedTarget;
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueHint};
 use clap_complete::Shell;
 use std::path::PathBuf;
@@ -215,10 +215,10 @@ pub struct Run {
     /// Kill (SIGKILL) a host, or the `leader` of the first replicated server, SECONDS after main
     /// starts.
     #[arg(long, value_name = "WHO@SECONDS")]
-    pub kill: Vec<Act>,
+    pub kill: Vec<TimedTarget>,
     /// Restart a killed host; `leader` is the host that was last killed as leader.
     #[arg(long, value_name = "WHO@SECONDS")]
-    pub restart: Vec<Act>,
+    pub restart: Vec<TimedTarget>,
     /// Arguments for the program.
     #[arg(last = true, value_name = "ARGS")]
     pub arguments: Vec<String>,

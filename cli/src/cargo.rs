@@ -19,7 +19,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 
 /// Maximum amount of cargo's error output that is kept for a report.
-const COMPLAINTS_BYTES_MAX: usize = 64 * 1024;
+const STDERR_BYTES_MAX: usize = 64 * 1024;
 
 /// The build profile of a generated crate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,7 +84,7 @@ pub fn build(job: &Job<'_>, mut progress: Progress) -> Result<PathBuf, Failure> 
         outcome = attempt(job, Network::Allowed, &mut progress)?;
     }
     progress.end(outcome.is_success());
-    outcome.judge(job)
+    outcome.into_result(job)
 }
 
 /// Returns the source files of an executable, from cargo's dep-info file. Crates from a registry
@@ -122,16 +122,16 @@ fn attempt(job: &Job<'_>, network: Network, progress: &mut Progress) -> Result<O
     forward(child.stdout.take(), Line::Stdout, sender.clone());
     forward(child.stderr.take(), Line::Stderr, sender);
     let mut outcome = Outcome::default();
-    let mut complaints = String::new();
+    let mut stderr_text = String::new();
     loop {
         match lines.recv_timeout(progress::TICK) {
-            Ok(Line::Stdout(line)) => outcome.hear(job, &line, &mut progress.activity),
+            Ok(Line::Stdout(line)) => outcome.process_line(job, &line, &mut progress.activity),
             Ok(Line::Stderr(line)) => match Status::parse(&line) {
                 // Status lines stay out of the error report: `Downloading` is no network failure.
                 Some(status) => progress.activity.status(status),
                 None => {
-                    complaints.push_str(&line);
-                    complaints.truncate(complaints.floor_char_boundary(COMPLAINTS_BYTES_MAX));
+                    stderr_text.push_str(&line);
+                    stderr_text.truncate(stderr_text.floor_char_boundary(STDERR_BYTES_MAX));
                 }
             },
             Err(RecvTimeoutError::Timeout) => {}
@@ -142,7 +142,7 @@ fn attempt(job: &Job<'_>, network: Network, progress: &mut Progress) -> Result<O
     let status = child
         .wait()
         .map_err(|why| Failure::world(format!("cannot wait for cargo: {why}")))?;
-    outcome.end(status, complaints);
+    outcome.end(status, stderr_text);
     Ok(outcome)
 }
 

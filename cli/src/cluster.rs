@@ -12,7 +12,7 @@ mod lifeline;
 mod supervise;
 
 use crate::cache::{self, Cache};
-use crate::failure::{Failure, STATUS_AROUND};
+use crate::failure::{Failure, STATUS_ENVIRONMENT};
 use crate::{build, say, status};
 use cmsl_runtime::schema::Schema;
 pub use folder::Folder;
@@ -134,7 +134,11 @@ impl Cluster {
             .status();
         self.end(None);
         let status = status.map_err(|why| Failure::file("start", &self.executable, &why))?;
-        Ok(if status.success() { 0 } else { STATUS_AROUND })
+        Ok(if status.success() {
+            0
+        } else {
+            STATUS_ENVIRONMENT
+        })
     }
 
     fn start_hosts(&mut self) -> Result<(), Failure> {

@@ -24,8 +24,8 @@ use std::time::{Duration, Instant};
 pub use unit::Service;
 
 /// Time limit for a host to become ready or safe to stop. Copying a large state is slow.
-const PATIENCE: Duration = Duration::from_secs(600);
-const LOOK_AGAIN: Duration = Duration::from_millis(500);
+const READY_TIMEOUT: Duration = Duration::from_secs(600);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Number of restarts by systemd after which a host is considered unable to start.
 const RESTARTS_MAX: u32 = 3;
 /// Length of the hash prefix that identifies a version.
@@ -73,7 +73,7 @@ enum Step {
     /// Copy the program to the machine.
     Copy,
     /// Bootstrap a new cluster.
-    Found,
+    Bootstrap,
     /// Join the cluster through the machine with this index.
     Join(usize),
     /// Restart the running host with the new version.
@@ -142,7 +142,7 @@ impl Deployment {
         let first = machines().find(|(_, machine)| machine.has_data);
         let first = first.map_or_else(
             || {
-                steps.push((0, Step::Found));
+                steps.push((0, Step::Bootstrap));
                 0
             },
             |(at, _)| at,
@@ -153,7 +153,7 @@ impl Deployment {
     }
 
     /// Prints each step, and executes it unless `is_dry`.
-    pub fn carry_out(&self, is_dry: bool) -> Result<(), Failure> {
+    pub fn execute(&self, is_dry: bool) -> Result<(), Failure> {
         if let Some(machine) = self.lost() {
             let (name, data) = (machine.remote.name(), self.service.data());
             return Err(Failure::world_with_help(
@@ -200,7 +200,7 @@ impl Deployment {
         let program = self.service.executable(&machine.build.version);
         match step {
             Step::Copy => format!("copy the program to {program}"),
-            Step::Found => "bootstrap the cluster".to_owned(),
+            Step::Bootstrap => "bootstrap the cluster".to_owned(),
             Step::Join(by) => {
                 let by = self.machines.get(by).map_or("?", |by| by.remote.name());
                 format!("join the cluster of {by}")
@@ -213,11 +213,11 @@ impl Deployment {
     fn take(&self, machine: &Machine, step: Step) -> Result<(), Failure> {
         match step {
             Step::Copy => self.copy(machine),
-            Step::Found => {
+            Step::Bootstrap => {
                 let (listen, host) = (self.arguments(machine), &machine.host);
                 self.install(machine, &format!("init --name {host} {listen}"))?;
                 self.wait(machine)?;
-                self.settle(machine)
+                self.switch_to_run(machine)
             }
             Step::Join(by) => {
                 let by = self.machines.get(by).unwrap_or(machine);
@@ -302,7 +302,7 @@ impl Deployment {
     }
 
     /// Rewrites the unit to use `kernel run`, so that later starts use the existing data folder.
-    fn settle(&self, machine: &Machine) -> Result<(), Failure> {
+    fn switch_to_run(&self, machine: &Machine) -> Result<(), Failure> {
         let script = format!("{} && systemctl daemon-reload", self.write_unit());
         let unit = self.service.unit("run");
         machine.remote.run(&script, &Input::Text(&unit))?;
@@ -344,13 +344,13 @@ impl Deployment {
         machine.remote.run(&script, &Input::Text(&invitation))?;
         self.install(machine, &format!("join {file} {}", self.arguments(machine)))?;
         self.wait(machine)?;
-        self.settle(machine)?;
+        self.switch_to_run(machine)?;
         machine.remote.output(&format!("rm {file}"))?;
         Ok(())
     }
 
     /// Admits a client to the cluster and writes its key to `file`.
-    pub fn let_in(&self, file: &Path) -> Result<(), Failure> {
+    pub fn admit_client(&self, file: &Path) -> Result<(), Failure> {
         let Some(machine) = self.machines.first() else {
             return Ok(());
         };
@@ -393,7 +393,7 @@ impl Deployment {
 
     /// Waits until every server can stay available without this machine's host.
     fn may_stop(&self, machine: &Machine) -> Result<(), Failure> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + READY_TIMEOUT;
         loop {
             // If no machine responds, there is no availability to preserve.
             let mut answers = self.machines.iter().filter_map(|one| self.health(one).ok());
@@ -409,13 +409,13 @@ impl Deployment {
                     "start the other hosts first",
                 ));
             }
-            std::thread::sleep(LOOK_AGAIN);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// Waits until the host is ready.
     fn wait(&self, machine: &Machine) -> Result<(), Failure> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + READY_TIMEOUT;
         loop {
             let (program, data) = (
                 self.service.executable(&machine.build.version),
@@ -438,7 +438,7 @@ impl Deployment {
                     "the remaining hosts were not changed; run the same command again to resume",
                 ));
             }
-            std::thread::sleep(LOOK_AGAIN);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
@@ -565,14 +565,14 @@ mod tests {
 
     #[test]
     fn steps_are_derived_from_the_state_of_the_machines() {
-        use Step::{Copy, Found, Join, Start, Upgrade};
+        use Step::{Bootstrap, Copy, Join, Start, Upgrade};
         let (empty, old, new) = (
             (None, false, false),
             (Some("old"), true, true),
             (Some("new"), true, true),
         );
         let all = [(0, Copy), (1, Copy), (2, Copy)];
-        let founded = [(0, Found), (1, Join(0)), (2, Join(0))];
+        let founded = [(0, Bootstrap), (1, Join(0)), (2, Join(0))];
         assert_eq!(found(&[empty; 3]).steps(), [all, founded].concat());
         let upgraded = [(0, Upgrade), (1, Upgrade), (2, Upgrade)];
         assert_eq!(found(&[old; 3]).steps(), [all, upgraded].concat());

@@ -5,14 +5,14 @@ use std::path::Path;
 use std::process::ExitCode;
 
 /// Exit status when the source code has errors.
-pub const STATUS_TEXT: u8 = 1;
+pub const STATUS_SOURCE_ERRORS: u8 = 1;
 /// Exit status for invalid usage, the same as clap's.
 pub const STATUS_USAGE: u8 = 2;
 /// Exit status for a failure outside the program, such as in the build or the cluster.
-pub const STATUS_AROUND: u8 = 125;
+pub const STATUS_ENVIRONMENT: u8 = 125;
 
 /// Advice for a full disk.
-pub const MAKE_ROOM: &str =
+pub const DISK_FULL_HELP: &str =
     "free some disk space: `cmsl clean` empties the cache, and CMSL_HOME moves it to another disk";
 
 /// The reason why a command failed, classified by cause.
@@ -23,7 +23,7 @@ pub enum Failure {
     /// The errors have already been printed. Holds the exit status for [`Failure::status`].
     Reported(u8),
     /// An error in the program that has no source location and has not been printed yet.
-    TextMessage(String),
+    ProgramError(String),
     /// A failure of the environment: a file, a process or the network.
     World {
         /// The error message.
@@ -38,7 +38,7 @@ pub enum Failure {
 impl Failure {
     /// Returns the failure for source errors that have already been printed.
     pub fn text() -> Self {
-        Self::Reported(STATUS_TEXT)
+        Self::Reported(STATUS_SOURCE_ERRORS)
     }
 
     /// Returns an environment failure without advice.
@@ -62,7 +62,7 @@ impl Failure {
         let what = format!("cannot {doing} {}: {why}", path.display());
         match why.kind() {
             std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded => {
-                Self::world_with_help(what, MAKE_ROOM)
+                Self::world_with_help(what, DISK_FULL_HELP)
             }
             _ => Self::world(what),
         }
@@ -72,9 +72,9 @@ impl Failure {
     pub fn status(&self) -> u8 {
         match self {
             Self::Reported(status) => *status,
-            Self::TextMessage(_) => STATUS_TEXT,
+            Self::ProgramError(_) => STATUS_SOURCE_ERRORS,
             Self::Usage(_) => STATUS_USAGE,
-            Self::World { .. } | Self::Internal(_) => STATUS_AROUND,
+            Self::World { .. } | Self::Internal(_) => STATUS_ENVIRONMENT,
         }
     }
 
@@ -83,8 +83,8 @@ impl Failure {
     pub fn status_of_run(&self) -> u8 {
         match self {
             Self::Usage(_) => STATUS_USAGE,
-            Self::Reported(_) | Self::TextMessage(_) | Self::World { .. } | Self::Internal(_) => {
-                STATUS_AROUND
+            Self::Reported(_) | Self::ProgramError(_) | Self::World { .. } | Self::Internal(_) => {
+                STATUS_ENVIRONMENT
             }
         }
     }
@@ -95,7 +95,7 @@ impl Failure {
         match self {
             Self::Reported(_) => {}
             Self::Internal(_) => crate::say::internal_error(&text),
-            Self::Usage(_) | Self::TextMessage(_) | Self::World { .. } => crate::say::error(&text),
+            Self::Usage(_) | Self::ProgramError(_) | Self::World { .. } => crate::say::error(&text),
         }
         if let Self::World {
             help: Some(help), ..
@@ -111,7 +111,7 @@ impl fmt::Display for Failure {
         match self {
             Self::Reported(_) => f.write_str("the program has errors"),
             Self::Usage(what)
-            | Self::TextMessage(what)
+            | Self::ProgramError(what)
             | Self::World { what, .. }
             | Self::Internal(what) => f.write_str(what),
         }

@@ -1,11 +1,11 @@
 //! Drives the compiler: turns a project into diagnostics or into the files of a crate.
 
-mod beside;
 mod catalogue;
 mod externs;
 mod json;
 mod manifest;
 mod stored;
+mod symlinks;
 
 pub use catalogue::{codes, explanation, pages};
 pub use json::{effects as effects_json, server_loop as loop_json};
@@ -92,7 +92,7 @@ impl Generated {
         for (name, original) in &self.user_files {
             // Linking to a folder that contains the crate would create a cycle.
             if !self.files.contains_key(name) && !folder.starts_with(original) {
-                beside::link(&folder.join(name), original)?;
+                symlinks::link(&folder.join(name), original)?;
             }
         }
         Ok(())
@@ -190,11 +190,11 @@ fn emitted(project: &Project) -> Result<Generated, Failure> {
     };
     if let Some(file) = &project.extern_file {
         externs::add(&mut generated, externs::read(file)?);
-        generated.user_files.extend(beside::links(project, file));
+        generated.user_files.extend(symlinks::links(project, file));
     }
     let (printed, map) = cmsl_codegen::package(&program, &loaded.sources, &project.name);
     if printed.contains_key("src/data.rs") && project.extern_file.is_none() {
-        return Err(Failure::TextMessage(format!(
+        return Err(Failure::ProgramError(format!(
             "{} declares `extern \"rust\"`, but no Rust file implements it; put the program in a \
              folder with a {MANIFEST} that sets `extern = \"FILE.rs\"`",
             shown(&project.source).display()

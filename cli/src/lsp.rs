@@ -46,7 +46,7 @@ use watch::Files;
 /// Time that a request waits for the analysis of the current text.
 const TIMEOUT: Duration = Duration::from_millis(20);
 /// The longer wait that applies if there is no previous analysis or the request cannot use one.
-const PATIENCE_MAX: Duration = Duration::from_secs(10);
+const TIMEOUT_MAX: Duration = Duration::from_secs(10);
 
 /// An event for the main thread.
 enum Event {
@@ -160,7 +160,7 @@ impl<W: Write> Server<W> {
         if now < self.next_look {
             return;
         }
-        self.next_look = now + watch::LOOK_EVERY;
+        self.next_look = now + watch::POLL_INTERVAL;
         let is_current = self.analysed == self.generation;
         let mut files = self.roots.iter().map(|root| &root.unopened);
         if is_current && (self.manifests.have_changed() || files.any(Files::have_changed)) {
@@ -205,7 +205,7 @@ impl<W: Write> Server<W> {
                 "the request is not allowed in the server's current state",
             )),
             (State::Running, "shutdown") => {
-                self.answer_due(Instant::now() + PATIENCE_MAX * 2)?;
+                self.answer_due(Instant::now() + TIMEOUT_MAX * 2)?;
                 self.state = State::ShutDown;
                 self.respond(Response::new_ok(request.id, Value::Null))
             }
@@ -231,7 +231,7 @@ impl<W: Write> Server<W> {
         } else if is_known && !requests::needs_present(&request.method) {
             TIMEOUT
         } else {
-            PATIENCE_MAX
+            TIMEOUT_MAX
         }
     }
 
@@ -274,7 +274,7 @@ impl<W: Write> Server<W> {
         }
         // Answer pending requests before the text that they refer to changes.
         if method.starts_with("textDocument/did") {
-            self.answer_due(Instant::now() + PATIENCE_MAX * 2)?;
+            self.answer_due(Instant::now() + TIMEOUT_MAX * 2)?;
         }
         match method.as_str() {
             "initialized" if self.editor.watches_files => self.write(&watch::request())?,
@@ -397,18 +397,18 @@ impl<W: Write> Server<W> {
     fn respond(&mut self, response: Response) -> Result<(), Failure> {
         Message::Response(response)
             .write(&mut self.out)
-            .map_err(|why| deaf(&why))
+            .map_err(|why| write_failure(&why))
     }
 
     fn write(&mut self, message: &Value) -> Result<(), Failure> {
         let text = message.to_string();
         write!(self.out, "Content-Length: {}\r\n\r\n{text}", text.len())
             .and_then(|()| self.out.flush())
-            .map_err(|why| deaf(&why))
+            .map_err(|why| write_failure(&why))
     }
 }
 
-fn deaf(why: &std::io::Error) -> Failure {
+fn write_failure(why: &std::io::Error) -> Failure {
     Failure::world(format!("cannot write to the editor: {why}"))
 }
 

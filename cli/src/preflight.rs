@@ -5,7 +5,7 @@ use crate::failure::Failure;
 use crate::front::{Generated, Origin, shown};
 use crate::project::{HOSTS_MAX, MANIFEST, Project};
 use crate::say;
-use crate::schedule::{Act, Who};
+use crate::schedule::{Target, TimedTarget};
 use cmsl_codegen::report::{Creation, creations, finds_servers};
 use std::path::Path;
 
@@ -14,7 +14,7 @@ pub fn preflight(
     project: &Project,
     generated: &Generated,
     hosts: usize,
-    kills: &[Act],
+    kills: &[TimedTarget],
 ) -> Result<(), Failure> {
     let Some(origin) = &generated.origin else {
         return Ok(());
@@ -35,7 +35,7 @@ pub fn preflight(
     }
     let is_replicated = |creation: &Creation| creation.replicas != Some(1);
     let leaderless = !creations.iter().any(is_replicated) && !finds_servers(origin.program());
-    match kills.iter().find(|act| act.who == Who::Leader) {
+    match kills.iter().find(|act| act.who == Target::Leader) {
         Some(kill) if leaderless => Err(Failure::Usage(format!(
             "`--kill {kill}`: this program has no replicated server, so there is no leader; kill a \
              host with `--kill host1@{}`, or replicate a server with `server C tolerance (1) model \

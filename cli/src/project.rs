@@ -98,7 +98,7 @@ fn folder(absolute: &Path, shown: &Path) -> Result<Project, Failure> {
         let path = absolute.join(file);
         let wrong = |what: &str| {
             let text = format!("{}: `{key}` refers to `{file}`, {what}", manifest.display());
-            Failure::TextMessage(text)
+            Failure::ProgramError(text)
         };
         match fs::canonicalize(&path) {
             Ok(path) if path.is_dir() => Err(wrong("which is a folder, not a file")),

@@ -11,14 +11,14 @@ const SECONDS_MAX: f64 = 86_400.0;
 
 /// The target of a kill or restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Who {
+pub enum Target {
     /// The leader of the first replicated server.
     Leader,
     /// A host, by name.
     Host(String),
 }
 
-impl fmt::Display for Who {
+impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Leader => f.write_str("leader"),
@@ -29,19 +29,19 @@ impl fmt::Display for Who {
 
 /// A parsed `WHO@SECONDS`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Act {
-    pub who: Who,
+pub struct TimedTarget {
+    pub who: Target,
     /// The delay from the start of main.
     pub after: Duration,
 }
 
-impl fmt::Display for Act {
+impl fmt::Display for TimedTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}@{}", self.who, self.after.as_secs_f64())
     }
 }
 
-impl FromStr for Act {
+impl FromStr for TimedTarget {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -50,8 +50,8 @@ impl FromStr for Act {
             .ok_or("expected WHO@SECONDS, such as `leader@3` or `host2@0.5`")?;
         let who = match who {
             "" => return Err("no host before the `@`: write `leader@3` or `host2@3`".into()),
-            "leader" => Who::Leader,
-            name => Who::Host(name.to_owned()),
+            "leader" => Target::Leader,
+            name => Target::Host(name.to_owned()),
         };
         let seconds = seconds
             .parse::<f64>()
@@ -69,9 +69,9 @@ impl FromStr for Act {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
     /// Kill a kernel with SIGKILL.
-    Kill(Act),
+    Kill(TimedTarget),
     /// Restart a killed kernel.
-    Restart(Act),
+    Restart(TimedTarget),
 }
 
 impl Step {
@@ -86,9 +86,13 @@ impl Step {
 /// Returns the steps sorted by time, with kills before restarts at the same time.
 ///
 /// Fails with a message if a host does not exist, or if no earlier kill can match a restart.
-pub fn plan(kills: &[Act], restarts: &[Act], hosts: &[String]) -> Result<Vec<Step>, String> {
+pub fn plan(
+    kills: &[TimedTarget],
+    restarts: &[TimedTarget],
+    hosts: &[String],
+) -> Result<Vec<Step>, String> {
     for act in kills.iter().chain(restarts) {
-        if let Who::Host(name) = &act.who
+        if let Target::Host(name) = &act.who
             && !hosts.contains(name)
         {
             return Err(format!(
@@ -98,8 +102,8 @@ pub fn plan(kills: &[Act], restarts: &[Act], hosts: &[String]) -> Result<Vec<Ste
         }
     }
     for restart in restarts {
-        let may_follow = |kill: &&Act| {
-            kill.after <= restart.after && (kill.who == restart.who || kill.who == Who::Leader)
+        let may_follow = |kill: &&TimedTarget| {
+            kill.after <= restart.after && (kill.who == restart.who || kill.who == Target::Leader)
         };
         if kills.iter().find(may_follow).is_none() {
             let late = kills.iter().find(|kill| kill.who == restart.who);
@@ -127,7 +131,7 @@ pub fn plan(kills: &[Act], restarts: &[Act], hosts: &[String]) -> Result<Vec<Ste
 mod tests {
     use super::*;
 
-    fn act(text: &str) -> Act {
+    fn act(text: &str) -> TimedTarget {
         text.parse().unwrap()
     }
 
@@ -174,7 +178,7 @@ mod tests {
             "leader@NaN",
             "host1@1e9",
         ] {
-            assert!(wrong.parse::<Act>().is_err(), "{wrong}");
+            assert!(wrong.parse::<TimedTarget>().is_err(), "{wrong}");
         }
     }
 }

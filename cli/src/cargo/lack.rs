@@ -4,10 +4,10 @@
 //! These are not bugs in the program or the compiler, and the messages of rustc and cargo do not
 //! explain the remedy, so this module adds it.
 
-use crate::failure::{Failure, MAKE_ROOM};
+use crate::failure::{DISK_FULL_HELP, Failure};
 
 /// The linker dies of SIGBUS when the disk fills up while it writes to a memory-mapped file.
-const NO_ROOM_TO_LINK: &str = "[Bus error]";
+const LINKER_DISK_FULL: &str = "[Bus error]";
 const INSTALL_LINKER: &str = "install a C compiler, which includes a linker: `build-essential` on \
                               Debian and Ubuntu, `gcc` on Fedora, `xcode-select --install` on \
                               macOS";
@@ -16,8 +16,8 @@ const INSTALL_LINKER: &str = "install a C compiler, which includes a linker: `bu
 pub fn lack(words: &str) -> Option<Failure> {
     let has = |part: &str| words.contains(part);
     let is_full = has("No space left on device") || has("Disk quota exceeded");
-    let (what, help) = if is_full || has(NO_ROOM_TO_LINK) {
-        ("not enough disk space to build the program", MAKE_ROOM)
+    let (what, help) = if is_full || has(LINKER_DISK_FULL) {
+        ("not enough disk space to build the program", DISK_FULL_HELP)
     } else if has("linker `") && has("` not found") || has("xcrun: error") {
         (
             "no linker was found, and Rust needs one to build the program",

@@ -22,20 +22,20 @@ const RUNTIME: &str = "cmsl_runtime";
 #[derive(Default)]
 pub struct Outcome {
     executable: Option<PathBuf>,
-    errors_of_user: Vec<String>,
-    errors_of_ours: Vec<String>,
+    user_errors: Vec<String>,
+    internal_errors: Vec<String>,
     /// Dependencies that failed to compile.
     broken: BTreeSet<String>,
     /// The first error caused by a missing resource on this machine.
     lack: Option<Failure>,
     /// Cargo's stderr without status lines. Errors from rustc arrive on stdout instead.
-    complaints: String,
+    stderr_text: String,
     ended_well: bool,
 }
 
 impl Outcome {
     /// Processes one line of cargo's JSON output.
-    pub fn hear(&mut self, job: &Job<'_>, line: &str, activity: &mut Activity) {
+    pub fn process_line(&mut self, job: &Job<'_>, line: &str, activity: &mut Activity) {
         // Lines that are not JSON come from build scripts.
         let Ok(said) = serde_json::from_str::<Value>(line) else {
             return;
@@ -61,9 +61,9 @@ impl Outcome {
     }
 
     /// Records cargo's exit status and error output.
-    pub fn end(&mut self, status: ExitStatus, complaints: String) {
+    pub fn end(&mut self, status: ExitStatus, stderr_text: String) {
         self.ended_well = status.success();
-        self.complaints = complaints;
+        self.stderr_text = stderr_text;
     }
 
     /// Whether cargo succeeded and produced an executable.
@@ -73,11 +73,11 @@ impl Outcome {
 
     /// Whether the build failed because `--offline` prevented a download.
     pub fn wants_network(&self) -> bool {
-        !self.is_success() && self.complaints.contains("--offline")
+        !self.is_success() && self.stderr_text.contains("--offline")
     }
 
     /// Returns the executable or the cause of the failure. Prints any errors in the user's code.
-    pub fn judge(self, job: &Job<'_>) -> Result<PathBuf, Failure> {
+    pub fn into_result(self, job: &Job<'_>) -> Result<PathBuf, Failure> {
         if self.is_success()
             && let Some(executable) = self.executable
         {
@@ -86,9 +86,9 @@ impl Outcome {
         if let Some(lack) = self.lack {
             return Err(lack);
         }
-        if !self.errors_of_user.is_empty() {
+        if !self.user_errors.is_empty() {
             use std::io::Write as _;
-            let errors = self.errors_of_user.concat();
+            let errors = self.user_errors.concat();
             let _ = write!(anstream::stderr(), "{errors}");
             for name in self.broken {
                 say::error(format!("dependency `{name}` does not compile"));
@@ -101,14 +101,14 @@ impl Outcome {
             }
             return Err(Failure::text());
         }
-        if let Some(first) = self.errors_of_ours.first() {
+        if let Some(first) = self.internal_errors.first() {
             return Err(Failure::Internal(format!(
                 "the generated Rust does not compile; this is a bug in cmsl, not in the program\n\
                  {first}\nthe generated crate is {}",
                 job.folder.display()
             )));
         }
-        Err(refusal(&self.complaints))
+        Err(refusal(&self.stderr_text))
     }
 
     fn note(&mut self, job: &Job<'_>, target: &Value, message: &Value) {
@@ -126,36 +126,36 @@ impl Outcome {
         let name = text(target, "name");
         // The generated crate is the only `bin` target, so this is one of the user's dependencies.
         if !target.is_null() && !is_kind(target, "bin") && name != RUNTIME {
-            self.errors_of_user.push(rendered);
+            self.user_errors.push(rendered);
             self.broken.insert(name.to_owned());
             return;
         }
         let is_at_user = |span: &Value| is_primary(span) && user_file(job, span).is_some();
         if !list(message, "spans").any(is_at_user) {
             if let Some(said) = blame(job, message) {
-                if !self.errors_of_user.contains(&said) {
-                    self.errors_of_user.push(said);
+                if !self.user_errors.contains(&said) {
+                    self.user_errors.push(said);
                 }
                 return;
             }
             if place_at_user(job, message).is_none() {
-                self.errors_of_ours.push(rendered);
+                self.internal_errors.push(rendered);
                 return;
             }
         }
-        self.errors_of_user.push(with_original_names(job, rendered));
+        self.user_errors.push(with_original_names(job, rendered));
     }
 }
 
 /// Classifies a failure of cargo itself, for which rustc reported no error.
-fn refusal(complaints: &str) -> Failure {
-    if let Some(lack) = lack(complaints) {
+fn refusal(stderr_text: &str) -> Failure {
+    if let Some(lack) = lack(stderr_text) {
         return lack;
     }
-    let what = format!("cargo failed:\n{}", complaints.trim_end());
+    let what = format!("cargo failed:\n{}", stderr_text.trim_end());
     let is_about_network = ["download", "resolve host", "Unable to update", "network"]
         .iter()
-        .any(|part| complaints.contains(part));
+        .any(|part| stderr_text.contains(part));
     if is_about_network {
         let help = "the first build downloads crates and needs network access; later builds do not";
         return Failure::world_with_help(what, help);
@@ -273,8 +273,8 @@ mod tests {
         ];
         let mut outcome = Outcome::default();
         outcome.note(&job(&user_files), &json!({ "kind": ["bin"] }), &message);
-        assert!(outcome.errors_of_ours.is_empty());
-        assert!(outcome.errors_of_user[0].ends_with("::: /home/src/feed.rs:7"));
+        assert!(outcome.internal_errors.is_empty());
+        assert!(outcome.user_errors[0].ends_with("::: /home/src/feed.rs:7"));
     }
 
     #[test]
@@ -288,7 +288,7 @@ mod tests {
             let mut outcome = Outcome::default();
             let target = json!({ "kind": ["lib"], "name": name });
             outcome.note(&job(&[]), &target, &message);
-            outcome.judge(&job(&[])).unwrap_err()
+            outcome.into_result(&job(&[])).unwrap_err()
         };
         assert!(matches!(of("mine"), Failure::Reported(1)));
         assert!(matches!(of(RUNTIME), Failure::Internal(_)));
@@ -304,7 +304,7 @@ mod tests {
             });
             let mut outcome = Outcome::default();
             outcome.note(&job(&[]), &json!({ "kind": ["bin"] }), &message);
-            outcome.judge(&job(&[])).unwrap_err()
+            outcome.into_result(&job(&[])).unwrap_err()
         };
         assert!(matches!(judged(json!([])), Failure::World { .. }));
         let said = json!([{ "file_name": "src/main.rs", "is_primary": true }]);
@@ -313,7 +313,7 @@ mod tests {
 
     #[test]
     fn network_advice_is_given_only_for_network_failures() {
-        let help = |complaints: &str| match refusal(complaints) {
+        let help = |stderr_text: &str| match refusal(stderr_text) {
             Failure::World { help, .. } => help,
             other => panic!("{other}"),
         };

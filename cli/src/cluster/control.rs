@@ -4,7 +4,7 @@
 //! A request is one line over loopback TCP: `TOKEN kill HOST` or `TOKEN restart HOST`. The token is
 //! a random secret that only main receives.
 
-use crate::schedule::{Act, Step, Who};
+use crate::schedule::{Step, Target, TimedTarget};
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -43,8 +43,8 @@ fn order(stream: &TcpStream, token: u128, hosts: &[String]) -> Option<Step> {
         .ok()?;
     let mut words = line.splitn(3, ' ');
     let (given, what, name) = (words.next()?, words.next()?, words.next()?);
-    let who = Who::Host(hosts.iter().find(|host| *host == name)?.clone());
-    let act = Act {
+    let who = Target::Host(hosts.iter().find(|host| *host == name)?.clone());
+    let act = TimedTarget {
         who,
         after: Duration::ZERO,
     };

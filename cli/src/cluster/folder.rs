@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
-    fate: Fate,
+    fate: Retention,
     failed: bool,
 }
 
 #[derive(Debug)]
-enum Fate {
+enum Retention {
     /// Given with `--data`. The lock excludes other runs.
     User { _lock: File },
     /// Temporary, but kept because of `--keep`.
@@ -61,7 +61,7 @@ impl Folder {
             }
             Err(TryLockError::Error(why)) => return Err(cannot(why)),
         }
-        let fate = Fate::User { _lock: lock };
+        let fate = Retention::User { _lock: lock };
         Ok(Self {
             path,
             fate,
@@ -71,7 +71,11 @@ impl Folder {
 
     /// Takes ownership of a temporary folder that was created for this run.
     pub fn of_run(path: PathBuf, keep: bool) -> Self {
-        let fate = if keep { Fate::Keep } else { Fate::Remove };
+        let fate = if keep {
+            Retention::Keep
+        } else {
+            Retention::Remove
+        };
         Self {
             path,
             fate,
@@ -92,8 +96,8 @@ impl Folder {
 impl Drop for Folder {
     fn drop(&mut self) {
         let stays = match self.fate {
-            Fate::Remove => self.failed,
-            Fate::Keep | Fate::User { .. } => true,
+            Retention::Remove => self.failed,
+            Retention::Keep | Retention::User { .. } => true,
         };
         if !stays {
             // `cmsl clean` removes anything that is left.
@@ -104,7 +108,7 @@ impl Drop for Folder {
         for file in ["program", super::WRITTEN_BY] {
             let _ = fs::remove_file(self.path.join(file));
         }
-        if self.failed || matches!(self.fate, Fate::Keep) {
+        if self.failed || matches!(self.fate, Retention::Keep) {
             say::note("logs and data", self.path.display());
         }
     }

@@ -40,7 +40,7 @@ impl Host {
 
     /// Whether the host's data comes from release 0.1.0, which did not record its classes. Such
     /// data has a `cluster` file in the old format, or a `classes` file added by an earlier start.
-    fn has_first_data(&self) -> bool {
+    fn has_legacy_data(&self) -> bool {
         let whose = fs::read_to_string(self.data.join("cluster")).unwrap_or_default();
         whose.starts_with("cluster ") || self.data.join("classes").exists()
     }
@@ -48,7 +48,7 @@ impl Host {
     /// Passes `schema` to the kernel as `--written-by` if the data is from release 0.1.0. Returns
     /// whether it is.
     pub fn was_written_by(&mut self, schema: &Path) -> bool {
-        let is_asked = self.has_first_data();
+        let is_asked = self.has_legacy_data();
         self.written_by = is_asked.then(|| schema.to_owned());
         is_asked
     }
@@ -126,7 +126,7 @@ impl Host {
             self.name,
             shown.join("\n  ")
         );
-        if self.written_by.is_none() && self.has_first_data() {
+        if self.written_by.is_none() && self.has_legacy_data() {
             let help = "this data is from release 0.1.0; if the program was edited since, pass the \
                         original with `--written-by FILE`";
             return Failure::world_with_help(what, help);

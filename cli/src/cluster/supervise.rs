@@ -1,8 +1,8 @@
 //! Runs main, and handles signals and the requested kills and restarts until it exits.
 
 use super::{Cluster, control, lifeline};
-use crate::failure::{Failure, STATUS_AROUND};
-use crate::schedule::{Act, Step, Who};
+use crate::failure::{Failure, STATUS_ENVIRONMENT};
+use crate::schedule::{Step, Target, TimedTarget};
 use crate::{say, status};
 use cmsl_runtime::signals::is_ignored;
 use lifeline::Lifeline;
@@ -17,7 +17,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 /// Maximum interval between checks of the child processes when no signal arrives.
-const LOOK_AT_LEAST_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
 /// Polling interval while `--kill leader` waits for a leader.
 const LEADER_POLL: Duration = Duration::from_millis(20);
 /// Time limit for that wait.
@@ -28,12 +28,12 @@ const MAIN_ENDS_WITHIN: Duration = Duration::from_secs(10);
 const STATUS_UNCAUGHT: u8 = 101;
 
 /// A channel of the signals that this process receives.
-struct Arrivals {
+struct SignalChannel {
     receiver: Receiver<i32>,
     handle: Handle,
 }
 
-impl Arrivals {
+impl SignalChannel {
     fn listen() -> Result<Self, Failure> {
         let mut wanted = vec![SIGTERM, SIGCHLD];
         // Leave ignored signals ignored, so that `nohup cmsl run …` survives a closed terminal.
@@ -57,14 +57,14 @@ impl Arrivals {
     }
 }
 
-impl Drop for Arrivals {
+impl Drop for SignalChannel {
     fn drop(&mut self) {
         self.handle.close();
     }
 }
 
 /// A run in progress.
-struct Watch {
+struct Supervisor {
     cluster: Cluster,
     main: Child,
     started: Instant,
@@ -86,7 +86,7 @@ impl Cluster {
         folder: Option<&Path>,
         steps: Vec<Step>,
     ) -> Result<u8, Failure> {
-        let arrivals = Arrivals::listen()?;
+        let arrivals = SignalChannel::listen()?;
         let lifeline = Lifeline::open()?;
         let (order, orders) = channel();
         let names = self
@@ -117,7 +117,7 @@ impl Cluster {
                 return Err(Failure::world(format!("cannot start main: {why}")));
             }
         };
-        let mut watch = Watch {
+        let mut watch = Supervisor {
             cluster: self,
             main,
             started: Instant::now(),
@@ -136,8 +136,8 @@ impl Cluster {
     }
 }
 
-impl Watch {
-    fn follow(&mut self, arrivals: &Arrivals) -> Result<u8, Failure> {
+impl Supervisor {
+    fn follow(&mut self, arrivals: &SignalChannel) -> Result<u8, Failure> {
         loop {
             let lost = |why| Failure::world(format!("cannot wait for main: {why}"));
             if let Some(status) = self.main.try_wait().map_err(lost)? {
@@ -167,8 +167,8 @@ impl Watch {
         match until {
             // An overdue step is waiting for a leader to be elected.
             Some(Duration::ZERO) => LEADER_POLL,
-            Some(until) => until.min(LOOK_AT_LEAST_EVERY),
-            None => LOOK_AT_LEAST_EVERY,
+            Some(until) => until.min(POLL_INTERVAL_MAX),
+            None => POLL_INTERVAL_MAX,
         }
     }
 
@@ -203,15 +203,15 @@ impl Watch {
 
     /// Kills the host that `act` refers to. Returns false if it must be retried because there is no
     /// leader yet.
-    fn kill(&mut self, act: &Act) -> bool {
+    fn kill(&mut self, act: &TimedTarget) -> bool {
         let leader = match &act.who {
-            Who::Host(_) => None,
-            Who::Leader => status::leader(&self.cluster.addresses()),
+            Target::Host(_) => None,
+            Target::Leader => status::leader(&self.cluster.addresses()),
         };
         let name = match (&act.who, &leader) {
-            (Who::Host(name), _) => name.clone(),
-            (Who::Leader, Some(leader)) => leader.host.clone(),
-            (Who::Leader, None) => {
+            (Target::Host(name), _) => name.clone(),
+            (Target::Leader, Some(leader)) => leader.host.clone(),
+            (Target::Leader, None) => {
                 let given_up = self.started.elapsed() > act.after + LEADER_WITHIN;
                 if given_up {
                     say::error(format!("`--kill {act}`: no replicated server has a leader"));
@@ -239,10 +239,10 @@ impl Watch {
     }
 
     /// Restarts the host that `act` refers to.
-    fn restart(&mut self, act: &Act) -> Result<(), Failure> {
+    fn restart(&mut self, act: &TimedTarget) -> Result<(), Failure> {
         let name = match &act.who {
-            Who::Host(name) => name.clone(),
-            Who::Leader => match self.last_leader.take() {
+            Target::Host(name) => name.clone(),
+            Target::Leader => match self.last_leader.take() {
                 Some(name) => name,
                 None => {
                     say::error(format!("`--restart {act}`: no leader has been killed"));
@@ -279,12 +279,12 @@ impl Watch {
 
     /// Shuts the kernels down after main has exited, and returns the exit status. Another signal
     /// during the shutdown kills them immediately.
-    fn conclude(&mut self, status: ExitStatus, arrivals: &Arrivals) -> u8 {
+    fn conclude(&mut self, status: ExitStatus, arrivals: &SignalChannel) -> u8 {
         let signal = self.ending.map(|(signal, _)| signal);
         let code = match (status.code(), signal, status.signal()) {
-            (Some(code), _, _) => u8::try_from(code & 0xff).unwrap_or(STATUS_AROUND),
+            (Some(code), _, _) => u8::try_from(code & 0xff).unwrap_or(STATUS_ENVIRONMENT),
             (None, Some(signal), _) | (None, None, Some(signal)) => status_of_signal(signal),
-            (None, None, None) => STATUS_AROUND,
+            (None, None, None) => STATUS_ENVIRONMENT,
         };
         if signal.is_none() && (status.code().is_none() || code == STATUS_UNCAUGHT) {
             self.cluster.folder.keep_after_failure();
@@ -298,5 +298,5 @@ impl Watch {
 
 /// Returns the status that shells report for a process killed by `signal`.
 fn status_of_signal(signal: i32) -> u8 {
-    u8::try_from(128 + signal).unwrap_or(STATUS_AROUND)
+    u8::try_from(128 + signal).unwrap_or(STATUS_ENVIRONMENT)
 }

@@ -35,7 +35,7 @@ fn check_one(path: &Path, arguments: &Check) -> Result<(), Failure> {
     let deployed = match (&arguments.against, &project.deployed) {
         (Some(path), _) => Some(Schema::open(path).map_err(Failure::Usage)?),
         (None, Some(path)) => {
-            let named = |why| Failure::TextMessage(format!("`deployed` in {MANIFEST}: {why}"));
+            let named = |why| Failure::ProgramError(format!("`deployed` in {MANIFEST}: {why}"));
             Some(Schema::open(&front::shown(path)).map_err(named)?)
         }
         (None, None) => None,

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The smallest cluster that survives the loss of one host.
-const HOSTS_LEAST: u16 = 3;
+const HOSTS_MIN: u16 = 3;
 
 /// Builds the program and bootstraps, extends or upgrades its cluster.
 pub fn deploy(arguments: &Deploy) -> Result<(), Failure> {
@@ -40,7 +40,7 @@ pub fn deploy(arguments: &Deploy) -> Result<(), Failure> {
     let service = Service::of(program.name(), arguments.metrics.as_deref(), main);
     let build = |architecture: &str| program.executable(&arguments.file, architecture);
     let deployment = Deployment::find(service, build, &arguments.to, reached)?;
-    deployment.carry_out(arguments.dry_run)?;
+    deployment.execute(arguments.dry_run)?;
     if arguments.dry_run {
         return Ok(());
     }
@@ -48,7 +48,7 @@ pub fn deploy(arguments: &Deploy) -> Result<(), Failure> {
         None => format!("on the machines, CMSL_CLUSTER={}", deployment.cluster()),
         Some(file) => {
             if !file.exists() {
-                deployment.let_in(file)?;
+                deployment.admit_client(file)?;
             }
             format!("CMSL_CLUSTER={}", file.display())
         }
@@ -65,11 +65,11 @@ fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
         None => hosts_needed(&arguments.file)?,
     };
     let most = needs.iter().copied().max().unwrap_or_default();
-    let needed = u16::try_from(most).unwrap_or(HOSTS_MAX).max(HOSTS_LEAST);
+    let needed = u16::try_from(most).unwrap_or(HOSTS_MAX).max(HOSTS_MIN);
     let hosts = arguments.hosts.unwrap_or(needed);
     // Let only as many hosts stop at once as the smallest replicated server survives.
     let fewest = needs.iter().copied().filter(|count| *count > 1).min();
-    let fewest = fewest.unwrap_or(HOSTS_LEAST.into()).min(hosts.into());
+    let fewest = fewest.unwrap_or(HOSTS_MIN.into()).min(hosts.into());
     let manifest = Manifest {
         program: &program,
         image,

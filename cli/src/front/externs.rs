@@ -52,7 +52,7 @@ pub fn entries(folder: &Path, inside: &Path) -> Vec<(PathBuf, PathBuf)> {
 
 fn take(files: &mut Vec<UserFile>, file: &Path, inside: String) -> Result<(), Failure> {
     if files.len() >= FILES_MAX {
-        return Err(Failure::TextMessage(format!(
+        return Err(Failure::ProgramError(format!(
             "{} and its module folder contain more than {FILES_MAX} Rust files",
             file.display()
         )));

@@ -2,7 +2,7 @@
 
 use super::editor::{Editor, Markup};
 use super::place::{Place, word};
-use super::receiver::Surroundings;
+use super::receiver::Scope;
 use super::tokens::{Token, opener, statement};
 use super::words;
 use cmsl_codegen::index::{Entity, describe, function_names, method_names, module_of, type_names};
@@ -28,12 +28,12 @@ const CONSTANT: u8 = 21;
 const LAST_OF_FIRST_KINDS: u8 = 18;
 
 /// The completion items, deduplicated by name.
-struct Proposals {
+struct CompletionItems {
     items: BTreeMap<String, Value>,
     editor: Editor,
 }
 
-impl Proposals {
+impl CompletionItems {
     fn add(&mut self, name: &str, kind: u8) {
         let item = json!({ "label": name, "kind": self.kind(kind) });
         self.items.entry(name.to_owned()).or_insert(item);
@@ -103,24 +103,24 @@ pub fn complete(place: &Place<'_>, editor: Editor) -> Value {
     let text = place.text.as_str();
     let begun = word(text, place.offset);
     let tokens = statement(text, begun.start);
-    let around = Surroundings::of(place);
-    let mut proposals = Proposals {
+    let scope = Scope::of(place);
+    let mut proposals = CompletionItems {
         items: BTreeMap::new(),
         editor,
     };
     match tokens.last().map(|token| token.text) {
-        Some("->" | ".") => members(place, &around, &tokens, &mut proposals),
-        Some("::") => owned(place, &around, &tokens, &mut proposals),
-        Some("new") => classes(place, &around, false, &mut proposals),
+        Some("->" | ".") => members(place, &scope, &tokens, &mut proposals),
+        Some("::") => owned(place, &scope, &tokens, &mut proposals),
+        Some("new") => classes(place, &scope, false, &mut proposals),
         Some("server") => {
-            classes(place, &around, true, &mut proposals);
+            classes(place, &scope, true, &mut proposals);
             proposals.add("class", KEYWORD);
         }
         _ => match property(&tokens) {
             Some(Property::Any(given)) => properties(&given, &mut proposals),
             Some(Property::Model) => proposals.add_all(words::MODELS, ENUM_MEMBER),
             Some(Property::Protocol) => proposals.add_all(words::PROTOCOLS, ENUM_MEMBER),
-            None => names(place, &around, &mut proposals),
+            None => names(place, &scope, &mut proposals),
         },
     }
     let items: Vec<Value> = proposals.items.into_values().collect();
@@ -129,19 +129,19 @@ pub fn complete(place: &Place<'_>, editor: Editor) -> Value {
 
 fn members(
     place: &Place<'_>,
-    around: &Surroundings<'_>,
+    scope: &Scope<'_>,
     tokens: &[Token<'_>],
-    proposals: &mut Proposals,
+    proposals: &mut CompletionItems,
 ) {
     let Some((_, object)) = tokens.split_last() else {
         return;
     };
-    let Some(ty) = around.type_of(object) else {
+    let Some(ty) = scope.type_of(object) else {
         return;
     };
     match ty {
         Type::Class(class) => {
-            for (name, entity) in around.members(class) {
+            for (name, entity) in scope.members(class) {
                 proposals.add_entity(place, name, entity);
             }
         }
@@ -154,30 +154,30 @@ fn members(
 /// Adds the completions after `::`.
 fn owned(
     place: &Place<'_>,
-    around: &Surroundings<'_>,
+    scope: &Scope<'_>,
     tokens: &[Token<'_>],
-    proposals: &mut Proposals,
+    proposals: &mut CompletionItems,
 ) {
     let owner = tokens
         .split_last()
-        .and_then(|(_, owner)| around.owner(owner));
+        .and_then(|(_, owner)| scope.owner(owner));
     match owner {
         Some(Entity::Module(module)) => {
-            for (name, entity) in around.items() {
-                let inside = module_of(around.program, entity) == Some(module);
+            for (name, entity) in scope.items() {
+                let inside = module_of(scope.program, entity) == Some(module);
                 if inside && !matches!(entity, Entity::Variant(..)) {
                     proposals.add_entity(place, name, entity);
                 }
             }
         }
         Some(Entity::Enum(id)) => {
-            let values = around.program.enumeration(id).variants.iter().zip(0..);
+            let values = scope.program.enumeration(id).variants.iter().zip(0..);
             for (value, at) in values {
                 proposals.add_entity(place, &value.name, Entity::Variant(id, at));
             }
         }
         Some(Entity::Class(class)) => {
-            for (name, entity) in around.members(class) {
+            for (name, entity) in scope.members(class) {
                 proposals.add_entity(place, name, entity);
             }
         }
@@ -187,26 +187,24 @@ fn owned(
 
 fn classes(
     place: &Place<'_>,
-    around: &Surroundings<'_>,
+    scope: &Scope<'_>,
     servers_only: bool,
-    proposals: &mut Proposals,
+    proposals: &mut CompletionItems,
 ) {
-    for (name, entity) in around.items() {
+    for (name, entity) in scope.items() {
         let fits = match entity {
-            Entity::Class(id) => {
-                !servers_only || around.program.class(id).kind == ClassKind::Server
-            }
+            Entity::Class(id) => !servers_only || scope.program.class(id).kind == ClassKind::Server,
             Entity::Module(_) => true,
             _ => false,
         };
-        if fits && is_visible(around, entity) {
+        if fits && is_visible(scope, entity) {
             proposals.add_entity(place, name, entity);
         }
     }
 }
 
-fn is_visible(around: &Surroundings<'_>, entity: Entity) -> bool {
-    module_of(around.program, entity).is_some_and(|module| around.modules.contains(&module))
+fn is_visible(scope: &Scope<'_>, entity: Entity) -> bool {
+    module_of(scope.program, entity).is_some_and(|module| scope.modules.contains(&module))
 }
 
 /// The part of a server's property list that the cursor is in.
@@ -258,7 +256,7 @@ fn property(tokens: &[Token<'_>]) -> Option<Property> {
     Some(Property::Any(given))
 }
 
-fn properties(given: &[String], proposals: &mut Proposals) {
+fn properties(given: &[String], proposals: &mut CompletionItems) {
     let tolerance = ["tolerance", "tolerate"];
     for (name, snippet) in words::PROPERTIES {
         let taken = given.iter().any(|given| {
@@ -271,17 +269,17 @@ fn properties(given: &[String], proposals: &mut Proposals) {
     }
 }
 
-fn names(place: &Place<'_>, around: &Surroundings<'_>, proposals: &mut Proposals) {
-    for variable in &around.variables {
+fn names(place: &Place<'_>, scope: &Scope<'_>, proposals: &mut CompletionItems) {
+    for variable in &scope.variables {
         proposals.add_entity(place, &variable.name, Entity::Local(variable.span));
     }
-    if let Some(class) = around.class {
-        for (name, entity) in around.members(class) {
+    if let Some(class) = scope.class {
+        for (name, entity) in scope.members(class) {
             proposals.add_entity(place, name, entity);
         }
     }
-    for (name, entity) in around.items() {
-        if is_visible(around, entity) {
+    for (name, entity) in scope.items() {
+        if is_visible(scope, entity) {
             proposals.add_entity(place, name, entity);
         }
     }

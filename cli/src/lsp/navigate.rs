@@ -2,7 +2,7 @@
 
 use super::documents::uri;
 use super::editor::Markup;
-use super::place::{Moved, Place, World};
+use super::place::{Place, SpanMapper, World};
 use super::protocol::Range;
 use cmsl_codegen::index::{Entity, declared, describe};
 use serde_json::{Value, json};
@@ -69,7 +69,7 @@ pub fn references(world: World<'_>, place: &Place<'_>, with_declaration: bool) -
     });
     let mut found: BTreeSet<(&PathBuf, Range)> = BTreeSet::new();
     for (root, spans) in world.uses(place, entity) {
-        let mut moved = Moved::new(world, root);
+        let mut moved = SpanMapper::new(world, root);
         let places = spans
             .into_iter()
             .filter_map(|span| Some((&root.file_of(span)?.path, moved.range(span)?)));

@@ -56,7 +56,7 @@ impl<'w> World<'w> {
     /// Returns the current range of a span, or `None` if its text has been edited since the
     /// analysis.
     pub fn range(self, root: &'w Root, span: Span) -> Option<Range> {
-        Moved::new(self, root).range(span)
+        SpanMapper::new(self, root).range(span)
     }
 
     /// Like `range`, but returns an LSP `Location`.
@@ -108,13 +108,13 @@ impl<'w> World<'w> {
 }
 
 /// Maps the spans of a program to ranges in the current texts, comparing each file only once.
-pub struct Moved<'w> {
+pub struct SpanMapper<'w> {
     world: World<'w>,
     root: &'w Root,
     shifts: BTreeMap<FileId, Shift>,
 }
 
-impl<'w> Moved<'w> {
+impl<'w> SpanMapper<'w> {
     pub fn new(world: World<'w>, root: &'w Root) -> Self {
         Self {
             world,

@@ -10,7 +10,7 @@ use cmsl_codegen::ir::{
 use cmsl_parser::Span;
 
 /// The names that are in scope at a position.
-pub struct Surroundings<'p> {
+pub struct Scope<'p> {
     pub program: &'p Program,
     /// The class whose members are visible without qualification.
     pub class: Option<ClassId>,
@@ -20,7 +20,7 @@ pub struct Surroundings<'p> {
     pub variables: Vec<&'p Variable>,
 }
 
-impl<'p> Surroundings<'p> {
+impl<'p> Scope<'p> {
     /// Computes the scope at `place`.
     pub fn of(place: &'p Place<'_>) -> Self {
         let analysis = &place.root.analysis;

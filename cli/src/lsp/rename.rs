@@ -2,7 +2,7 @@
 
 use super::analysis::Root;
 use super::navigate::Answer;
-use super::place::{Moved, Place, World, source_text};
+use super::place::{Place, SpanMapper, World, source_text};
 use super::protocol::{REQUEST_FAILED, Range};
 use cmsl_codegen::Incremental;
 use cmsl_codegen::index::declared;
@@ -41,7 +41,7 @@ pub fn rename(world: World<'_>, place: &Place<'_>, new_name: &str) -> Answer {
     let old = place.root.text(span);
     let mut places = Places::new();
     for (root, spans) in world.uses(place, entity) {
-        let mut moved = Moved::new(world, root);
+        let mut moved = SpanMapper::new(world, root);
         for span in spans {
             let Some(file) = root.file_of(span) else {
                 continue;

@@ -66,7 +66,7 @@ impl Place<'_> {
     fn error(&self, span: &Range<usize>, what: impl std::fmt::Display) -> Failure {
         let before = self.text.get(..span.start).unwrap_or(self.text);
         let line = before.matches('\n').count() + 1;
-        Failure::TextMessage(format!("{}:{line}: {what}", self.path.display()))
+        Failure::ProgramError(format!("{}:{line}: {what}", self.path.display()))
     }
 
     fn string(&self, key: &str, item: &Item<'_>) -> Result<String, Failure> {

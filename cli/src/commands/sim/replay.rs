@@ -37,12 +37,15 @@ impl Plan {
                 let path = std::fs::canonicalize(file).map_err(|why| refused(why.to_string()))?;
                 let text =
                     std::fs::read_to_string(&path).map_err(|why| refused(why.to_string()))?;
-                let head = Head::of(&text, path.parent()).map_err(refused)?;
+                let head = Header::of(&text, path.parent()).map_err(refused)?;
                 (path.to_string_lossy().into_owned(), head)
             }
             None => {
                 let faults = command.faults.clone();
-                (faults.unwrap_or_else(|| "all".to_owned()), Head::default())
+                (
+                    faults.unwrap_or_else(|| "all".to_owned()),
+                    Header::default(),
+                )
             }
         };
         let program = command.file.clone().or(head.program).ok_or_else(|| {
@@ -86,7 +89,7 @@ impl Plan {
         let mut text = format!(
             "# A run that found a violation. To repeat it: cmsl sim --replay THIS_FILE\n\
              program: {}\nseed: {}\nhosts: {hosts}\nfor: {}s\n",
-            one_line(&program),
+            escape(&program),
             self.seed,
             self.at_most
         );
@@ -96,10 +99,10 @@ impl Plan {
         for Recording { address, file } in &self.outside {
             let file = file.strip_prefix(&folder).unwrap_or(file);
             let recording = format!("{address}={}", file.display());
-            text.push_str(&format!("outside: {}\n", one_line(&recording)));
+            text.push_str(&format!("outside: {}\n", escape(&recording)));
         }
         for argument in &self.arguments {
-            text.push_str(&format!("argument: {}\n", one_line(argument)));
+            text.push_str(&format!("argument: {}\n", escape(argument)));
         }
         for fault in faults {
             text.push_str(fault);
@@ -120,7 +123,7 @@ fn found(recording: Recording) -> Result<Recording, Failure> {
 
 /// The header of a replay file.
 #[derive(Debug, Default, PartialEq)]
-struct Head {
+struct Header {
     program: Option<PathBuf>,
     seed: Option<u64>,
     hosts: Option<u16>,
@@ -130,7 +133,7 @@ struct Head {
     arguments: Vec<String>,
 }
 
-impl Head {
+impl Header {
     /// Parses the header lines and ignores all others. Paths are relative to `folder`.
     fn of(text: &str, folder: Option<&Path>) -> Result<Self, String> {
         let mut head = Self::default();
@@ -142,7 +145,7 @@ impl Head {
             let wrong = || format!("invalid value in line \"{line}\"");
             match word {
                 "program" => {
-                    let path = many_lines(value).ok_or_else(wrong)?;
+                    let path = unescape(value).ok_or_else(wrong)?;
                     head.program = Some(folder.map_or(PathBuf::from(&path), |at| at.join(&path)));
                 }
                 "seed" => head.seed = Some(value.parse().map_err(|_| wrong())?),
@@ -159,14 +162,14 @@ impl Head {
                     }
                 }
                 "outside" => {
-                    let text = many_lines(value).ok_or_else(wrong)?;
+                    let text = unescape(value).ok_or_else(wrong)?;
                     let mut recording = args::recording(&text)?;
                     if let Some(folder) = folder {
                         recording.file = folder.join(recording.file);
                     }
                     head.outside.push(recording);
                 }
-                "argument" => head.arguments.push(many_lines(value).ok_or_else(wrong)?),
+                "argument" => head.arguments.push(unescape(value).ok_or_else(wrong)?),
                 _ => {}
             }
         }
@@ -175,12 +178,12 @@ impl Head {
 }
 
 /// Quotes and escapes `text`, so that it fits on one line and survives trimming.
-fn one_line(text: &str) -> String {
+fn escape(text: &str) -> String {
     format!("{text:?}")
 }
 
-/// Reverses [`one_line`]. An unquoted value is returned unchanged.
-fn many_lines(line: &str) -> Option<String> {
+/// Reverses [`escape`]. An unquoted value is returned unchanged.
+fn unescape(line: &str) -> Option<String> {
     let Some(quoted) = line.strip_prefix('"') else {
         return Some(line.to_owned());
     };
@@ -229,10 +232,10 @@ mod tests {
         };
         let faults = ["1.000000 s: host1 is cut off for 1.000000 s".to_owned()];
         let text = plan.file(5, &faults, Path::new("."));
-        let head = Head::of(&text, Some(Path::new("/there"))).unwrap();
+        let head = Header::of(&text, Some(Path::new("/there"))).unwrap();
         assert_eq!(
             head,
-            Head {
+            Header {
                 program: Some(Path::new("/there").join(&plan.program)),
                 seed: Some(u64::MAX),
                 hosts: Some(5),
@@ -258,9 +261,9 @@ mod tests {
             "argument: \"a",
             "program: \"\\",
         ] {
-            assert!(Head::of(line, None).is_err(), "{line}");
+            assert!(Header::of(line, None).is_err(), "{line}");
         }
-        let plain = Head::of("program: a b.cmsl\n# c\n1.0 s: host1 is gone", None).unwrap();
+        let plain = Header::of("program: a b.cmsl\n# c\n1.0 s: host1 is gone", None).unwrap();
         assert_eq!(plain.program, Some(PathBuf::from("a b.cmsl")));
     }
 }

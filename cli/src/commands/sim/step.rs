@@ -20,7 +20,7 @@ const MARK: char = '\u{1}';
 
 /// A command of the step debugger.
 #[derive(Debug, PartialEq)]
-enum Wish {
+enum DebuggerCommand {
     Next(u64),
     Back(u64),
     To(u64),
@@ -29,7 +29,7 @@ enum Wish {
     Quit,
 }
 
-impl Wish {
+impl DebuggerCommand {
     fn of(line: &str) -> Option<Self> {
         let mut words = line.split_whitespace();
         let Some(word) = words.next() else {
@@ -58,7 +58,7 @@ impl Wish {
 
 /// Runs the debugger, reading its commands from stdin.
 pub(super) fn walk(runs: &Runs) -> Result<(), Failure> {
-    let mut walker = Walker::start(runs, 1, true)?;
+    let mut walker = Stepper::start(runs, 1, true)?;
     let stdin = std::io::stdin();
     let asks = stdin.is_terminal();
     if asks {
@@ -76,13 +76,13 @@ pub(super) fn walk(runs: &Runs) -> Result<(), Failure> {
         if read.map_err(|why| runs.failed("read commands for", &why))? == 0 {
             return Ok(());
         }
-        match Wish::of(&line) {
-            Some(Wish::Next(count)) => walker.go(walker.at.saturating_add(count))?,
-            Some(Wish::Back(count)) => walker.go(walker.at.saturating_sub(count))?,
-            Some(Wish::To(command)) => walker.go(command)?,
-            Some(Wish::State) => walker.ask("state", true)?,
-            Some(Wish::Help) => println!("{HELP}"),
-            Some(Wish::Quit) => return Ok(()),
+        match DebuggerCommand::of(&line) {
+            Some(DebuggerCommand::Next(count)) => walker.go(walker.at.saturating_add(count))?,
+            Some(DebuggerCommand::Back(count)) => walker.go(walker.at.saturating_sub(count))?,
+            Some(DebuggerCommand::To(command)) => walker.go(command)?,
+            Some(DebuggerCommand::State) => walker.ask("state", true)?,
+            Some(DebuggerCommand::Help) => println!("{HELP}"),
+            Some(DebuggerCommand::Quit) => return Ok(()),
             None => println!(
                 "unknown command \"{}\"; the commands are:\n{HELP}",
                 line.trim()
@@ -92,7 +92,7 @@ pub(super) fn walk(runs: &Runs) -> Result<(), Failure> {
 }
 
 /// A paused simulator process.
-struct Walker<'a> {
+struct Stepper<'a> {
     runs: &'a Runs,
     child: Child,
     to: ChildStdin,
@@ -101,7 +101,7 @@ struct Walker<'a> {
     at: u64,
 }
 
-impl<'a> Walker<'a> {
+impl<'a> Stepper<'a> {
     /// Starts a simulator and runs it up to `command`. The output before that point is shown only
     /// if `shows` is set.
     fn start(runs: &'a Runs, command: u64, shows: bool) -> Result<Self, Failure> {
@@ -116,7 +116,7 @@ impl<'a> Walker<'a> {
         let ends = child.stdin.take().zip(child.stdout.take());
         let (to, from) =
             ends.ok_or_else(|| Failure::world("cannot open pipes to the simulator"))?;
-        let mut walker = Walker {
+        let mut walker = Stepper {
             runs,
             child,
             to,
@@ -178,7 +178,7 @@ impl<'a> Walker<'a> {
     }
 }
 
-impl Drop for Walker<'_> {
+impl Drop for Stepper<'_> {
     fn drop(&mut self) {
         // The process may have exited already.
         let _ = self.child.kill();
@@ -193,22 +193,22 @@ mod tests {
     #[test]
     fn commands_may_be_abbreviated() {
         let wishes = [
-            ("", Wish::Next(1)),
-            ("n", Wish::Next(1)),
-            (" next  3\n", Wish::Next(3)),
-            ("b", Wish::Back(1)),
-            ("back 2", Wish::Back(2)),
-            ("to 17", Wish::To(17)),
-            ("s", Wish::State),
-            ("state", Wish::State),
-            ("h", Wish::Help),
-            ("quit", Wish::Quit),
+            ("", DebuggerCommand::Next(1)),
+            ("n", DebuggerCommand::Next(1)),
+            (" next  3\n", DebuggerCommand::Next(3)),
+            ("b", DebuggerCommand::Back(1)),
+            ("back 2", DebuggerCommand::Back(2)),
+            ("to 17", DebuggerCommand::To(17)),
+            ("s", DebuggerCommand::State),
+            ("state", DebuggerCommand::State),
+            ("h", DebuggerCommand::Help),
+            ("quit", DebuggerCommand::Quit),
         ];
         for (line, wish) in wishes {
-            assert_eq!(Wish::of(line), Some(wish), "{line}");
+            assert_eq!(DebuggerCommand::of(line), Some(wish), "{line}");
         }
         for line in ["to", "to x", "next -1", "state 3", "nexts", "to 1 2", "x"] {
-            assert_eq!(Wish::of(line), None, "{line}");
+            assert_eq!(DebuggerCommand::of(line), None, "{line}");
         }
     }
 }
