@@ -11,7 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// Maximum time to wait for all replicas to reach the same log index.
-const SETTLING: Duration = Duration::from_secs(20);
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A parsed journal.
 #[derive(Debug, Default, Clone, PartialEq)]
@@ -57,7 +57,7 @@ pub fn account_for(
     alive: &[i32],
 ) -> Result<AccountResult, String> {
     let journals = journals(outside, folder)?;
-    let replicas = settled_replicas(outside, name)?;
+    let replicas = converged_replicas(outside, name)?;
     Ok(compare(&journals, &replicas, alive))
 }
 
@@ -153,7 +153,7 @@ enum Event {
     Sent,
     /// Sent by a sensor that died before the acknowledgement. The batch counts as waiting until the
     /// next acknowledgement to any sensor.
-    SentInVain,
+    SentUnacknowledged,
     Answered,
 }
 
@@ -168,7 +168,7 @@ fn longest_gap(journals: &[Journal]) -> f64 {
             let what = if index < answered {
                 Event::Sent
             } else {
-                Event::SentInVain
+                Event::SentUnacknowledged
             };
             events.push((*time, what));
         }
@@ -189,12 +189,12 @@ fn longest_gap(journals: &[Journal]) -> f64 {
                 waiting -= 1 + in_vain;
                 in_vain = 0;
             }
-            Event::Sent | Event::SentInVain => {
+            Event::Sent | Event::SentUnacknowledged => {
                 if waiting == 0 {
                     since = time;
                 }
                 waiting += 1;
-                in_vain += i64::from(what == Event::SentInVain);
+                in_vain += i64::from(what == Event::SentUnacknowledged);
             }
         }
     }
@@ -259,8 +259,8 @@ fn journal(text: &str, generation: i64) -> Journal {
     journal
 }
 
-/// Reads all reachable replicas once they have reached the same log index, or after `SETTLING`.
-fn settled_replicas(outside: &Outside, name: &str) -> Result<Vec<Replica>, String> {
+/// Reads all reachable replicas once they have reached the same log index, or after `CONVERGENCE_TIMEOUT`.
+fn converged_replicas(outside: &Outside, name: &str) -> Result<Vec<Replica>, String> {
     let begun = outside.monotonic();
     loop {
         let read = replicas(outside, name);
@@ -272,7 +272,7 @@ fn settled_replicas(outside: &Outside, name: &str) -> Result<Vec<Replica>, Strin
         {
             return read;
         }
-        if outside.monotonic() - begun > SETTLING {
+        if outside.monotonic() - begun > CONVERGENCE_TIMEOUT {
             return read;
         }
         outside.sleep(Duration::from_millis(100));

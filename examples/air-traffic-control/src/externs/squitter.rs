@@ -9,7 +9,7 @@ use super::pulses;
 use cmsl_runtime::value::math;
 
 /// The CRC generator polynomial x²⁴ + x²³ + … + x¹² + x¹⁰ + x³ + 1, without its leading term.
-const DIVISOR: u32 = 0xff_f409;
+const CRC_POLYNOMIAL: u32 = 0xff_f409;
 
 /// A parsed squitter.
 #[derive(Debug, Clone, PartialEq)]
@@ -121,7 +121,7 @@ fn remainder(frame: &[u8]) -> u32 {
             if rest >> 23 == 0 {
                 shifted
             } else {
-                shifted ^ DIVISOR
+                shifted ^ CRC_POLYNOMIAL
             }
         })
     })

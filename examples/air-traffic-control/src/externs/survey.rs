@@ -9,7 +9,7 @@ use std::time::Duration;
 const POSITIONS: usize = 100;
 const FRAMES_MAX: i64 = 200_000;
 /// Maximum time to wait for data from a pipe.
-const PATIENCE: Duration = Duration::from_secs(10);
+const PIPE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Traffic within this distance of the configured antenna is assumed to have been received there.
 const NEAR_NM: f64 = 100.0;
 
@@ -20,7 +20,7 @@ pub fn place_elsewhere(
 ) -> Result<Option<Point>, String> {
     let mut reader = Reader::open(outside, options)?;
     let (mut decoder, mut places) = (Decoder::new(None), Vec::new());
-    let deadline = outside.monotonic() + PATIENCE;
+    let deadline = outside.monotonic() + PIPE_TIMEOUT;
     while places.len() < POSITIONS
         && reader.facts.frames < FRAMES_MAX
         && let Some(heard) = reader.next(deadline)

@@ -145,7 +145,7 @@ impl Timeline {
     }
 
     /// Whether the frames after this timestamp jump back to the timeline.
-    fn others_go_on(&self, stamp: i64, latest: i64) -> bool {
+    fn timeline_resumes(&self, stamp: i64, latest: i64) -> bool {
         let mut stamps = self.stamps(BURST_FRAMES);
         stamps.insert(0, stamp);
         let fits = |stamp: &i64| self.fit(*stamp, latest).is_some();
@@ -167,7 +167,7 @@ impl Timeline {
             return self.heard(stamp, latest + step);
         }
         let next = self.stamps(NEXT_FRAMES);
-        let others_go_on = self.others_go_on(stamp, latest);
+        let timeline_resumes = self.timeline_resumes(stamp, latest);
         let follows = |most: i64| {
             next.iter()
                 .any(|next| (-NEAR..=most).contains(&(next - stamp)))
@@ -177,17 +177,17 @@ impl Timeline {
             .filter(|step| (0..DAY).contains(step))
             .min();
         match silence {
-            Some(step) if !others_go_on && (step <= SAME_CLOCK || follows(DAY)) => {
+            Some(step) if !timeline_resumes && (step <= SAME_CLOCK || follows(DAY)) => {
                 self.heard(stamp, latest + step)
             }
-            _ if !follows(if others_go_on { NEAR } else { SAME_CLOCK }) => {
+            _ if !follows(if timeline_resumes { NEAR } else { SAME_CLOCK }) => {
                 notes.add(
                     "stray",
                     "frames with times far from the surrounding ones are assigned the latest time",
                 );
                 latest
             }
-            _ if others_go_on => {
+            _ if timeline_resumes => {
                 notes.add(
                     "clocks",
                     "several clocks found, as from merged receivers; mapping them to one timeline",

@@ -164,7 +164,7 @@ impl Site {
         );
         let (folder, name) = path.rsplit_once('/').unwrap_or_default();
         let (status, kind, body) = match (method, folder.strip_prefix("/hosts/")) {
-            ("POST", Some(host)) if self.obeys(outside, &head, name, host) => {
+            ("POST", Some(host)) if self.forward_control(outside, &head, name, host) => {
                 ("200 OK", JSON, "{}".to_owned())
             }
             ("POST", _) => ("403 Forbidden", JSON, "{}".to_owned()),
@@ -190,7 +190,7 @@ impl Site {
         stream.write_all(answer.as_bytes())
     }
 
-    fn obeys(&self, outside: &Outside, head: &[String], act: &str, host: &str) -> bool {
+    fn forward_control(&self, outside: &Outside, head: &[String], act: &str, host: &str) -> bool {
         let mut fields = head.iter().filter_map(|line| line.split_once(':'));
         let token = fields.find(|(name, _)| name.eq_ignore_ascii_case("x-token"));
         let order = self.control.as_ref().zip(token);
