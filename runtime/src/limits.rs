@@ -41,7 +41,7 @@ pub struct CallLimits {
 impl CallLimits {
     /// The limits for a call that all replicas execute, and replay after a restart. Its outcome
     /// must be the same every time, so the limits depend on no clock, process or host setting.
-    pub const EVERYWHERE: Self = Self {
+    pub const DETERMINISTIC: Self = Self {
         memory_bytes: 1 << 30,
         time: None,
         is_counted: true,
@@ -201,7 +201,7 @@ pub(crate) fn release_object<T: ?Sized>(object: &T) {
 /// Runs `collect` if the held bytes have grown substantially since the last collection, because
 /// garbage counts as held until it is collected. Does nothing in a counted call.
 #[inline]
-pub(crate) fn relieve(collect: impl FnOnce()) {
+pub(crate) fn collect_under_pressure(collect: impl FnOnce()) {
     if METER.with(|meter| meter.held.get() > meter.collect_above.get()) {
         collect();
         METER.with(Meter::plan_collection);
@@ -266,7 +266,7 @@ impl<W> Drop for Weight<W> {
 #[inline]
 pub fn in_time() {
     if WATCHERS.load(Ordering::Relaxed) != 0 {
-        METER.with(Meter::look_at_clock);
+        METER.with(Meter::check_deadline);
     }
 }
 
@@ -363,7 +363,7 @@ impl Meter {
     }
 
     #[cold]
-    fn look_at_clock(&self) {
+    fn check_deadline(&self) {
         interrupt::check();
         let Some((ends, time)) = self.ends.get() else {
             return;

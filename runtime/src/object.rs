@@ -65,17 +65,17 @@ pub use main::{
 pub(crate) use parameters::append_names;
 pub use reference::{Identity, Item, Ref};
 pub(crate) use refusal::{
-    arguments_too_large, checked_arguments, effects_too_large, method_name, refused, refusing,
-    too_large,
+    arguments_too_large, checked_arguments, effects_too_large, encode_refusal, method_name,
+    refused, too_large,
 };
 pub use relation::{Related, Replace};
 pub use remote::{
     Future, Futures, ServerOptions, accept, accept_within, call, delete, find_server, invoke,
     or_timeout, result, start_server,
 };
-pub(crate) use remote::{raising, running_server, start_encoded};
+pub(crate) use remote::{raise_call_error, running_server, start_encoded};
 pub use server::{Served, ServerObject};
-pub(crate) use stranger::Stranger;
+pub(crate) use stranger::UnknownClassService;
 pub use surplus::Surplus;
 pub use tracer::Tracer;
 pub use unknown::OutcomeUnknown;
@@ -232,7 +232,7 @@ pub trait Service: Send {
 
     /// Sets the classes of the program that wrote the data left by release 0.1.0. That release
     /// stored class numbers without definitions.
-    fn was_written_with(&mut self, classes: &[String]) {
+    fn set_legacy_classes(&mut self, classes: &[String]) {
         let _ = classes;
     }
 

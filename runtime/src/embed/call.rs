@@ -5,7 +5,7 @@ use super::observe::Observed;
 use super::sessions::Request;
 use crate::client::{CallError, Reply};
 use crate::clock::Time;
-use crate::object::{Outcome, raising};
+use crate::object::{Outcome, raise_call_error};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -91,7 +91,7 @@ impl<T, E> Future for Call<T, E> {
                 }
                 State::New(Err(raised)) => break Err(raised),
                 State::Running(mut running) => match running.as_mut().poll(task) {
-                    Poll::Ready(reply) => break raising(reply),
+                    Poll::Ready(reply) => break raise_call_error(reply),
                     Poll::Pending => {
                         self.state = State::Running(running);
                         return Poll::Pending;

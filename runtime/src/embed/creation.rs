@@ -70,11 +70,10 @@ impl<C: Client> Creation<C> {
         let mut creation = Self::new(cluster, move |options, cx| {
             let call = (constructor, &*arguments?);
             match options.name.clone().filter(|_| finds) {
-                Some(name) => {
-                    find_or_create(&name, call, &options, cx).map_err(Raised::of_the_runtime)
-                }
+                Some(name) => find_or_create(&name, call, &options, cx)
+                    .map_err(Raised::without_runtime_position),
                 None => start_encoded(call, options, client::Client::create, cx)
-                    .map_err(Raised::of_the_runtime),
+                    .map_err(Raised::without_runtime_position),
             }
         });
         creation.options.name = to_find.map(Text::from);

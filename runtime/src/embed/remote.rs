@@ -56,7 +56,7 @@ impl Arguments<'_> {
             append_names(&mut bytes, class.as_ref(), number);
             Ok(bytes)
         });
-        encoded.map_err(Raised::of_the_runtime)
+        encoded.map_err(Raised::without_runtime_position)
     }
 
     /// Appends an argument as a CMSL value of type `V`.
@@ -125,7 +125,9 @@ impl<C: Class> Remote<C> {
     /// # Errors
     /// `server_failed` if the cluster is unreachable.
     pub async fn delete(self) -> Result<(), Failure> {
-        let job = move |cx: &mut Context| delete(&self.server, cx).map_err(Raised::of_the_runtime);
+        let job = move |cx: &mut Context| {
+            delete(&self.server, cx).map_err(Raised::without_runtime_position)
+        };
         self.cluster.run(job).await
     }
 }
@@ -154,7 +156,7 @@ fn decode<V, T: FromValue<V>, E: Exceptions>(
             }
             Err(raised) => raised,
         };
-        let raised = raised.of_the_runtime();
+        let raised = raised.without_runtime_position();
         if let Some(own) = E::caught(&raised, &mut from) {
             return Err(own);
         }

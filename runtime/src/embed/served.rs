@@ -42,7 +42,7 @@ pub fn client<C: Client>(cluster: &Cluster, server: &Ref<C::Class>) -> Outcome<O
 pub async fn find<C: Client>(cluster: &Cluster, name: &str) -> Result<Option<C>, Failure> {
     let name = Text::from(name);
     let found = cluster
-        .run(move |cx| running_server(&name, cx).map_err(Raised::of_the_runtime))
+        .run(move |cx| running_server(&name, cx).map_err(Raised::without_runtime_position))
         .await?;
     Ok(found.map(|server| C::of(cluster.clone(), server)))
 }

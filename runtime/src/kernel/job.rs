@@ -125,7 +125,7 @@ impl Job {
     /// they must all use the same limits.
     #[must_use]
     pub fn within(mut self, limits: CallLimits) -> Self {
-        if self.environment.limits != CallLimits::EVERYWHERE {
+        if self.environment.limits != CallLimits::DETERMINISTIC {
             self.environment.limits = limits;
         }
         self

@@ -34,7 +34,7 @@ fn counted_call_is_aborted_at_the_same_point_regardless_of_earlier_allocations()
     for before in [0, 5000, PORTION_BYTES - 1] {
         take(before);
         let mut made = 0;
-        let outcome = within(CallLimits::EVERYWHERE, || {
+        let outcome = within(CallLimits::DETERMINISTIC, || {
             for _ in 0..1 << 21 {
                 made += 1;
                 take(1024);
@@ -139,7 +139,7 @@ fn endless_loop_is_aborted_at_the_time_limit() {
 #[test]
 fn unmetered_values_do_not_count_against_a_counted_call() {
     let mut made = 0;
-    let outcome = within(CallLimits::EVERYWHERE, || {
+    let outcome = within(CallLimits::DETERMINISTIC, || {
         for _ in 0..1 << 21 {
             unmetered(|| take(1 << 30));
             made += 1;

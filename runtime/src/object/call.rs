@@ -102,7 +102,7 @@ impl<'a> Call<'a> {
 
     /// If no method matched the call's number, returns the call with the read-only bit flipped. The
     /// caller's version of the program may disagree on whether the method is read-only.
-    pub(crate) fn otherwise(&self) -> Option<Call<'a>> {
+    pub(crate) fn with_read_only_flipped(&self) -> Option<Call<'a>> {
         let number = self.number ^ read_only(0);
         self.is_unknown.get().then_some(Call {
             number,
@@ -124,7 +124,10 @@ impl<'a> Call<'a> {
         self.is_unreadable.set(arguments.is_err());
         match arguments {
             Ok(arguments) => Ok(arguments),
-            Err(why) => Err(Raised::server_failed(format!("{UNREADABLE}: {why}")).of_the_runtime()),
+            Err(why) => {
+                Err(Raised::server_failed(format!("{UNREADABLE}: {why}"))
+                    .without_runtime_position())
+            }
         }
     }
 
@@ -141,7 +144,7 @@ impl<'a> Call<'a> {
     #[must_use]
     pub fn unknown(&self) -> Raised {
         self.is_unknown.set(true);
-        Raised::server_failed(UNKNOWN).of_the_runtime()
+        Raised::server_failed(UNKNOWN).without_runtime_position()
     }
 }
 
@@ -150,7 +153,7 @@ const UNKNOWN: &str = "the program that the hosts run has no such method, or one
 
 /// Returns the exception for a call that is refused because its arguments would be misinterpreted.
 pub(super) fn misread(why: &str) -> Raised {
-    Raised::server_failed(format!("{UNREADABLE}: {why}")).of_the_runtime()
+    Raised::server_failed(format!("{UNREADABLE}: {why}")).without_runtime_position()
 }
 
 /// Whether this exception message means that the server did not start the method.
@@ -163,7 +166,7 @@ pub struct Answer(pub(crate) Vec<u8>);
 
 /// The result and exception tags of release 0.1.0, whose replies carry no class definitions or
 /// enumerator names.
-const FIRST: [u8; 2] = [0, 1];
+const LEGACY_TAGS: [u8; 2] = [0, 1];
 const RESULT: u8 = 2;
 const EXCEPTION: u8 = 3;
 
@@ -250,7 +253,7 @@ pub(crate) fn decode_reply<T: Value>(reply: &[u8], cx: &mut Context) -> Outcome<
 #[track_caller]
 pub(crate) fn decode_reply_with<T>(reply: &[u8], read: Read<T>, cx: &mut Context) -> Outcome<T> {
     cx.heap_mut().collect_if_due();
-    let has_names = !reply.first().is_some_and(|tag| FIRST.contains(tag));
+    let has_names = !reply.first().is_some_and(|tag| LEGACY_TAGS.contains(tag));
     let mut decoder = Decoder::copy(reply, has_names, cx.heap_mut());
     let parsed =
         parse_reply(&mut decoder, read).and_then(|parsed| decoder.finish().map(|()| parsed));
@@ -271,7 +274,7 @@ pub(crate) fn decode_reply_with<T>(reply: &[u8], read: Read<T>, cx: &mut Context
 type Read<T> = fn(&mut Decoder<'_>) -> Result<T, Damaged>;
 
 fn parse_reply<T>(decoder: &mut Decoder<'_>, read: Read<T>) -> Result<Outcome<T>, Damaged> {
-    let [first_result, first_exception] = FIRST;
+    let [first_result, first_exception] = LEGACY_TAGS;
     match decoder.reader().u8()? {
         tag if tag == RESULT || tag == first_result => Ok(Ok(read(decoder)?)),
         tag if tag == EXCEPTION || tag == first_exception => {

@@ -11,14 +11,14 @@
 
 use super::heap::Heap;
 use super::reference::Handle;
-use super::tracer::{Met, Tracer};
+use super::tracer::{TraceEvent, Tracer};
 use std::sync::Arc;
 
 /// Minimum number of new objects between two regular collections.
 pub(crate) const OBJECTS_MIN: usize = 4096;
 
 /// Counts of the references that are stored inside the heap.
-struct Inside {
+struct InternalCounts {
     /// Number of handles to each object, by slot.
     handles: Vec<usize>,
     /// For each lineage, sorted by address: the address, the number of copies inside the heap, and
@@ -26,7 +26,7 @@ struct Inside {
     lineages: Vec<(usize, usize, usize)>,
 }
 
-impl Inside {
+impl InternalCounts {
     /// Whether a copy with this lineage exists outside the heap.
     fn is_held(&self, lineage: usize) -> bool {
         let found = self
@@ -63,13 +63,13 @@ impl Heap {
         self.collect_at = OBJECTS_MIN.max(self.count());
     }
 
-    fn walk(&self, visit: &mut dyn FnMut(Met<'_>)) {
+    fn walk(&self, visit: &mut dyn FnMut(TraceEvent<'_>)) {
         for slot in 0..self.handles.len() {
             self.walk_one(slot, visit);
         }
     }
 
-    fn walk_one(&self, slot: usize, visit: &mut dyn FnMut(Met<'_>)) {
+    fn walk_one(&self, slot: usize, visit: &mut dyn FnMut(TraceEvent<'_>)) {
         let slot = u32::try_from(slot).unwrap_or(u32::MAX);
         if let Some(object) = self.objects.at(slot) {
             let mut tracer = Tracer::new(visit);
@@ -77,17 +77,17 @@ impl Heap {
         }
     }
 
-    fn inside(&self) -> Inside {
+    fn inside(&self) -> InternalCounts {
         // The contents of shared nodes are reported several times, so deduplicate them by address.
         let (mut handles, mut collections) = (Vec::new(), Vec::new());
         self.walk(&mut |met| match met {
-            Met::Handle { handle, stored_at } => handles.push((stored_at, handle.slot)),
-            Met::Enter {
+            TraceEvent::Handle { handle, stored_at } => handles.push((stored_at, handle.slot)),
+            TraceEvent::Enter {
                 lineage,
                 holders,
                 stored_at,
             } => collections.push((stored_at, lineage, holders)),
-            Met::Leave => {}
+            TraceEvent::Leave => {}
         });
         handles.sort_unstable();
         handles.dedup_by_key(|(stored_at, _)| *stored_at);
@@ -109,14 +109,14 @@ impl Heap {
             first.1 += usize::from(is_same);
             is_same
         });
-        Inside {
+        InternalCounts {
             handles: counts,
             lineages,
         }
     }
 
     /// Returns, by slot, whether each object is referenced from outside the heap.
-    fn roots(&self, inside: &Inside) -> Vec<bool> {
+    fn roots(&self, inside: &InternalCounts) -> Vec<bool> {
         let handles = self.handles.iter().zip(&inside.handles);
         // One of the references is the heap's own table of handles.
         let is_held = |(handle, inside): (&Option<Handle>, &usize)| {
@@ -126,15 +126,15 @@ impl Heap {
         let mut roots: Vec<bool> = handles.map(is_held).collect();
         let mut open: Vec<bool> = Vec::new();
         self.walk(&mut |met| match met {
-            Met::Handle { handle, .. } => {
+            TraceEvent::Handle { handle, .. } => {
                 if open.contains(&true)
                     && let Some(root) = roots.get_mut(handle.slot as usize)
                 {
                     *root = true;
                 }
             }
-            Met::Enter { lineage, .. } => open.push(inside.is_held(lineage)),
-            Met::Leave => {
+            TraceEvent::Enter { lineage, .. } => open.push(inside.is_held(lineage)),
+            TraceEvent::Leave => {
                 open.pop();
             }
         });
@@ -147,7 +147,7 @@ impl Heap {
         let mut waiting: Vec<usize> = roots.filter_map(|(slot, is)| is.then_some(slot)).collect();
         while let Some(slot) = waiting.pop() {
             self.walk_one(slot, &mut |met| {
-                if let Met::Handle { handle, .. } = met
+                if let TraceEvent::Handle { handle, .. } = met
                     && let Some(is_reached) = reached.get_mut(handle.slot as usize)
                     && !std::mem::replace(is_reached, true)
                 {

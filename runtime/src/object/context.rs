@@ -8,7 +8,7 @@ use super::class::{Class, ClassInfo};
 use super::exception::{Outcome, Position, Raised};
 use super::heap::Heap;
 use super::reference::Ref;
-use super::remote::raising;
+use super::remote::raise_call_error;
 use super::stack::Stack;
 use super::{Environment, Host};
 use crate::client::Connector;
@@ -108,7 +108,7 @@ impl Context {
         self.host = Some(environment.host);
         let server = environment.server;
         let served = (server != ServerId::DIRECTORY).then_some(server);
-        self.heap.belong_to(served);
+        self.heap.set_server(served);
         self.random = environment.seed;
         self.stack = Stack::begin();
     }
@@ -132,7 +132,7 @@ impl Context {
     /// Moves an object into the heap and returns a reference to it.
     pub fn create<T: Class>(&mut self, object: T) -> Ref<T> {
         self.heap.collect_if_due();
-        crate::limits::relieve(|| {
+        crate::limits::collect_under_pressure(|| {
             self.heap.collect_at = 0;
             self.heap.collect_if_due();
         });
@@ -231,7 +231,7 @@ impl Context {
     /// `server_failed` if the cluster cannot be reached.
     #[track_caller]
     pub fn hosts(&mut self) -> Outcome<List<Host>> {
-        let hosts = raising(self.connector()?.with(crate::client::Client::hosts))?;
+        let hosts = raise_call_error(self.connector()?.with(crate::client::Client::hosts))?;
         Ok(hosts.iter().map(Host::of).collect())
     }
 
@@ -246,7 +246,7 @@ impl Context {
         }
         let id = match self.host {
             Some(id) => id,
-            None => raising(self.connector()?.with(crate::client::Client::my_host))?,
+            None => raise_call_error(self.connector()?.with(crate::client::Client::my_host))?,
         };
         let known = self.hosts()?.into_iter().find(|host| host.id == id);
         Ok(known.unwrap_or_else(|| Host::with_id(id)))
@@ -284,7 +284,7 @@ pub fn println(text: impl std::fmt::Display, _: &mut Context) {
 /// `no_such_element` if no host has this name or address.
 #[track_caller]
 pub fn host(name: &Text, cx: &mut Context) -> Outcome<Host> {
-    let all = raising(cx.connector()?.with(crate::client::Client::hosts))?;
+    let all = raise_call_error(cx.connector()?.with(crate::client::Client::hosts))?;
     let named = all.iter().find(|host| {
         host.name == **name
             || host.address.to_string() == **name

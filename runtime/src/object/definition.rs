@@ -27,7 +27,7 @@ pub(super) use classes::Classes;
 use origin::{present, stored, text};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-pub(super) use types::{convert, convert_edit, pass};
+pub(super) use types::{convert, convert_edit, skip_value};
 
 /// The first line of a pseudo-definition that holds a program's [rules](super::rules) instead of a
 /// class. No object refers to such a definition.
@@ -44,18 +44,18 @@ pub(super) struct Definition {
     number: Result<u32, String>,
     /// The conversion for its objects, or the error if they are incompatible. `None` if the class
     /// is unchanged.
-    reading: Result<Option<Reading>, String>,
+    reading: Result<Option<Conversion>, String>,
     /// The attribute types, if this program lacks the class.
     foreign: Option<Vec<Type>>,
 }
 
 /// The conversion from a stored definition to this program's version of the class.
 #[derive(Debug)]
-pub(super) struct Reading {
+pub(super) struct Conversion {
     /// The action for each stored attribute.
     pub steps: Vec<Step>,
     /// The attributes that the stored class lacks, with their default values.
-    pub new: Vec<Begun>,
+    pub new: Vec<DefaultAttribute>,
     /// The warnings that the host logs if it finds an object with the stored definition.
     pub warnings: Vec<String>,
     /// The attributes that this program lacks, if they are the only difference that needs
@@ -113,7 +113,7 @@ impl Definition {
                 .collect()
         };
         let foreign = class.map_or_else(types, |_| None);
-        let reading = class.map(|class| Reading::new(class, lines, source));
+        let reading = class.map(|class| Conversion::new(class, lines, source));
         let missing = || match source {
             Source::State => format!(
                 "class `{name}` was stored, and this program has none of this name: declare it again, \
@@ -135,7 +135,7 @@ impl Definition {
     }
 
     /// Returns the conversion for its objects, or `None` if the class is unchanged.
-    pub fn reading(&self) -> Result<Option<&Reading>, Damaged> {
+    pub fn reading(&self) -> Result<Option<&Conversion>, Damaged> {
         let reading = self.reading.as_ref().map(Option::as_ref);
         reading.map_err(|why| Damaged::unfit(why.as_str()))
     }
@@ -152,7 +152,7 @@ impl Definition {
     }
 }
 
-impl Reading {
+impl Conversion {
     fn new<'a>(
         class: &'static ClassInfo,
         lines: impl Iterator<Item = &'a str>,
@@ -222,11 +222,11 @@ fn surplus(class: &ClassInfo, steps: &[Result<Step, Misfit>]) -> Option<Surplus>
 }
 
 /// An attribute to reset: its index and its encoded default value.
-pub(super) type Begun = (usize, Vec<u8>);
+pub(super) type DefaultAttribute = (usize, Vec<u8>);
 
 /// Returns the attributes to reset when definition `after` replaces `before`: those that only one
 /// of the two has. This keeps a value independent of when its object was last decoded.
-fn begun(class: &'static ClassInfo, before: &str, after: &str) -> Vec<Begun> {
+fn begun(class: &'static ClassInfo, before: &str, after: &str) -> Vec<DefaultAttribute> {
     let present = present(class);
     let [before, after] = [before, after].map(|text| {
         let mut lines = text.split('\n');
@@ -336,7 +336,7 @@ impl Definitions {
 
     /// Returns, per class, the attributes to reset because the latest stored definition and this
     /// program differ in them. A snapshot may hold the default values of another program.
-    pub fn unwritten(&self) -> Vec<(u32, Vec<Begun>)> {
+    pub fn pending_resets(&self) -> Vec<(u32, Vec<DefaultAttribute>)> {
         let changed = self.changed().filter_map(|(number, last)| {
             let (class, own) = (self.classes.at(number)?, self.classes.definition(number)?);
             Some((number, begun(class, last.translated(), &own.text)))
@@ -395,7 +395,7 @@ impl Definitions {
     /// Adds a definition written by `write_changed`, and returns the class number and the
     /// attributes to reset in its objects. An incompatible definition is not an error until an
     /// object uses it.
-    pub fn read_changed(&mut self, text: &str) -> Option<(u32, Vec<Begun>)> {
+    pub fn read_changed(&mut self, text: &str) -> Option<(u32, Vec<DefaultAttribute>)> {
         let definition = self.define(text);
         let number = definition.number().ok()?;
         let class = self.classes.at(number)?;

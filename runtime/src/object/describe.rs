@@ -3,7 +3,7 @@
 use super::class::Object;
 use super::heap::Heap;
 use super::reference::Handle;
-use super::tracer::{Met, Tracer};
+use super::tracer::{TraceEvent, Tracer};
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt::{self, Write as _};
 use std::sync::Arc;
@@ -37,7 +37,7 @@ impl Heap {
             let _ = write!(text, "{}", self.variables(object));
             object.all(&mut |attribute| {
                 attribute.trace(&mut Tracer::new(&mut |met_here| {
-                    if let Met::Handle { handle, .. } = met_here
+                    if let TraceEvent::Handle { handle, .. } = met_here
                         && met.insert(handle.id)
                     {
                         waiting.push_back(Handle::clone(handle));

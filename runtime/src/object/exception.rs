@@ -343,7 +343,7 @@ impl Raised {
 
     /// Removes the position, unless a server sent it. A line number in the runtime cannot be mapped
     /// to the program's source.
-    pub(crate) fn of_the_runtime(mut self) -> Raised {
+    pub(crate) fn without_runtime_position(mut self) -> Raised {
         if let Position::Code(_) = self.0.position {
             self.0.position = Position::Source(String::new());
         }

@@ -4,7 +4,7 @@
 use super::call::{answer, decode_reply, encode_raised};
 use super::context::Context;
 use super::exception::{Outcome, Predefined, Raised};
-use super::remote::raising;
+use super::remote::raise_call_error;
 use super::{Damaged, Decoder, Encoder};
 use crate::limits;
 use crate::value::{Enumeration, Value};
@@ -107,7 +107,7 @@ pub fn drawn<T: Value>(
         return live(cx);
     };
     let mut fresh = None;
-    let bytes = raising(connector.drawn(|| {
+    let bytes = raise_call_error(connector.drawn(|| {
         let outcome = live(cx);
         let bytes = match outcome.as_ref().map(|value| answer(value, cx)) {
             Ok(Ok(encoded)) => encoded.0,
@@ -158,7 +158,7 @@ pub fn embedded<R>(call: impl FnOnce() -> R) -> Outcome<R> {
         Err(end) if limits::exceeded(&*end).is_some() => panic::resume_unwind(end),
         Err(panic) => {
             let place = PLACE.take();
-            let message = format!("the Rust code panicked{place}: {}", said(&*panic));
+            let message = format!("the Rust code panicked{place}: {}", panic_message(&*panic));
             Err(Raised::predefined(Predefined::Exception, message))
         }
     }
@@ -181,7 +181,7 @@ fn place_of(location: &Location<'_>) -> String {
 }
 
 /// Returns the message of a panic.
-fn said(panic: &(dyn Any + Send)) -> &str {
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<&str>().copied();
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str))
         .unwrap_or("without a message")

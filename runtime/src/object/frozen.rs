@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Number of objects encoded between two yields of the thread. They take about 0.1 ms.
-const OBJECTS_EACH: u32 = 128;
+const OBJECTS_PER_YIELD: u32 = 128;
 /// Number of bytes hashed between two yields of the thread. They take less than 0.1 ms.
 const HASHED_BYTES: usize = 256 << 10;
 
@@ -95,10 +95,10 @@ impl Committed {
 
     /// Appends the objects. Returns no bytes if the state cannot be encoded. A class that holds
     /// Rust objects is never replicated.
-    fn write(&self, out: Writer) -> (Vec<u8>, Parts) {
+    fn write(&self, out: Writer) -> (Vec<u8>, AttributeChecksums) {
         let mut encoder = Encoder::state(0, Definitions::none(&self.classes));
         *encoder.out() = out;
-        encoder.parts = Some(Parts::default());
+        encoder.parts = Some(AttributeChecksums::default());
         encoder.reference::<()>(&match &self.root {
             Some(root) => Ref::local(Arc::clone(root)),
             None => Ref::null(),
@@ -107,7 +107,7 @@ impl Committed {
         let objects = encoder.finish(
             |handle| {
                 count.set(count.get().wrapping_add(1));
-                if count.get().is_multiple_of(OBJECTS_EACH) {
+                if count.get().is_multiple_of(OBJECTS_PER_YIELD) {
                     thread::let_others_go_first();
                 }
                 self.object(handle)
@@ -133,9 +133,9 @@ impl Committed {
 /// A checksum of each attribute over all objects of its class. If two states diverge, these
 /// identify the attribute that differs.
 #[derive(Default)]
-pub(super) struct Parts(BTreeMap<u32, Vec<u32>>);
+pub(super) struct AttributeChecksums(BTreeMap<u32, Vec<u32>>);
 
-impl Parts {
+impl AttributeChecksums {
     /// Encodes the attributes of `object`, and adds them to the checksums.
     pub(super) fn with(mut self, class: u32, object: &dyn Object, out: &mut Encoder) -> Self {
         let sums = self.0.entry(class).or_default();

@@ -20,7 +20,7 @@ pub use decoder::Decoder;
 
 use super::class::Object;
 use super::definition::Definitions;
-use super::frozen::Parts;
+use super::frozen::AttributeChecksums;
 use super::heap::Heap;
 use super::reference::{Handle, Item, Ref, Server, Target};
 use crate::wire::Writer;
@@ -48,7 +48,7 @@ pub struct Encoder {
     served: Option<(u64, Server)>,
     refused: Option<String>,
     /// Per-attribute checksums, computed only when the whole state is encoded.
-    pub(super) parts: Option<Parts>,
+    pub(super) parts: Option<AttributeChecksums>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -185,7 +185,7 @@ impl Encoder {
                 })
             }
             Naming::State { new_from } => {
-                if handle.id >= new_from && self.meets(handle.id) {
+                if handle.id >= new_from && self.mark_seen(handle.id) {
                     self.queue.push_back(Arc::clone(handle));
                 }
                 handle.id
@@ -194,7 +194,7 @@ impl Encoder {
     }
 
     /// Marks the object as seen, and returns whether this is the first time.
-    fn meets(&mut self, id: u64) -> bool {
+    fn mark_seen(&mut self, id: u64) -> bool {
         let bits = self.met.entry(id / 64).or_default();
         let bit = 1 << (id % 64);
         let is_new = *bits & bit == 0;

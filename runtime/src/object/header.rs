@@ -101,7 +101,7 @@ pub(super) struct Headers {
     committed: Header,
     live: Header,
     /// For each uncommitted execution, the header before and after it, if it wrote one.
-    unsettled: VecDeque<Option<(Header, Header)>>,
+    uncommitted: VecDeque<Option<(Header, Header)>>,
     /// The latest time returned, if this replica wrote the bound.
     returned: Option<i64>,
 }
@@ -187,21 +187,21 @@ impl Headers {
     }
 
     fn push(&mut self, header: Option<Header>) {
-        self.unsettled
+        self.uncommitted
             .push_back(header.map(|after| (self.live, after)));
         self.live = header.unwrap_or(self.live);
     }
 
     /// Rolls back the newest undo record.
     pub(super) fn undo(&mut self) {
-        if let Some((before, _)) = self.unsettled.pop_back().flatten() {
+        if let Some((before, _)) = self.uncommitted.pop_back().flatten() {
             (self.live, self.returned) = (before, None);
         }
     }
 
     /// Commits the oldest undo record.
     pub(super) fn discard_undo(&mut self) {
-        if let Some((_, after)) = self.unsettled.pop_front().flatten() {
+        if let Some((_, after)) = self.uncommitted.pop_front().flatten() {
             self.committed = after;
         }
     }

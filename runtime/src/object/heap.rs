@@ -16,7 +16,7 @@
 use super::Damaged;
 use super::arena::{Arena, Shared, own};
 use super::class::{Attribute, Class as _, ClassInfo, Object};
-use super::definition::{Classes, Definition, Definitions, Source, pass};
+use super::definition::{Classes, Definition, Definitions, Source, skip_value};
 use super::exception::{PREDEFINED, Predefined};
 use super::graph::{Decoder, END_OF_VALUES, Encoder, MESSAGE_BYTES_MAX};
 use super::ids::Ids;
@@ -131,7 +131,7 @@ impl Heap {
     }
 
     /// Sets the server that owns the heap.
-    pub(crate) fn belong_to(&mut self, server: Option<ServerId>) {
+    pub(crate) fn set_server(&mut self, server: Option<ServerId>) {
         (self.server, self.expected_root) = (server, None);
     }
 
@@ -185,17 +185,17 @@ impl Heap {
 
     pub(crate) fn create(&mut self, object: Shared) -> Handle {
         limits::take_object(&*object);
-        let handle = self.promise(None);
+        let handle = self.reserve(None);
         if self.expected_root == Some(object.class_name()) {
             self.expected_root = None;
             self.set_root(Arc::clone(&handle));
         }
-        self.keep_promise(&handle, object);
+        self.fill_slot(&handle, object);
         handle
     }
 
-    /// Reserves a slot for an object that `keep_promise` supplies later. Uses `id` if given.
-    pub(crate) fn promise(&mut self, id: Option<u64>) -> Handle {
+    /// Reserves a slot for an object that `fill_slot` supplies later. Uses `id` if given.
+    pub(crate) fn reserve(&mut self, id: Option<u64>) -> Handle {
         let id = id.unwrap_or(self.next_id);
         self.next_id = self.next_id.max(id.saturating_add(1));
         self.made += 1;
@@ -211,7 +211,7 @@ impl Heap {
         handle
     }
 
-    pub(crate) fn keep_promise(&mut self, handle: &Handle, object: Shared) {
+    pub(crate) fn fill_slot(&mut self, handle: &Handle, object: Shared) {
         self.objects.put(handle.slot, Some(object));
     }
 
@@ -339,7 +339,7 @@ impl Heap {
         let delta = recording
             .edits
             .finish(|handle| self.object(handle), |name| self.class_number(name))
-            .and_then(within_a_message);
+            .and_then(check_delta_size);
         self.definitions = recording.edits.definitions;
         self.undo.push_back(recording.undo);
         if delta.is_err() {
@@ -390,7 +390,7 @@ impl Heap {
         let rest = delta.strip_prefix(&[DEFINED]);
         let mut decoder = Decoder::state(rest.unwrap_or(delta), rest.is_some(), self);
         let first_new = decoder.reader().varint()?;
-        decoder.heap().expect_new_from(first_new);
+        decoder.heap().advance_next_id(first_new);
         loop {
             match decoder.reader().u8()? {
                 END_OF_VALUES => return decoder.finish(),
@@ -408,7 +408,7 @@ impl Heap {
                         decoder.heap().root = Some(Arc::clone(handle));
                     }
                     let next_id = decoder.reader().varint()?;
-                    decoder.heap().expect_new_from(next_id);
+                    decoder.heap().advance_next_id(next_id);
                 }
                 _ => return Err(Damaged::new("unknown tag in a delta")),
             }
@@ -416,7 +416,7 @@ impl Heap {
     }
 
     /// Advances the id counter to the writer's value. Lower ids are in use or were skipped.
-    fn expect_new_from(&mut self, first_new: u64) {
+    fn advance_next_id(&mut self, first_new: u64) {
         self.next_id = self.next_id.max(first_new);
     }
 
@@ -426,7 +426,7 @@ impl Heap {
         (class, field): (Option<&Definition>, usize),
     ) -> Result<(), Damaged> {
         if let Some(ty) = class.and_then(|class| class.foreign()?.get(field)) {
-            return pass(ty, true, decoder);
+            return skip_value(ty, true, decoder);
         }
         class.map_or(Ok(()), |class| decoder.heap().skipped.note(class))?;
         let reading = class.map_or(Ok(None), Definition::reading)?;
@@ -443,7 +443,7 @@ impl Heap {
         if let Some(reading) = reading {
             let mut attributes: Vec<&mut dyn Attribute> = Vec::new();
             object.all_mut(&mut |attribute| attributes.push(attribute));
-            result = decoder.take_step(reading, field, &mut attributes, true);
+            result = decoder.convert_attribute(reading, field, &mut attributes, true);
         } else {
             let mut number = 0;
             object.all_mut(&mut |attribute| {
@@ -453,7 +453,7 @@ impl Heap {
                 number += 1;
             });
         }
-        decoder.heap().keep_promise(&handle, taken);
+        decoder.heap().fill_slot(&handle, taken);
         result
     }
 
@@ -463,7 +463,7 @@ impl Heap {
             return;
         };
         for (handle, object) in record.saved.into_values() {
-            self.keep_promise(&handle, object);
+            self.fill_slot(&handle, object);
         }
         self.root = record.root;
         for slot in self.ids.take_from(record.first_new) {
@@ -482,7 +482,7 @@ impl Heap {
     }
 
     /// Sets the classes of the program that wrote the data of release 0.1.0.
-    pub(super) fn was_written_with(&mut self, classes: &[String]) {
+    pub(super) fn set_legacy_classes(&mut self, classes: &[String]) {
         let definitions = classes
             .iter()
             .map(|text| Definition::new(text, &self.classes, Source::State));
@@ -499,8 +499,8 @@ impl Heap {
             None => None,
         };
         let mut heap = self.restored(next_id, reader.rest(), definitions)?;
-        for class in heap.definitions.unwritten() {
-            Decoder::state(&[], true, &mut heap).begin_class_anew(&class)?;
+        for class in heap.definitions.pending_resets() {
+            Decoder::state(&[], true, &mut heap).reset_class_attributes(&class)?;
         }
         Ok(heap)
     }
@@ -528,7 +528,7 @@ impl Heap {
         if let Item::Local(handle) = root.first() {
             heap.root = Some(Arc::clone(handle));
         }
-        heap.expect_new_from(next_id);
+        heap.advance_next_id(next_id);
         heap.collected();
         Ok(heap)
     }
@@ -571,7 +571,7 @@ impl Heap {
 }
 
 /// A delta must fit into a message to the other replicas.
-fn within_a_message(delta: Vec<u8>) -> Result<Vec<u8>, String> {
+fn check_delta_size(delta: Vec<u8>) -> Result<Vec<u8>, String> {
     if delta.len() <= MESSAGE_BYTES_MAX {
         return Ok(delta);
     }

@@ -100,7 +100,7 @@ pub(super) fn stopped(
     environment: &Environment,
 ) -> Raised {
     let method = called(call, environment);
-    nowhere(match exceeded {
+    exhausted_without_position(match exceeded {
         Exceeded::Changes(bytes) if !is_legacy(environment) => format!(
             "{class}: {method} changed more than {} MiB; the limit of one call is {} MiB",
             bytes >> 20,
@@ -137,14 +137,14 @@ pub(super) fn named(class: &str, raised: Raised, call: &[u8], environment: &Envi
 
 /// Encodes the call that replaces a refused `call`: [`REFUSE`], the hash of the original call, and
 /// the message.
-pub(crate) fn refusing(call: &Call<'_>, why: &str) -> Vec<u8> {
+pub(crate) fn encode_refusal(call: &Call<'_>, why: &str) -> Vec<u8> {
     let with_id = |id: u128| [&WITH_REQUEST_ID.to_le_bytes()[..], &id.to_le_bytes()].concat();
     let id = call.request_id.map(with_id).unwrap_or_default();
     let hash = identify(parameters::split(call.body).0).to_le_bytes();
     Call::encode(&[], &[&id, &REFUSE.to_le_bytes(), &hash, why.as_bytes()])
 }
 
-/// Executes a call built by `refusing`. If its request id already has a stored reply, returns that
+/// Executes a call built by `encode_refusal`. If its request id already has a stored reply, returns that
 /// reply. Otherwise the request id stays unused.
 pub(crate) fn refused(service: &mut dyn Service, call: &Call<'_>) -> Execution {
     let arguments = call.body.get(size_of::<u64>()..).unwrap_or_default();
@@ -162,7 +162,7 @@ pub(crate) fn refused(service: &mut dyn Service, call: &Call<'_>) -> Execution {
 }
 
 /// Returns a `resource_exhausted` without a source position, for the method as a whole.
-pub(super) fn nowhere(why: String) -> Raised {
+pub(super) fn exhausted_without_position(why: String) -> Raised {
     let cause = Cause::Predefined(Predefined::ResourceExhausted, why);
     Raised::at(cause, Position::Source(String::new()))
 }
@@ -194,7 +194,7 @@ mod tests {
             Cause::Object(_) | Cause::Stopped => panic!("expected a predefined exception"),
         };
         let reply = too_large(&CALL, 5_000_000, &environment);
-        let journal = nowhere(UNNAMED[2].to_owned());
+        let journal = exhausted_without_position(UNNAMED[2].to_owned());
         [
             String::from_utf8_lossy(&reply[5..]).into_owned(),
             message(stopped(
@@ -216,12 +216,13 @@ mod tests {
         ];
         assert_eq!(messages(CallLimits::default(), Executors::One), expected);
         let all = Executors::All { is_origin: false };
-        assert_eq!(messages(CallLimits::EVERYWHERE, all), expected);
+        assert_eq!(messages(CallLimits::DETERMINISTIC, all), expected);
     }
 
     #[test]
     fn changes_that_exceed_a_message_are_refused_with_the_limit_of_a_call() {
-        let raised = nowhere(format!("{CHANGES} take 40000016 bytes; at most 15728640"));
+        let raised =
+            exhausted_without_position(format!("{CHANGES} take 40000016 bytes; at most 15728640"));
         let environment = environment(CallLimits::default(), Executors::One);
         let why = named("store", raised, &CALL, &environment).to_string();
         assert!(why.contains("fill: the changes of one command take 40000016 bytes; the limit of one call is 4 MiB"), "{why}");
@@ -234,6 +235,9 @@ mod tests {
             "store: fill changed more than 15 MiB, the limit of one command",
             "a method that calls servers may learn",
         ];
-        assert_eq!(messages(CallLimits::EVERYWHERE, Executors::Any), expected);
+        assert_eq!(
+            messages(CallLimits::DETERMINISTIC, Executors::Any),
+            expected
+        );
     }
 }

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 /// Converts a client error into an exception.
 #[track_caller]
-pub(crate) fn raising<T>(result: Result<T, CallError>) -> Outcome<T> {
+pub(crate) fn raise_call_error<T>(result: Result<T, CallError>) -> Outcome<T> {
     match result {
         Ok(value) => Ok(value),
         Err(CallError::Stopped | CallError::Diverged) => Err(Raised::stopped()),
@@ -77,7 +77,7 @@ pub fn call<T: Value>(
 ) -> Outcome<T> {
     let arguments = encode_call(cx.heap().class_at(server.class), number, &arguments, cx)?;
     let connector = cx.connector()?.clone();
-    let reply = raising(connector.with(|client| {
+    let reply = raise_call_error(connector.with(|client| {
         let ticket = client.invoke(server.id, number, &arguments)?;
         let reply = client.reply(ticket);
         client.forget(ticket);
@@ -103,7 +103,7 @@ pub fn invoke<C, A: Arguments, T: Value>(
         return Ok(Future::done(locally(object, arguments, cx)));
     };
     let arguments = encode_call(cx.heap().class_at(server.class), number, &arguments, cx)?;
-    let ticket = raising(
+    let ticket = raise_call_error(
         cx.connector()?
             .with(|client| client.invoke(server.id, number, &arguments)),
     )?;
@@ -178,9 +178,9 @@ impl<T: Value> Future<T> {
             });
             if let Err(CallError::OutcomeUnknown { .. }) = &reply {
                 // Keep the ticket: the reply can still be read after `settle ()`.
-                return raising(reply.map(|_| T::default()));
+                return raise_call_error(reply.map(|_| T::default()));
             }
-            let outcome = raising(reply).and_then(|reply| decode_reply(&reply.body, cx));
+            let outcome = raise_call_error(reply).and_then(|reply| decode_reply(&reply.body, cx));
             shared.state = State::Done(outcome);
         }
         match &shared.state {
@@ -331,7 +331,7 @@ fn next_reply<T: Value>(
     }
     let limit =
         timeout.map(|seconds| Duration::try_from_secs_f64(seconds).unwrap_or(Duration::ZERO));
-    let ready = raising(
+    let ready = raise_call_error(
         cx.connector()?
             .with(|client| client.wait_any(&tickets, limit)),
     )?;
@@ -449,7 +449,7 @@ pub(crate) fn start_encoded<T: Class>(
             ))
         }
         other => {
-            let servers = raising(other)?.into_iter();
+            let servers = raise_call_error(other)?.into_iter();
             let item = |id| Item::Server(Server { id, class });
             Ok(Ref::group(servers.map(item).collect()))
         }
@@ -508,7 +508,7 @@ pub fn find_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome<Ref<T>> {
 #[track_caller]
 pub(crate) fn running_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome<Option<Ref<T>>> {
     let classes = searched_classes::<T>(cx);
-    let found = raising(cx.connector()?.with(|client| client.find(&classes, name)))?;
+    let found = raise_call_error(cx.connector()?.with(|client| client.find(&classes, name)))?;
     let Some((class, id)) = found else {
         return Ok(None);
     };
@@ -579,7 +579,7 @@ pub fn delete<T>(reference: &Ref<T>, cx: &mut Context) -> Outcome<()> {
     if servers.is_empty() {
         return Ok(());
     }
-    raising(cx.connector()?.with(|client| client.delete(&servers)))
+    raise_call_error(cx.connector()?.with(|client| client.delete(&servers)))
 }
 
 #[cfg(test)]

@@ -93,7 +93,7 @@ pub(super) struct Replies {
     by_id: BTreeMap<u128, Arc<Reply>>,
     committed: Committed,
     committed_bytes: usize,
-    unsettled: VecDeque<Option<Arc<Reply>>>,
+    uncommitted: VecDeque<Option<Arc<Reply>>>,
 }
 
 /// The replies of committed commands, oldest first. Cheap to clone.
@@ -129,19 +129,19 @@ impl Replies {
         if let Some(reply) = &reply {
             self.by_id.insert(reply.id, Arc::clone(reply));
         }
-        self.unsettled.push_back(reply);
+        self.uncommitted.push_back(reply);
     }
 
     /// Rolls back the newest undo record.
     pub(super) fn undo(&mut self) {
-        if let Some(reply) = self.unsettled.pop_back().flatten() {
+        if let Some(reply) = self.uncommitted.pop_back().flatten() {
             self.forget(&reply);
         }
     }
 
     /// Commits the oldest undo record, and evicts replies that exceed the limits.
     pub(super) fn discard_undo(&mut self) {
-        let Some(reply) = self.unsettled.pop_front().flatten() else {
+        let Some(reply) = self.uncommitted.pop_front().flatten() else {
             return;
         };
         self.committed_bytes += reply.body.len();

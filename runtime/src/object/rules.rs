@@ -14,7 +14,7 @@ use super::class::{ClassInfo, Object};
 use super::definition::RULES_MARK;
 use super::heap::Heap;
 use super::reference::Handle;
-use super::tracer::{Met, Tracer};
+use super::tracer::{TraceEvent, Tracer};
 use crate::schema::Type;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -70,8 +70,8 @@ fn storable<'a>(server: &'a ClassInfo, classes: &'a [ClassInfo]) -> Vec<&'a Clas
 /// `None`.
 fn references(object: &dyn Object, place: Option<usize>) -> Vec<Handle> {
     let mut handles = Vec::new();
-    let mut visit = |met: Met<'_>| {
-        if let Met::Handle { handle, .. } = met {
+    let mut visit = |met: TraceEvent<'_>| {
+        if let TraceEvent::Handle { handle, .. } = met {
             handles.push(Arc::clone(handle));
         }
     };

@@ -11,10 +11,10 @@ use super::exception::{Cause, Outcome, Predefined, Raised};
 use super::header::{Header, Headers};
 use super::parameters::{self, Names};
 use super::reference::Ref;
-use super::refusal::{named, nowhere, stopped, too_large};
+use super::refusal::{exhausted_without_position, named, stopped, too_large};
 use super::replies::{Replies, Reply, identify};
 use super::rules;
-use super::unknown::leaving;
+use super::unknown::convert_escaping;
 use super::{
     Damaged, EFFECT_BYTES_MAX, Environment, Execution, Frozen, Service, Summary, Surplus, Verdict,
 };
@@ -152,7 +152,9 @@ impl<T: Served> ServerObject<T> {
             .and_then(|answer| {
                 let delta = self.context.heap_mut().complete();
                 // On failure, `complete` has rolled back. The empty record is pushed below.
-                delta.map(|delta| (answer, delta)).map_err(nowhere)
+                delta
+                    .map(|delta| (answer, delta))
+                    .map_err(exhausted_without_position)
             });
         match outcome {
             Ok((Answer(reply), delta)) => Execution {
@@ -162,7 +164,7 @@ impl<T: Served> ServerObject<T> {
             },
             Err(raised) => {
                 let raised = named(T::INFO.name, raised, call, environment);
-                let raised = leaving(raised, &self.context);
+                let raised = convert_escaping(raised, &self.context);
                 let reply = encode_raised(&raised, &self.context);
                 self.context.heap_mut().abandon();
                 let verdict = match raised.cause() {
@@ -203,7 +205,7 @@ impl<T: Served> ServerObject<T> {
             Some(root) => {
                 let this = Ref::local(root);
                 let answer = T::serve(&this, &call, cx);
-                match call.otherwise() {
+                match call.with_read_only_flipped() {
                     Some(call) => (T::serve(&this, &call, cx), call),
                     None => (answer, call),
                 }
@@ -246,8 +248,8 @@ impl<T: Served> Service for ServerObject<T> {
         self.context.heap().class_texts()
     }
 
-    fn was_written_with(&mut self, classes: &[String]) {
-        self.context.heap_mut().was_written_with(classes);
+    fn set_legacy_classes(&mut self, classes: &[String]) {
+        self.context.heap_mut().set_legacy_classes(classes);
     }
 
     fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution {

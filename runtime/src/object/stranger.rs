@@ -4,9 +4,9 @@
 use super::{Damaged, Environment, Execution, Service, Verdict, raised};
 
 /// A service that rejects every state and call. The string is the reason to report.
-pub(crate) struct Stranger(pub String);
+pub(crate) struct UnknownClassService(pub String);
 
-impl Service for Stranger {
+impl Service for UnknownClassService {
     fn execute(&mut self, _call: &[u8], _environment: &Environment) -> Execution {
         Execution {
             delta: Vec::new(),

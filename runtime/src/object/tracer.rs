@@ -5,7 +5,7 @@ use crate::value::Lineage;
 use std::sync::Arc;
 
 /// An event of the traversal.
-pub(crate) enum Met<'a> {
+pub(crate) enum TraceEvent<'a> {
     /// A handle and the address at which it is stored. A handle in a shared collection node is
     /// reported more than once, with the same address.
     Handle {
@@ -24,7 +24,7 @@ pub(crate) enum Met<'a> {
 
 /// A visitor for references. Generated code only passes it on.
 pub struct Tracer<'a> {
-    visit: &'a mut dyn FnMut(Met<'_>),
+    visit: &'a mut dyn FnMut(TraceEvent<'_>),
 }
 
 fn address<T: ?Sized>(of: &T) -> usize {
@@ -32,7 +32,7 @@ fn address<T: ?Sized>(of: &T) -> usize {
 }
 
 impl<'a> Tracer<'a> {
-    pub(crate) fn new(visit: &'a mut dyn FnMut(Met<'_>)) -> Tracer<'a> {
+    pub(crate) fn new(visit: &'a mut dyn FnMut(TraceEvent<'_>)) -> Tracer<'a> {
         Tracer { visit }
     }
 
@@ -41,7 +41,7 @@ impl<'a> Tracer<'a> {
         match &reference.target {
             Target::One(item) => self.item(item),
             Target::Many(items) => {
-                (self.visit)(Met::Enter {
+                (self.visit)(TraceEvent::Enter {
                     lineage: address(&**items),
                     holders: Arc::strong_count(items),
                     stored_at: address(reference),
@@ -49,14 +49,14 @@ impl<'a> Tracer<'a> {
                 for item in items.iter() {
                     self.item(item);
                 }
-                (self.visit)(Met::Leave);
+                (self.visit)(TraceEvent::Leave);
             }
         }
     }
 
     fn item(&mut self, item: &Item) {
         if let Item::Local(handle) = item {
-            (self.visit)(Met::Handle {
+            (self.visit)(TraceEvent::Handle {
                 handle,
                 stored_at: address(handle),
             });
@@ -68,12 +68,12 @@ impl<'a> Tracer<'a> {
         let Some(shared) = &lineage.0 else {
             return;
         };
-        (self.visit)(Met::Enter {
+        (self.visit)(TraceEvent::Enter {
             lineage: address(&**shared),
             holders: Arc::strong_count(shared),
             stored_at: address(lineage),
         });
         contents(self);
-        (self.visit)(Met::Leave);
+        (self.visit)(TraceEvent::Leave);
     }
 }

@@ -14,7 +14,7 @@ use super::exception::{
     Cause, Exception, Outcome, Position, Predefined, Raised, ServerFailed, predefined_class,
 };
 use super::reference::Ref;
-use super::remote::raising;
+use super::remote::raise_call_error;
 use crate::client::{CallError, Settled, UnknownCall};
 use crate::value::Text;
 
@@ -55,7 +55,7 @@ impl OutcomeUnknown {
 /// An inner call's `outcome_unknown` must not reach the method's caller, whose own call has a known
 /// outcome: it was executed and changed nothing. The exception therefore becomes `server_failed`,
 /// and the call id is removed from its message.
-pub(super) fn leaving(raised: Raised, cx: &Context) -> Raised {
+pub(super) fn convert_escaping(raised: Raised, cx: &Context) -> Raised {
     let message = match raised.cause() {
         Cause::Predefined(Predefined::OutcomeUnknown | Predefined::ServerFailed, message) => {
             Some(message.clone())
@@ -95,7 +95,7 @@ pub(crate) fn settle(message: &str, cx: &mut Context) -> Outcome<Settled> {
         // The server is unreachable, so the outcome stays unknown. A journaled method raises the
         // error instead.
         Err(CallError::ServerFailed(_)) if !connector.is_journaled() => Ok(Settled::UnderWay),
-        settled => raising(settled),
+        settled => raise_call_error(settled),
     }
 }
 
@@ -118,7 +118,7 @@ mod tests {
         let met = Raised::predefined(Predefined::OutcomeUnknown, text);
         let other = Raised::predefined(Predefined::ServerFailed, text);
         for raised in [met, Raised::object(&thrown), other] {
-            let (class, message) = leaving(raised, &cx).describe(&cx);
+            let (class, message) = convert_escaping(raised, &cx).describe(&cx);
             assert_eq!(class, "server_failed");
             assert_eq!(UnknownCall::named_in(&message), None, "{message}");
         }

@@ -40,7 +40,7 @@ impl<T> Queue<T> {
     }
 
     /// Releases the lock and wakes all blocked threads.
-    fn tell(mut state: MutexGuard<'_, State<T>>) {
+    fn wake_all(mut state: MutexGuard<'_, State<T>>) {
         let waiting = std::mem::take(&mut state.waiting);
         drop(state);
         for parker in waiting {
@@ -77,7 +77,7 @@ impl<T> Sender<T> {
             }
             if state.values.len() < state.limit {
                 state.values.push_back(value);
-                Queue::tell(state);
+                Queue::wake_all(state);
                 return Ok(());
             }
             self.0.wait(state, None);
@@ -96,7 +96,7 @@ impl<T> Drop for Sender<T> {
     fn drop(&mut self) {
         let mut state = self.0.state();
         state.senders -= 1;
-        Queue::tell(state);
+        Queue::wake_all(state);
     }
 }
 
@@ -134,7 +134,7 @@ impl<T> Receiver<T> {
         loop {
             let mut state = self.0.state();
             if let Some(value) = state.values.pop_front() {
-                Queue::tell(state);
+                Queue::wake_all(state);
                 return Ok(value);
             }
             if state.senders == 0 {
@@ -154,7 +154,7 @@ impl<T> Drop for Receiver<T> {
         let mut state = self.0.state();
         state.has_receiver = false;
         state.values.clear();
-        Queue::tell(state);
+        Queue::wake_all(state);
     }
 }
 

@@ -19,14 +19,14 @@ pub(super) fn monotonic() -> Duration {
 pub(super) struct System;
 
 /// A file open for writing.
-struct Written {
+struct SystemFile {
     file: File,
     path: PathBuf,
     /// Whether the file's entry in its folder has been synced.
-    is_found: bool,
+    is_entry_synced: bool,
 }
 
-impl Write for Written {
+impl Write for SystemFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.file.write(bytes)
     }
@@ -36,12 +36,12 @@ impl Write for Written {
     }
 }
 
-impl WriteFile for Written {
+impl WriteFile for SystemFile {
     fn sync(&mut self) -> io::Result<()> {
         self.file.sync_all()?;
-        if !self.is_found {
+        if !self.is_entry_synced {
             sync_folder(self.path.parent())?;
-            self.is_found = true;
+            self.is_entry_synced = true;
         }
         Ok(())
     }
@@ -65,10 +65,10 @@ impl Files for System {
         } else {
             options.write(true).truncate(true)
         };
-        Ok(Box::new(Written {
+        Ok(Box::new(SystemFile {
             file: options.open(path)?,
             path: path.to_path_buf(),
-            is_found: false,
+            is_entry_synced: false,
         }))
     }
 

@@ -12,24 +12,24 @@ use std::fmt;
 
 /// A key in lookup order, which is given by `Key::order`.
 #[derive(Debug, Clone)]
-struct Sought<K>(K);
+struct LookupKey<K>(K);
 
 /// A key in iteration order. `place` is its position in insertion order, or 0 for keys that are
 /// iterated in ascending order.
 #[derive(Debug, Clone)]
-struct Placed<K> {
+struct IterationKey<K> {
     place: u64,
-    key: Sought<K>,
+    key: LookupKey<K>,
 }
 
-impl<K: Key> Ord for Sought<K> {
-    fn cmp(&self, other: &Sought<K>) -> Ordering {
+impl<K: Key> Ord for LookupKey<K> {
+    fn cmp(&self, other: &LookupKey<K>) -> Ordering {
         self.0.order(&other.0)
     }
 }
 
-impl<K: Key> Ord for Placed<K> {
-    fn cmp(&self, other: &Placed<K>) -> Ordering {
+impl<K: Key> Ord for IterationKey<K> {
+    fn cmp(&self, other: &IterationKey<K>) -> Ordering {
         let places = self.place.cmp(&other.place);
         places.then_with(|| self.key.cmp(&other.key))
     }
@@ -53,21 +53,21 @@ macro_rules! compared_by_order {
     )*};
 }
 
-compared_by_order!(Sought, Placed);
+compared_by_order!(LookupKey, IterationKey);
 
 /// Capacity of an [`OrdMap`] node, in entries.
 const NODE_LENGTH: usize = 16;
 
 /// The value of an entry. It is charged as two entries, because nodes are about half full.
-type Entry<K, V> = Held<V, [(Placed<K>, V); 2]>;
+type Entry<K, V> = Held<V, [(IterationKey<K>, V); 2]>;
 
 /// A CMSL `map`. Keys are iterated in ascending order, or in insertion order if their type has no
 /// order in CMSL. Cloning is cheap.
 #[derive(Clone)]
 pub struct Map<K: Clone, V: Clone> {
-    entries: OrdMap<Placed<K>, Entry<K, V>>,
+    entries: OrdMap<IterationKey<K>, Entry<K, V>>,
     /// The position of each key, if keys are iterated in insertion order.
-    places: OrdMap<Sought<K>, u64>,
+    places: OrdMap<LookupKey<K>, u64>,
     next_place: u64,
     lineage: Lineage,
 }
@@ -85,14 +85,14 @@ impl<K: Key, V: Value> Map<K, V> {
         i32::try_from(self.entries.len()).unwrap_or(i32::MAX)
     }
 
-    fn placed(&self, key: &K) -> Option<Placed<K>> {
-        let key = Sought(key.clone());
+    fn placed(&self, key: &K) -> Option<IterationKey<K>> {
+        let key = LookupKey(key.clone());
         let place = if K::PLACED {
             *self.places.get(&key)?
         } else {
             0
         };
-        Some(Placed { place, key })
+        Some(IterationKey { place, key })
     }
 
     /// Returns the stored key that matches `key`, and its value.
@@ -128,16 +128,16 @@ impl<K: Key, V: Value> Map<K, V> {
 
     /// Inserts an entry, or replaces the value of an existing key.
     pub fn set(&mut self, key: K, value: V) {
-        let bytes = size_of::<(Placed<K>, V)>();
+        let bytes = size_of::<(IterationKey<K>, V)>();
         let value = Held::new(value, bytes);
         let has_references = K::REFERENCES || V::REFERENCES;
         self.lineage.change(has_references, NODE_LENGTH * bytes);
-        let key = Sought(key);
+        let key = LookupKey(key);
         let place = if K::PLACED { self.place_of(&key) } else { 0 };
-        self.entries.insert(Placed { place, key }, value);
+        self.entries.insert(IterationKey { place, key }, value);
     }
 
-    fn place_of(&mut self, key: &Sought<K>) -> u64 {
+    fn place_of(&mut self, key: &LookupKey<K>) -> u64 {
         let next_place = self.next_place + 1;
         if !equal(&key.0, &key.0) {
             // A key that is not equal to itself can never be looked up, so it is not indexed.

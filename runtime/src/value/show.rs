@@ -41,7 +41,7 @@ macro_rules! floats {
 
 floats!(f32, f64);
 
-macro_rules! as_they_are {
+macro_rules! show_via_display {
     ($($ty:ty),*) => {$(
         impl Show for $ty {
             fn show(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -51,7 +51,7 @@ macro_rules! as_they_are {
     )*};
 }
 
-as_they_are!(
+show_via_display!(
     u8,
     i16,
     i32,

@@ -11,7 +11,7 @@ use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
 use crate::kernel::log::Level;
 use crate::kernel::replica::Replica;
-use crate::object::{method_name, refusing};
+use crate::object::{encode_refusal, method_name};
 use crate::status::{DiskSpace, size_text};
 use std::collections::BTreeMap;
 
@@ -114,7 +114,7 @@ impl Host {
             size_text(if disk.is_full { 0 } else { disk.free_bytes }),
             size_text(disk.reserve_bytes),
         );
-        Some(refusing(&call, &why))
+        Some(encode_refusal(&call, &why))
     }
 
     /// Returns a short host that a durable server depends on, with its disk space.

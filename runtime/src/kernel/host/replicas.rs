@@ -7,7 +7,7 @@ use crate::identity::{HostId, ServerId};
 use crate::kernel::directory::{Directory, Entry};
 use crate::kernel::machine::{MachineOptions, machine};
 use crate::kernel::replica::{IF_PREVIOUS, Replica};
-use crate::object::{Service, Stranger};
+use crate::object::{Service, UnknownClassService};
 use crate::program::ServerClass;
 use crate::protocol::ReplicaId;
 use std::sync::Arc;
@@ -212,7 +212,7 @@ impl Host {
         let mut classes = self.options.classes.iter();
         if let Some(class) = classes.find(|class| class.is_called(&entry.class)) {
             let mut service = (class.blank)();
-            service.was_written_with(&self.options.first_classes);
+            service.set_legacy_classes(&self.options.first_classes);
             service.skip_surplus();
             return Ok((service, Some(class)));
         }
@@ -221,7 +221,7 @@ impl Host {
         if !stored.is_empty() && !self.record.has_run() {
             return Err(format!("{why}. {IF_PREVIOUS}"));
         }
-        Ok((Box::new(Stranger(why)), None))
+        Ok((Box::new(UnknownClassService(why)), None))
     }
 
     /// Builds an entry for the directory itself, which the catalogue does not list.

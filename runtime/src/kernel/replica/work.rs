@@ -288,7 +288,7 @@ impl Replica {
         }) = stamped
         {
             (job.environment.seed, job.environment.host) = (seed, HostId(replica_id.0));
-            job.environment.limits = CallLimits::EVERYWHERE;
+            job.environment.limits = CallLimits::DETERMINISTIC;
         }
         let forgets = self.volatile && self.entry.hosts.len() == 1 && self.entry.group.is_none();
         if !self.may_block || forgets {

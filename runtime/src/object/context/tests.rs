@@ -56,7 +56,7 @@ fn garbage_does_not_exhaust_the_memory_of_a_call() {
 fn counted_call_triggers_no_collection_for_memory() {
     let limits = CallLimits {
         memory_bytes: 12 << 20,
-        ..CallLimits::EVERYWHERE
+        ..CallLimits::DETERMINISTIC
     };
     assert_eq!(churn(limits, 0), Ok(1000));
 }

@@ -157,14 +157,14 @@ fn parts(collection: Kind, edit: u8) -> Result<(bool, usize), Damaged> {
 
 /// Skips a value or an edit. The objects that it refers to are still decoded later, and become
 /// garbage.
-pub(in crate::object) fn pass(
+pub(in crate::object) fn skip_value(
     ty: &Type,
     is_edit: bool,
     from: &mut Decoder<'_>,
 ) -> Result<(), Damaged> {
     let edit = if is_edit { from.reader().u8()? } else { SET };
     let (count, of) = match ty {
-        Type::Reference(_) => return from.pass_reference(),
+        Type::Reference(_) => return from.skip_reference(),
         Type::Collection(_, of) if edit == SET => (from.reader().count(1)?, of.as_slice()),
         Type::Collection(kind, of) => {
             let (has_index, types) = parts(*kind, edit)?;
@@ -176,7 +176,7 @@ pub(in crate::object) fn pass(
         _ => return convert(ty, ty, from, &mut Writer::new()),
     };
     for _ in 0..count {
-        of.iter().try_for_each(|of| pass(of, false, from))?;
+        of.iter().try_for_each(|of| skip_value(of, false, from))?;
     }
     Ok(())
 }

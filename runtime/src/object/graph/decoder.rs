@@ -8,7 +8,9 @@ use crate::identity::ServerId;
 use crate::object::Damaged;
 use crate::object::arena::own;
 use crate::object::class::{Attribute, Object};
-use crate::object::definition::{Begun, Definition, Definitions, Reading, Step, converted, pass};
+use crate::object::definition::{
+    Conversion, DefaultAttribute, Definition, Definitions, Step, converted, skip_value,
+};
 use crate::object::heap::Heap;
 use crate::object::reference::{Handle, Item, Ref, Server, Target};
 use crate::object::surplus::Foreign;
@@ -28,7 +30,7 @@ pub struct Decoder<'h> {
     heap: &'h mut Heap,
     copies: Option<Copies>,
     /// The number of objects that are referenced but not yet decoded (state encoding).
-    promised: usize,
+    pending_objects: usize,
     /// Whether classes are identified by definitions. Release 0.1.0 identified them by number.
     is_defined: bool,
     /// Deferred type checks: the slot of each object that was referenced before it was decoded, and
@@ -56,7 +58,7 @@ impl<'h> Decoder<'h> {
             reader: Reader::new(bytes),
             heap,
             copies: Some(copies),
-            promised: 0,
+            pending_objects: 0,
             is_defined: has_names,
             expected: Vec::new(),
         }
@@ -68,7 +70,7 @@ impl<'h> Decoder<'h> {
             reader: Reader::new(bytes),
             heap,
             copies: None,
-            promised: 0,
+            pending_objects: 0,
             is_defined,
             expected: Vec::new(),
         }
@@ -140,7 +142,7 @@ impl<'h> Decoder<'h> {
 
     /// Skips a reference that no attribute will store. In a surplus attribute, it may refer to
     /// servers of unknown classes.
-    pub(in crate::object) fn pass_reference(&mut self) -> Result<(), Damaged> {
+    pub(in crate::object) fn skip_reference(&mut self) -> Result<(), Damaged> {
         let (count, mut tag) = match self.reader.u8()? {
             3 => (self.reader.count(1)?, None),
             tag => (1, Some(tag)),
@@ -167,7 +169,7 @@ impl<'h> Decoder<'h> {
             0 => Ok(Item::Null),
             1 => {
                 let name = self.reader.varint()?;
-                self.object_called(name).map(Item::Local)
+                self.resolve_object(name).map(Item::Local)
             }
             2 => {
                 let id = ServerId(self.reader.u64()?);
@@ -187,13 +189,13 @@ impl<'h> Decoder<'h> {
         }
     }
 
-    fn object_called(&mut self, name: u64) -> Result<Handle, Damaged> {
+    fn resolve_object(&mut self, name: u64) -> Result<Handle, Damaged> {
         let Some(copies) = &mut self.copies else {
             if let Some(handle) = self.heap.object_with_id(name) {
                 return Ok(handle);
             }
-            self.promised += 1;
-            return Ok(self.heap.promise(Some(name)));
+            self.pending_objects += 1;
+            return Ok(self.heap.reserve(Some(name)));
         };
         let position = usize::try_from(name).unwrap_or(usize::MAX);
         if let Some(handle) = copies.named.get(position) {
@@ -204,7 +206,7 @@ impl<'h> Decoder<'h> {
         if position != copies.named.len() || waiting > self.reader.remaining() {
             return Err(Damaged::new("objects are not numbered in order"));
         }
-        let handle = self.heap.promise(None);
+        let handle = self.heap.reserve(None);
         copies.named.push(Arc::clone(&handle));
         Ok(handle)
     }
@@ -223,12 +225,12 @@ impl<'h> Decoder<'h> {
                 let id = self.reader.varint()?;
                 let named = self.heap.object_with_id(id);
                 let handle = named
-                    .filter(|handle| self.promised > 0 && self.heap.object(handle).is_none())
+                    .filter(|handle| self.pending_objects > 0 && self.heap.object(handle).is_none())
                     .ok_or_else(|| Damaged::new("an encoded object is not referenced"))?;
-                self.promised -= 1;
+                self.pending_objects -= 1;
                 self.object(&handle)?;
             }
-            if self.promised > 0 {
+            if self.pending_objects > 0 {
                 return Err(Damaged::new("a referenced object is missing"));
             }
         }
@@ -260,13 +262,13 @@ impl<'h> Decoder<'h> {
     pub(in crate::object) fn changed_class(&mut self) -> Result<(), Damaged> {
         let text = self.reader.str()?;
         let changed = self.definitions().read_changed(text);
-        changed.map_or(Ok(()), |changed| self.begin_class_anew(&changed))
+        changed.map_or(Ok(()), |changed| self.reset_class_attributes(&changed))
     }
 
     /// Resets the attributes in `begun` to their default values in all objects of `class`.
-    pub(in crate::object) fn begin_class_anew(
+    pub(in crate::object) fn reset_class_attributes(
         &mut self,
-        (class, begun): &(u32, Vec<Begun>),
+        (class, begun): &(u32, Vec<DefaultAttribute>),
     ) -> Result<(), Damaged> {
         if begun.is_empty() {
             return Ok(());
@@ -275,20 +277,24 @@ impl<'h> Decoder<'h> {
             let copy = self.heap.change(&handle).map(|object| object.copied());
             let Some(mut copy) = copy else { continue };
             if let Some(object) = own(&mut copy) {
-                self.begin_anew(begun, object)?;
+                self.reset_attributes(begun, object)?;
             }
-            self.heap.keep_promise(&handle, copy);
+            self.heap.fill_slot(&handle, copy);
         }
         Ok(())
     }
 
     /// Resets the attributes in `begun` to their default values.
-    fn begin_anew(&mut self, begun: &[Begun], object: &mut dyn Object) -> Result<(), Damaged> {
+    fn reset_attributes(
+        &mut self,
+        begun: &[DefaultAttribute],
+        object: &mut dyn Object,
+    ) -> Result<(), Damaged> {
         let mut attributes: Vec<&mut dyn Attribute> = Vec::new();
         object.all_mut(&mut |attribute| attributes.push(attribute));
         for (place, bytes) in begun {
             if let Some(attribute) = attributes.get_mut(*place) {
-                self.instead(bytes, |from| attribute.decode(from))?;
+                self.with_input(bytes, |from| attribute.decode(from))?;
             }
         }
         Ok(())
@@ -373,7 +379,7 @@ impl<'h> Decoder<'h> {
     }
 
     /// Runs `read` on `bytes` as if they were the next input, sharing this decoder's state.
-    fn instead<T>(
+    fn with_input<T>(
         &mut self,
         bytes: &[u8],
         read: impl FnOnce(&mut Decoder<'_>) -> Result<T, Damaged>,
@@ -382,27 +388,27 @@ impl<'h> Decoder<'h> {
             reader: Reader::new(bytes),
             heap: &mut *self.heap,
             copies: self.copies.take(),
-            promised: std::mem::take(&mut self.promised),
+            pending_objects: std::mem::take(&mut self.pending_objects),
             is_defined: self.is_defined,
             expected: std::mem::take(&mut self.expected),
         };
         let result = read(&mut inner);
-        (self.copies, self.promised) = (inner.copies, inner.promised);
+        (self.copies, self.pending_objects) = (inner.copies, inner.pending_objects);
         self.expected = inner.expected;
         result
     }
 
     /// Decodes one attribute, or an edit of it, that was written with a different class definition.
-    pub(in crate::object) fn take_step(
+    pub(in crate::object) fn convert_attribute(
         &mut self,
-        reading: &Reading,
+        reading: &Conversion,
         place: usize,
         attributes: &mut [&mut dyn Attribute],
         is_edit: bool,
     ) -> Result<(), Damaged> {
         let missing = || Damaged::new("an attribute that was not defined");
         let (place, types) = match reading.steps.get(place).ok_or_else(missing)? {
-            Step::Dropped(ty) => return pass(ty, is_edit, self),
+            Step::Dropped(ty) => return skip_value(ty, is_edit, self),
             Step::Taken(place) => (*place, None),
             Step::Converted(place, types) => (*place, Some(types)),
         };
@@ -418,7 +424,7 @@ impl<'h> Decoder<'h> {
             None => take(self),
             Some(types) => {
                 let bytes = converted(types, is_edit, self)?;
-                self.instead(&bytes, take)
+                self.with_input(&bytes, take)
             }
         }
     }
@@ -426,13 +432,13 @@ impl<'h> Decoder<'h> {
     /// Decodes an object that was written with a different class definition.
     fn converted_object(
         &mut self,
-        reading: &Reading,
+        reading: &Conversion,
         object: &mut dyn Object,
     ) -> Result<(), Damaged> {
         let mut attributes: Vec<&mut dyn Attribute> = Vec::new();
         object.all_mut(&mut |attribute| attributes.push(attribute));
         for place in 0..reading.steps.len() {
-            self.take_step(reading, place, &mut attributes, false)?;
+            self.convert_attribute(reading, place, &mut attributes, false)?;
         }
         // For a state, `review` issues the warnings later, since the rest of the log may still
         // change these objects.
@@ -440,7 +446,7 @@ impl<'h> Decoder<'h> {
             let warnings = reading.warnings.iter();
             warnings.for_each(|warning| self.heap.warnings.add(warning));
         }
-        self.begin_anew(&reading.new, object)
+        self.reset_attributes(&reading.new, object)
     }
 
     fn object(&mut self, handle: &Handle) -> Result<(), Damaged> {
@@ -448,9 +454,10 @@ impl<'h> Decoder<'h> {
         if let Some(types) = definition.as_ref().and_then(|it| it.foreign())
             && self.skips()
         {
-            types.iter().try_for_each(|ty| pass(ty, false, self))?;
-            self.heap
-                .keep_promise(handle, Arc::new(Foreign(definition)));
+            types
+                .iter()
+                .try_for_each(|ty| skip_value(ty, false, self))?;
+            self.heap.fill_slot(handle, Arc::new(Foreign(definition)));
             return Ok(());
         }
         let class = match &definition {
@@ -465,7 +472,7 @@ impl<'h> Decoder<'h> {
         {
             self.heap.skipped.note(definition)?;
             self.converted_object(reading, object)?;
-            self.heap.keep_promise(handle, made);
+            self.heap.fill_slot(handle, made);
             return Ok(());
         }
         let mut result = Ok(());
@@ -475,7 +482,7 @@ impl<'h> Decoder<'h> {
             }
         });
         result?;
-        self.heap.keep_promise(handle, made);
+        self.heap.fill_slot(handle, made);
         Ok(())
     }
 }
