@@ -357,7 +357,7 @@ impl Protocol for Logical {
             Input::TrimHistory => self.store.compact(self.offered.log_index(), 0),
             Input::Tick => {
                 self.wake = Time::NEVER;
-                self.repeat(out);
+                self.retransmit(out);
                 if self.now >= self.beat {
                     self.handle_beat(out);
                 }
@@ -393,7 +393,7 @@ impl Protocol for Logical {
             .map(|member| member.replica_id)
             .collect();
         let answers = self.takes_requests();
-        let is_needed = answers || (self.stops && !self.is_at_rest());
+        let is_needed = answers || (self.stops && !self.is_ready_to_stop());
         let furthest = self
             .epochs
             .others()

@@ -248,7 +248,7 @@ impl<F: FnMut(Completed)> Writer<F> {
     fn run(&mut self) {
         while let Some(requests) = self.shared.take(!self.saving.is_empty()) {
             let completed = self.round(requests);
-            self.tell(completed);
+            self.report(completed);
             if self.shared_log.as_ref().is_some_and(SharedLog::is_full) {
                 self.empty_shared();
             }
@@ -260,7 +260,7 @@ impl<F: FnMut(Completed)> Writer<F> {
         self.empty_shared();
     }
 
-    fn tell(&mut self, completed: Completed) {
+    fn report(&mut self, completed: Completed) {
         if completed != Completed::default() {
             (self.completed)(completed);
         }
@@ -271,7 +271,7 @@ impl<F: FnMut(Completed)> Writer<F> {
         let mut touched: BTreeMap<StoreId, Touched> = BTreeMap::new();
         let mut requests = VecDeque::from(requests);
         while let Some((id, request)) = requests.pop_front() {
-            let Some(request) = self.now_or_later(id, request) else {
+            let Some(request) = self.run_or_defer(id, request) else {
                 continue;
             };
             let result = match request {
@@ -423,7 +423,7 @@ impl<F: FnMut(Completed)> Writer<F> {
                 self.shared_log = Some(shared);
             }
         }
-        self.tell(completed);
+        self.report(completed);
     }
 
     fn fail(&mut self, id: StoreId, error: StorageError, completed: &mut Completed) {

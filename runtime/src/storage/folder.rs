@@ -350,7 +350,7 @@ impl Folder {
     pub fn open_shared_log(&self, cluster: u128) -> Result<Log, StorageError> {
         let (mut shared, found, kept) = self.open_log(cluster, SHARED, u128::MAX)?;
         if kept == Kept::Lost {
-            self.replicas().all_are_old()?;
+            self.replicas().mark_all_stale()?;
             self.votes(SHARED, true)?;
         }
         let shown = self.path.join(SHARED).display().to_string();

@@ -106,7 +106,7 @@ impl Log {
         let found = recovery::recover(disk.as_mut(), owner, shared)?;
         let (segment, (file, length)) = match (found.last_segment_bytes, found.tail) {
             (_, Some((first, offset))) => {
-                let again = write_again(disk.as_mut(), owner, &found, first)?;
+                let again = rewrite_tail(disk.as_mut(), owner, &found, first)?;
                 if first > found.segment {
                     reopen(disk.as_mut(), found.segment, offset)?;
                 }
@@ -284,7 +284,7 @@ fn create_segment(
 /// Rewrites the records from `first` onwards into a segment of their own. After a failed sync, the
 /// operating system may treat data as written although it never reached the disk. Reads then return
 /// that data from the page cache, and no later sync writes it.
-fn write_again(
+fn rewrite_tail(
     disk: &mut dyn Disk,
     owner: Owner,
     found: &recovery::Found,

@@ -18,7 +18,7 @@ const NAME: &str = "replicas";
 const LOST: &str = "lost";
 const GONE: &str = "gone";
 /// The fingerprint recorded for a replica whose data turned out to be stale. It matches no folder.
-const NOWHERE: u64 = 0;
+const STALE_FINGERPRINT: u64 = 0;
 
 /// How much of a replica's data this folder still holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,7 +116,7 @@ impl Replicas {
     /// Records that a replica votes from now on or, if `again` is false, that it must not vote
     /// because its data is older than its acknowledgements.
     pub(super) fn votes(&mut self, name: &str, again: bool) -> Result<(), StorageError> {
-        let place = if again { self.place } else { NOWHERE };
+        let place = if again { self.place } else { STALE_FINGERPRINT };
         self.add(name, Line::Votes(place))
     }
 
@@ -132,7 +132,7 @@ impl Replicas {
 
     /// Marks the data of all replicas as stale, after the loss of records that any of them may have
     /// acknowledged.
-    pub(super) fn all_are_old(&mut self) -> Result<(), StorageError> {
+    pub(super) fn mark_all_stale(&mut self) -> Result<(), StorageError> {
         let voting = self.lines.iter();
         let voting = voting.filter(|(_, line)| matches!(line, Line::Votes(_)));
         let names: Vec<String> = voting.map(|(name, _)| name.clone()).collect();

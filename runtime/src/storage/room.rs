@@ -20,7 +20,7 @@ pub struct Room {
 }
 
 /// Whether an operation failed for lack of space or quota.
-pub(super) fn is_lacking(error: &io::Error) -> bool {
+pub(super) fn is_out_of_space(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
@@ -51,7 +51,7 @@ impl Room {
     /// Returns any other error of the operation.
     pub(super) fn run<T>(&self, mut operation: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         let must_wait = |result: &io::Result<T>| {
-            result.as_ref().is_err_and(is_lacking) && self.may_wait.load(Ordering::Relaxed)
+            result.as_ref().is_err_and(is_out_of_space) && self.may_wait.load(Ordering::Relaxed)
         };
         let mut result = operation();
         if must_wait(&result) {
@@ -108,7 +108,7 @@ mod tests {
                 std::thread::yield_now();
             }
             room.end_waiting();
-            assert!(is_lacking(&writer.join().unwrap().unwrap_err()));
+            assert!(is_out_of_space(&writer.join().unwrap().unwrap_err()));
         });
     }
 }

@@ -34,7 +34,7 @@ impl Logical {
                     .others()
                     .any(|other| other.execution > execution)
             {
-                (self.vote.is_suspended, self.vote.drawn) = (false, None);
+                (self.vote.is_suspended, self.vote.local_value) = (false, None);
             }
             return;
         };
@@ -61,7 +61,7 @@ impl Logical {
             self.vote.is_suspended = false;
         } else if self.vote.is_suspended {
             if heard.clone().all(has_suspended) {
-                self.vote.drawn = Some(RecordedValue::abandonment(execution));
+                self.vote.local_value = Some(RecordedValue::abandonment(execution));
             }
         } else if heard.clone().any(has_suspended)
             && self.vote.running_command().is_some()

@@ -13,11 +13,11 @@ use crate::clock::Time;
 use crate::protocol::{LogIndex, ReplicaId};
 
 /// Time that an unreachable donor is given before another member takes over.
-const SUSPICION: Duration = Duration::from_millis(250);
+const DONOR_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long a replica may be silent while its host is reachable, or may block the other members.
-pub(super) const PATIENCE: Duration = Duration::from_secs(2);
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a replica stays excluded after it has blocked the other members.
-const BARRED: Duration = Duration::from_secs(5);
+const EXCLUSION_TIME: Duration = Duration::from_secs(5);
 /// A spare may join once it has reached the position that the members had this many heartbeats ago.
 const BEATS_BEHIND_MAX: usize = 6;
 
@@ -94,11 +94,11 @@ impl Epochs {
     /// Adopts a decision of the directory if it is newer than the known one. Returns whether it
     /// was.
     pub(super) fn learn(&mut self, group: &Group, now: Time) -> bool {
-        let is_news = group.version() > self.group.version();
-        if is_news {
+        let is_newer = group.version() > self.group.version();
+        if is_newer {
             (self.group, self.since) = (group.clone(), now);
         }
-        is_news
+        is_newer
     }
 
     pub(super) fn hear(&mut self, heartbeat: Heartbeat, now: Time) {
@@ -112,13 +112,14 @@ impl Epochs {
         if self.recent.len() > BEATS_BEHIND_MAX {
             self.recent.pop_front();
         }
-        self.heard.retain(|_, (_, at)| now.since(*at) <= PATIENCE);
+        self.heard
+            .retain(|_, (_, at)| now.since(*at) <= STALL_TIMEOUT);
         self.barred.retain(|_, until| now < *until);
     }
 
     /// Temporarily excludes a replica that has blocked the other members.
     pub(super) fn bar(&mut self, replica_id: ReplicaId, now: Time) {
-        self.barred.insert(replica_id, now + BARRED);
+        self.barred.insert(replica_id, now + EXCLUSION_TIME);
     }
 
     fn is_reachable(&self, replica_id: ReplicaId) -> bool {
@@ -142,7 +143,7 @@ impl Epochs {
     pub(super) fn is_gone(&self, member: Member, now: Time) -> bool {
         match self.other(member.replica_id) {
             Some(other) => other.member != member,
-            None => !self.is_reachable(member.replica_id) || now.since(self.since) > PATIENCE,
+            None => !self.is_reachable(member.replica_id) || now.since(self.since) > STALL_TIMEOUT,
         }
     }
 
@@ -164,7 +165,7 @@ impl Epochs {
     /// Returns the proposal that declares the state lost, if no member holds the active epoch. It
     /// waits long enough for a donor's last proposal to arrive first.
     pub(super) fn loss(&self, own: &Heartbeat, now: Time) -> Option<Proposal> {
-        let is_due = !self.group.is_lost() && now.since(self.since) > PATIENCE;
+        let is_due = !self.group.is_lost() && now.since(self.since) > STALL_TIMEOUT;
         let version = self.group.version();
         (is_due && self.nobody_holds(own)).then_some(Proposal::Lost { version })
     }
@@ -194,8 +195,12 @@ impl Epochs {
             Some(donor) if donor == own.member => loses,
             Some(donor) => {
                 let is_gone = donor.replica_id == own.member.replica_id || self.is_gone(donor, now);
-                let time = if is_gone { SUSPICION } else { 2 * PATIENCE };
-                let turn = SUSPICION / 4 * u32::try_from(place).ok()?;
+                let time = if is_gone {
+                    DONOR_TIMEOUT
+                } else {
+                    2 * STALL_TIMEOUT
+                };
+                let turn = DONOR_TIMEOUT / 4 * u32::try_from(place).ok()?;
                 now.since(self.since) > self.backed_off(time) + turn && self.may_donate(own, now)
             }
             None => (loses || members.len() > latest.members.len()) && self.may_donate(own, now),
@@ -211,7 +216,7 @@ impl Epochs {
     ///
     /// After a restart, its storage may be a stale image. It then becomes the donor only if all
     /// other members have reported that they are no better candidates, or if it has waited
-    /// `PATIENCE` for those reports and its storage is not known to be a copy.
+    /// `STALL_TIMEOUT` for those reports and its storage is not known to be a copy.
     fn may_donate(&self, own: &Heartbeat, now: Time) -> bool {
         let active = &self.group.active;
         if active.members.contains(&own.member) {
@@ -244,7 +249,7 @@ impl Epochs {
         }
         let is_better =
             |other: &Heartbeat| other.is_trusted && other.can_execute && other.length > own.length;
-        own.is_trusted && now.since(self.since) > PATIENCE && !holders.any(is_better)
+        own.is_trusted && now.since(self.since) > STALL_TIMEOUT && !holders.any(is_better)
     }
 
     /// Returns the members that an epoch would have with this replica as its donor.
@@ -259,11 +264,11 @@ impl Epochs {
                 && !differs(replica_id)
                 && !self.barred.contains_key(&replica_id)
         };
-        let goes_on = |other: &Heartbeat| other.build == own.build && (own.stops || !other.stops);
+        let can_stay = |other: &Heartbeat| other.build == own.build && (own.stops || !other.stops);
         let stays = |member: &&Member| {
             is_welcome(member.replica_id)
                 && !self.is_gone(**member, now)
-                && self.other(member.replica_id).is_none_or(goes_on)
+                && self.other(member.replica_id).is_none_or(can_stay)
         };
         let is_donor = self.group.latest().donor() == Some(own.member);
         let before = if is_donor {
@@ -285,7 +290,7 @@ impl Epochs {
             members
                 .retain(|member| *member == own.member || self.wanted.contains(&member.replica_id));
         }
-        for spare in self.others().filter(|spare| goes_on(spare) && !own.stops) {
+        for spare in self.others().filter(|spare| can_stay(spare) && !own.stops) {
             let replica_id = spare.member.replica_id;
             let is_connected = |member: &Member| {
                 spare.hears.contains(&member.replica_id)
@@ -296,7 +301,7 @@ impl Epochs {
             let is_wanted = self.wanted.contains(&replica_id)
                 && is_welcome(replica_id)
                 && !has(&members, replica_id);
-            if is_wanted && self.is_near(spare) && members.iter().all(is_connected) {
+            if is_wanted && self.is_nearly_caught_up(spare) && members.iter().all(is_connected) {
                 members.push(spare.member);
             }
         }
@@ -304,7 +309,7 @@ impl Epochs {
     }
 
     /// Whether a spare has caught up so far that the members would not have to wait long for it.
-    fn is_near(&self, spare: &Heartbeat) -> bool {
+    fn is_nearly_caught_up(&self, spare: &Heartbeat) -> bool {
         let (delivered, executed) = self.recent.front().copied().unwrap_or_default();
         spare.can_execute
             && !spare.is_slow

@@ -24,7 +24,7 @@ fields!(Mark, 5, { number, hash });
 
 /// The result of comparing checksums with another replica.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Compared {
+pub(super) struct Comparison {
     /// The last command that the replica has reported as executed.
     pub executed: LogIndex,
     /// The last command at which the checksums matched.
@@ -41,10 +41,10 @@ pub(super) struct Hashes {
     latest: LogIndex,
     /// Newest first.
     own: VecDeque<u32>,
-    others: BTreeMap<ReplicaId, Compared>,
+    others: BTreeMap<ReplicaId, Comparison>,
 }
 
-impl Compared {
+impl Comparison {
     fn compare(&mut self, mark: Mark, own: u32) {
         if mark.hash == own {
             self.agreed = self.agreed.max(mark.number);
@@ -94,7 +94,7 @@ impl Hashes {
         }
     }
 
-    pub(super) fn of(&self, replica_id: ReplicaId) -> Compared {
+    pub(super) fn of(&self, replica_id: ReplicaId) -> Comparison {
         self.others.get(&replica_id).copied().unwrap_or_default()
     }
 

@@ -13,7 +13,7 @@ use super::group::{Group, Proposal};
 use super::learner::Learner;
 use super::member::Membership;
 use super::message::{Install, Message};
-use super::store::{Record, up_to};
+use super::store::{Record, take_batches};
 use super::{Logical, Pending};
 use crate::clock::Time;
 use crate::protocol::{LogIndex, Output, ReplicaId};
@@ -48,7 +48,7 @@ impl Logical {
     }
 
     /// Handles traffic in epoch `number`, which proves that the directory has activated that epoch.
-    pub(super) fn is_active(&mut self, number: u64, out: &mut Vec<Output>) {
+    pub(super) fn note_active_epoch(&mut self, number: u64, out: &mut Vec<Output>) {
         if let Some(group) = self.epochs.group.after(&Proposal::Ready { number }) {
             self.handle_group(&group, out);
         }
@@ -152,7 +152,7 @@ impl Logical {
             after: donation.after,
             count: pending_cut.count,
             first: first.unwrap_or(0),
-            batches: up_to(rest.into_iter().flatten(), self.config.limits.piece_bytes),
+            batches: take_batches(rest.into_iter().flatten(), self.config.limits.piece_bytes),
         })
     }
 

@@ -12,7 +12,7 @@ use super::batch::Batch;
 use super::epoch::Heartbeat;
 use super::message::Message;
 use super::snapshot::Snapshot;
-use super::store::{Record, up_to};
+use super::store::{Record, take_batches};
 use crate::clock::Time;
 use crate::protocol::offered::{Piece, SNAPSHOT_BYTES_MAX};
 use crate::protocol::{LogIndex, Output, ReplicaId};
@@ -20,7 +20,7 @@ use crate::wire::checksum_from;
 
 /// Delay before an unanswered request is retried. It doubles with each retry, at most
 /// `DOUBLINGS_MAX` times.
-const ASK_AGAIN: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 const DOUBLINGS_MAX: u32 = 4;
 /// A learner requests no more data while its writes take longer than this.
 const WRITE_MAX: Duration = Duration::from_secs(1);
@@ -48,7 +48,7 @@ impl Learner {
     /// Returns whether a request may be sent now, and if so marks it as outstanding.
     pub(super) fn may_ask(&mut self, now: Time) -> bool {
         self.open = match self.open {
-            Some((at, tries)) if now.since(at) < ASK_AGAIN * (1 << tries) => return false,
+            Some((at, tries)) if now.since(at) < RETRY_DELAY * (1 << tries) => return false,
             Some((_, tries)) => Some((now, (tries + 1).min(DOUBLINGS_MAX))),
             None => Some((now, 0)),
         };
@@ -89,7 +89,11 @@ impl Logical {
             .latest()
             .place(self.me.replica_id)
             .is_some();
-        if self.lags(self.vote.log_index()) && self.vote.drawn.is_none() && !anew && !is_awaited {
+        if self.lags(self.vote.log_index())
+            && self.vote.local_value.is_none()
+            && !anew
+            && !is_awaited
+        {
             return;
         }
         let members = &self.epochs.group.active.members;
@@ -155,7 +159,7 @@ impl Logical {
                 .latest()
                 .is_some_and(|(number, _)| number > after);
         if self.store.reaches_back_to(after) && !is_blank {
-            let batches = up_to(self.store.after(after), self.config.limits.piece_bytes);
+            let batches = take_batches(self.store.after(after), self.config.limits.piece_bytes);
             self.send([from], &Message::Commands(after, batches), out);
         } else {
             self.send_snapshot(from, (after.next(), 0, 0), out);

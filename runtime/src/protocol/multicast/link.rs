@@ -27,10 +27,10 @@ const NAK_LAST: Duration = Duration::from_millis(100);
 const NAK_FRAGMENTS_MAX: usize = 128;
 /// Reordering threshold. A missing fragment is requested immediately when a fragment arrives whose
 /// number is at least this much higher.
-const OVERTAKEN_BY: u64 = 3;
+const REORDER_THRESHOLD: u64 = 3;
 /// Number of consecutive losses that indicate a full receive buffer. Shorter runs do not shrink the
 /// window.
-const OVERFLOW: usize = 4;
+const BURST_LOSS_MIN: usize = 4;
 
 /// A part of a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,7 +86,7 @@ struct Source {
     early: BTreeMap<u64, Fragment>,
     /// The partly reassembled next message.
     message: Vec<u8>,
-    /// Gaps up to this fragment have already been requested because of `OVERTAKEN_BY`.
+    /// Gaps up to this fragment have already been requested because of `REORDER_THRESHOLD`.
     overtaken: u64,
     /// Time of the next NAK for the gap, and the number of NAKs sent so far.
     asking: Option<(Time, u32)>,
@@ -241,7 +241,7 @@ impl Link {
                 .early
                 .last_key_value()?
                 .0
-                .saturating_sub(OVERTAKEN_BY);
+                .saturating_sub(REORDER_THRESHOLD);
             let missing = (source.count.max(source.overtaken) + 1..=last)
                 .filter(|number| !source.early.contains_key(number));
             let numbers: Vec<u64> = missing.take(NAK_FRAGMENTS_MAX).collect();
@@ -295,8 +295,8 @@ impl Link {
         let Some(source) = self.sources.get(nak.source) else {
             return Vec::new();
         };
-        let is_overflow = |lost: &[u64]| matches!(lost, [first, .., last] if *first > self.halved_at && last.wrapping_sub(*first) < OVERFLOW as u64);
-        if nak.source == self.me && nak.numbers.windows(OVERFLOW).any(is_overflow) {
+        let is_overflow = |lost: &[u64]| matches!(lost, [first, .., last] if *first > self.halved_at && last.wrapping_sub(*first) < BURST_LOSS_MIN as u64);
+        if nak.source == self.me && nak.numbers.windows(BURST_LOSS_MIN).any(is_overflow) {
             self.window = (self.window / 2).max(WINDOW_MIN);
             self.halved_at = source.count;
         }

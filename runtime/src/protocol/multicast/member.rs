@@ -23,9 +23,9 @@ use crate::wire::{Wire, Writer};
 
 /// Interval at which an acknowledgement is resent while a delivery or confirmation is pending.
 /// Otherwise it is resent with each heartbeat.
-const ACK_AGAIN: Duration = Duration::from_millis(10);
+const ACK_RESEND: Duration = Duration::from_millis(10);
 /// Shorter delay for the first resend, used for `LOSSY_FOR` after a fragment was lost.
-const ACK_SOON: Duration = Duration::from_millis(1);
+const ACK_RESEND_LOSSY: Duration = Duration::from_millis(1);
 const LOSSY_FOR: Duration = Duration::from_secs(1);
 
 /// The state that a member keeps while it participates in an epoch.
@@ -111,9 +111,9 @@ impl Membership {
         }
         self.again = now
             + if now < self.lossy_until {
-                ACK_SOON
+                ACK_RESEND_LOSSY
             } else {
-                ACK_AGAIN
+                ACK_RESEND
             };
         out.push(Output::Multicast {
             to: self.others.clone(),
@@ -171,7 +171,7 @@ impl Logical {
         traffic: Traffic,
         out: &mut Vec<Output>,
     ) {
-        self.is_active(epoch, out);
+        self.note_active_epoch(epoch, out);
         let Some(member) = self
             .member
             .as_mut()
@@ -254,7 +254,7 @@ impl Logical {
     }
 
     /// Sends the NAKs that are due, and resends the acknowledgement if it is due.
-    pub(super) fn repeat(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn retransmit(&mut self, out: &mut Vec<Output>) {
         let Some(mut member) = self.member.take() else {
             return;
         };
@@ -273,7 +273,7 @@ impl Logical {
             }
             let waits = member.order.awaited().next().is_some();
             member.again = if waits {
-                self.now + ACK_AGAIN
+                self.now + ACK_RESEND
             } else {
                 Time::NEVER
             };

@@ -31,7 +31,7 @@ pub(super) struct Order {
     /// Stamp of the last delivered message.
     last: Stamp,
     /// Whether this member's acknowledgement has changed since it was last sent.
-    is_news: bool,
+    is_ack_dirty: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -83,7 +83,7 @@ impl Order {
             clock: last.time,
             sources: replica_ids.iter().map(source).collect(),
             last,
-            is_news: true,
+            is_ack_dirty: true,
         }
     }
 
@@ -98,7 +98,7 @@ impl Order {
     pub(super) fn stamp(&mut self) -> Stamp {
         self.clock += 1;
         self.own().ack.sent += 1;
-        self.is_news = true;
+        self.is_ack_dirty = true;
         Stamp {
             time: self.clock,
             replica_id: self.own().replica_id,
@@ -125,16 +125,16 @@ impl Order {
         assert!(count <= received, "only received messages can be held");
         let rises = raise(&mut self.own().ack.holds, place, count);
         assert!(rises, "writes must complete in order");
-        self.is_news = true;
+        self.is_ack_dirty = true;
     }
 
     pub(super) fn is_ack_due(&self) -> bool {
-        self.is_news
+        self.is_ack_dirty
     }
 
     /// Returns this member's acknowledgement and marks it as sent.
     pub(super) fn ack(&mut self) -> Ack {
-        self.is_news = false;
+        self.is_ack_dirty = false;
         self.own().ack.clone()
     }
 
@@ -152,7 +152,7 @@ impl Order {
             raise(&mut known.holds, place, at(&ack.holds, place));
             raise(&mut known.asked, place, at(&ack.asked, place));
         }
-        self.is_news |= raise(&mut self.own().ack.asked, from, at(&ack.asked, from));
+        self.is_ack_dirty |= raise(&mut self.own().ack.asked, from, at(&ack.asked, from));
     }
 
     /// Returns the smallest undelivered stamp, the index of its source, and the position of the
@@ -205,7 +205,7 @@ impl Order {
     /// Starts a round that asks all members to confirm that they are still in this epoch.
     pub(super) fn ask(&mut self) {
         let (me, round) = (self.me, self.round() + 1);
-        self.is_news |= raise(&mut self.own().ack.asked, me, round);
+        self.is_ack_dirty |= raise(&mut self.own().ack.asked, me, round);
     }
 
     /// Returns the latest round that all members have confirmed.

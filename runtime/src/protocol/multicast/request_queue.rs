@@ -18,9 +18,9 @@ use crate::protocol::executive::Config;
 use crate::protocol::{LogIndex, Output, Refusal, Request};
 
 /// Once this many of a member's batches are undelivered, it stamps only full batches, until
-/// `UNDER_WAY_MAX` are undelivered.
-const UNDER_WAY: usize = 2;
-const UNDER_WAY_MAX: usize = 8;
+/// `IN_FLIGHT_MAX` are undelivered.
+const IN_FLIGHT_PARTIAL_MAX: usize = 2;
+const IN_FLIGHT_MAX: usize = 8;
 /// No request is stamped while any member has more than this many unexecuted commands.
 const UNEXECUTED_MAX: u64 = 256;
 /// The same limit in bytes.
@@ -69,7 +69,13 @@ impl RequestQueue {
         let is_full =
             self.unstamped.len() >= limits.batch_max || self.bytes >= limits.command_bytes_max;
         let (mut requests, mut bytes) = (Vec::new(), 0);
-        if self.stamped.len() >= if is_full { UNDER_WAY_MAX } else { UNDER_WAY } {
+        if self.stamped.len()
+            >= if is_full {
+                IN_FLIGHT_MAX
+            } else {
+                IN_FLIGHT_PARTIAL_MAX
+            }
+        {
             return requests;
         }
         while requests.len() < limits.batch_max
@@ -84,8 +90,8 @@ impl RequestQueue {
     }
 
     /// Returns the recorded value to stamp, unless it has already been stamped in this epoch.
-    fn recorded_value(&mut self, drawn: Option<&RecordedValue>) -> Option<RecordedValue> {
-        let recorded_value = drawn?;
+    fn recorded_value(&mut self, local_value: Option<&RecordedValue>) -> Option<RecordedValue> {
+        let recorded_value = local_value?;
         let which = (recorded_value.execution, recorded_value.index());
         (self.recorded_value.replace(which) != Some(which)).then(|| recorded_value.clone())
     }
@@ -107,7 +113,7 @@ impl Logical {
             Some(Err(if is_lost {
                 Refusal::StateLost
             } else {
-                self.elsewhere()
+                self.redirect_refusal()
             }))
         } else {
             // `Busy` means that earlier requests of the session have not been executed. They may
@@ -144,7 +150,7 @@ impl Logical {
         stays && !self.stops && !self.is_in_doubt() && !self.has_legacy_requests()
     }
 
-    fn elsewhere(&self) -> Refusal {
+    fn redirect_refusal(&self) -> Refusal {
         Refusal::NotLeader {
             hint: self.other_member(),
         }
@@ -154,7 +160,7 @@ impl Logical {
     pub(super) fn redirect(&mut self, out: &mut Vec<Output>) {
         if !self.vote.waiting.is_empty() && !self.takes_requests() {
             self.request_queue = RequestQueue::default();
-            self.vote.refuse_all(self.elsewhere(), out);
+            self.vote.refuse_all(self.redirect_refusal(), out);
         }
     }
 
@@ -176,7 +182,9 @@ impl Logical {
             self.request_queue.begin(member.epoch.number);
             return true;
         }
-        let recorded_value = self.request_queue.recorded_value(self.vote.drawn.as_ref());
+        let recorded_value = self
+            .request_queue
+            .recorded_value(self.vote.local_value.as_ref());
         let requests = if has_room && !member.link.is_full() {
             self.request_queue.requests(&self.config.limits)
         } else {

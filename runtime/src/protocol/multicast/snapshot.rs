@@ -52,7 +52,7 @@ pub struct Snapshot {
 
 /// The trailer of a saved snapshot: records for the rest of the store, and the serial number of the
 /// last record that they replace.
-type Rest = (Vec<Record>, LogIndex);
+type Trailer = (Vec<Record>, LogIndex);
 
 impl Snapshot {
     /// Decodes the bytes returned by [`Protocol::snapshot`](crate::protocol::Protocol::snapshot).
@@ -83,7 +83,7 @@ impl Snapshot {
         Ok((Self { executed, state }, from.rest()))
     }
 
-    fn parts(&self, rest: &Rest) -> Vec<Part> {
+    fn parts(&self, rest: &Trailer) -> Vec<Part> {
         let mut head = Writer::new();
         self.executed.write(&mut head);
         head.length(self.state.len());
@@ -105,11 +105,11 @@ impl Logical {
         if let Some(bytes) = &recovered.snapshot {
             let damaged = |error| Damaged::new("snapshot", error);
             let (snapshot, rest) = Snapshot::split(bytes).map_err(damaged)?;
-            let (records, serial) = Rest::from_bytes(rest).map_err(damaged)?;
+            let (records, serial) = Trailer::from_bytes(rest).map_err(damaged)?;
             self.skip_to(&snapshot, out);
             (self.saved, self.serial) = (self.vote.log_index(), serial);
             self.offered
-                .keep(self.saved, &snapshot.parts(&Rest::default()), self.now);
+                .keep(self.saved, &snapshot.parts(&Trailer::default()), self.now);
             records
                 .into_iter()
                 .for_each(|record| self.store.apply(record));
@@ -154,7 +154,7 @@ impl Logical {
     pub(super) fn plan_snapshot(&mut self) {
         let is_due = self.vote.bytes >= self.config.limits.snapshot_bytes.max(self.offered.bytes());
         let is_last = self.stops
-            && !self.is_at_rest()
+            && !self.is_ready_to_stop()
             && self.vote.log_index() == self.store.length()
             && self.saving < self.vote.log_index();
         self.vote.wants_snapshot |= (is_due || is_last) && self.vote.taking.is_none();
@@ -162,7 +162,7 @@ impl Logical {
 
     /// Whether no final snapshot is needed before shutdown: either a different build could resume
     /// from the stored data, or nothing depends on that.
-    pub(super) fn is_at_rest(&self) -> bool {
+    pub(super) fn is_ready_to_stop(&self) -> bool {
         self.config.storage == Storage::Volatile
             || self.store.epoch == 0
             || self.saved == self.store.length()

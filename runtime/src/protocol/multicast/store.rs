@@ -176,7 +176,7 @@ impl Store {
             "a snapshot must cover only delivered commands"
         );
         let covered = self.history.len() - self.after(number).count();
-        let kept = up_to(self.history.range(..covered).rev(), keep_bytes).len();
+        let kept = take_batches(self.history.range(..covered).rev(), keep_bytes).len();
         let dropped = self.history.drain(..covered - kept);
         self.history_bytes -= dropped.map(|batch| batch.size()).sum::<usize>();
         self.base.0 += (covered - kept) as u64;
@@ -206,7 +206,7 @@ impl Store {
 
 /// Returns the leading batches, up to and including the one at which their total size exceeds
 /// `bytes_max`.
-pub(super) fn up_to<'a>(
+pub(super) fn take_batches<'a>(
     batches: impl Iterator<Item = &'a Arc<Batch>>,
     bytes_max: usize,
 ) -> Vec<Arc<Batch>> {

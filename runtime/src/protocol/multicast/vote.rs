@@ -48,7 +48,7 @@ pub(super) struct Vote {
     recorded_values: BTreeMap<(LogIndex, u64), Vec<Step>>,
     /// The value that the running method has recorded locally, until the total order delivers a
     /// value for that step.
-    pub drawn: Option<RecordedValue>,
+    pub local_value: Option<RecordedValue>,
     /// Confirmed reads, each with the last command that must be executed before it.
     pub reads: VecDeque<(LogIndex, Request)>,
     /// Total size of the calls in `reads`.
@@ -84,7 +84,7 @@ impl Vote {
             commands: VecDeque::new(),
             place: 0,
             recorded_values: BTreeMap::new(),
-            drawn: None,
+            local_value: None,
             reads: VecDeque::new(),
             read_bytes: 0,
             running: None,
@@ -112,7 +112,7 @@ impl Vote {
             let ticket = self.ticket;
             out.extend([Output::Cancel { ticket }, Output::Undo]);
         }
-        self.drawn = None;
+        self.local_value = None;
     }
 
     /// Returns the id of the running request, unless it is a read.
@@ -200,7 +200,7 @@ impl Vote {
                 if self.running_command().is_some() {
                     self.cancel(out);
                 }
-                (self.is_suspended, self.drawn) = (false, None);
+                (self.is_suspended, self.local_value) = (false, None);
             }
             return;
         }
@@ -214,7 +214,7 @@ impl Vote {
         steps.push(recorded_value.step.clone());
         if recorded_value.execution == current && matches!(self.running, Some(Running::Command(_)))
         {
-            self.drawn = None;
+            self.local_value = None;
             let (ticket, step) = (self.ticket, recorded_value.step.clone());
             out.push(Output::ValueRecorded { ticket, step });
         }
@@ -228,12 +228,12 @@ impl Vote {
                 let ordered = self.recorded_values.get(&execution).map_or(0, Vec::len);
                 // If a value for this step has already been ordered, it is on its way to the
                 // method, and the local one is dropped.
-                self.drawn = Some(RecordedValue { execution, step })
+                self.local_value = Some(RecordedValue { execution, step })
                     .filter(|recorded_value| recorded_value.index() == Some(ordered));
                 // If a later method has recorded a value, then the original run of this method
                 // finished without recording another one.
                 let had_ended = self.recorded_values.keys().next_back() > Some(&execution);
-                if self.drawn.is_some() && had_ended && self.replays_legacy() {
+                if self.local_value.is_some() && had_ended && self.replays_legacy() {
                     self.contradicted(ticket, out);
                 }
             }
@@ -405,7 +405,7 @@ impl Vote {
                 } else {
                     Eviction::Replies
                 };
-                self.drawn = None;
+                self.local_value = None;
                 self.place += 1;
                 self.hash = hash(self.hash, &execution);
                 if is_too_large && steps.is_empty() {

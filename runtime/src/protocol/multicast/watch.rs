@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::Logical;
 use super::batch::{Batch, Rules};
 use super::config::Storage;
-use super::epoch::{Heartbeat, PATIENCE};
+use super::epoch::{Heartbeat, STALL_TIMEOUT};
 use super::group::Member;
 use super::install::Donation;
 use super::message::Message;
@@ -38,7 +38,7 @@ impl Logical {
             mark: self.vote.executed.mark,
             is_trusted: self.config.storage != Storage::Copied,
             can_execute: self.can_execute() && !self.is_outdated,
-            is_slow: self.stable.is_writing() && self.stable.takes(self.now) > PATIENCE / 2,
+            is_slow: self.stable.is_writing() && self.stable.takes(self.now) > STALL_TIMEOUT / 2,
             stops: self.stops,
             execution: self.vote.execution(),
             is_suspended: self.vote.is_suspended,
@@ -79,7 +79,7 @@ impl Logical {
 
     /// Runs the periodic tasks, once per heartbeat interval.
     pub(super) fn handle_beat(&mut self, out: &mut Vec<Output>) {
-        if self.now.since(self.beat) > PATIENCE / 4 {
+        if self.now.since(self.beat) > STALL_TIMEOUT / 4 {
             // This replica was paused, so the silence is not the others' fault. Restart the
             // timeouts.
             (self.epochs.since, self.awaited.1) = (self.now, self.now);
@@ -90,7 +90,7 @@ impl Logical {
         self.send_heartbeat(out);
         self.offer_cut(out);
         self.catch_up(out);
-        self.bar_the_slow();
+        self.exclude_slow_members();
         self.follow_abandonment(out);
         self.propose(out);
     }
@@ -130,7 +130,7 @@ impl Logical {
             .filter(|(_, executed)| self.lags(*executed))
     }
 
-    fn bar_the_slow(&mut self) {
+    fn exclude_slow_members(&mut self) {
         let unknown = |replica_id| (replica_id, LogIndex(0));
         let latest = self.epochs.group.latest().number;
         let awaited = match (&self.member, &self.donation) {
@@ -164,7 +164,7 @@ impl Logical {
                 .any(|(replica_id, _)| *replica_id == self.me.replica_id)
         {
             self.awaited = (awaited, self.now);
-        } else if self.now.since(self.awaited.1) > PATIENCE {
+        } else if self.now.since(self.awaited.1) > STALL_TIMEOUT {
             awaited
                 .members
                 .iter()

@@ -78,7 +78,7 @@ impl Saving {
 
 impl<F: FnMut(Completed)> Writer<F> {
     /// Returns the request if it can run now. Otherwise queues it behind its store's snapshot.
-    pub(super) fn now_or_later(&mut self, id: StoreId, request: Request) -> Option<Request> {
+    pub(super) fn run_or_defer(&mut self, id: StoreId, request: Request) -> Option<Request> {
         match self.saving.get_mut(&id) {
             Some(saving) if saving.holds(&request) => {
                 if matches!(request, Request::Remove(_)) {

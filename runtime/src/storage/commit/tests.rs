@@ -103,14 +103,14 @@ fn appends_and_snapshots_of_several_stores_become_durable() {
 }
 
 /// A store whose first snapshot waits for permission to be written.
-struct Patient {
+struct GatedSnapshots {
     log: Log,
     gate: Option<std::sync::mpsc::Receiver<()>>,
 }
 
 struct Waiting(Box<dyn Snapshot>, std::sync::mpsc::Receiver<()>);
 
-impl Store for Patient {
+impl Store for GatedSnapshots {
     fn next(&self) -> u64 {
         self.log.next()
     }
@@ -153,7 +153,7 @@ fn snapshot_delays_only_dependent_writes() {
         let commit = GroupCommit::start(move |completed| done.send(completed).unwrap()).unwrap();
         let open_log = |disk: &Simulated| Log::open(Box::new(disk.clone()), OWNER).unwrap().0;
         let (log, gate) = (open_log(&disks[0]), Some(gate));
-        let slow = commit.add(2, Box::new(Patient { log, gate }));
+        let slow = commit.add(2, Box::new(GatedSnapshots { log, gate }));
         let other = commit.add(3, Box::new(open_log(&disks[1])));
         commit.append(slow, 1, vec![record("before")]);
         commit.save_snapshot(slow, write_sequence, vec![part("a"), part("ll")]);
@@ -181,7 +181,7 @@ fn compaction_waits_for_earlier_snapshot_and_is_not_skipped() {
     let commit = GroupCommit::start(|_| ()).unwrap();
     let (log, _) = Log::open(Box::new(disk.clone()), OWNER).unwrap();
     let gate = Some(gate);
-    let id = commit.add(2, Box::new(Patient { log, gate }));
+    let id = commit.add(2, Box::new(GatedSnapshots { log, gate }));
     commit.save_snapshot(id, None, vec![part("large")]);
     commit.append(id, 1, vec![record("clear")]);
     commit.compact(id, None, vec![part("small")]);
@@ -207,7 +207,7 @@ fn appends_continue_during_queued_compaction_and_survive_it() {
     let commit = GroupCommit::start(move |completed| done.send(completed).unwrap()).unwrap();
     let (log, _) = Log::open(Box::new(disk.clone()), OWNER).unwrap();
     let gate = Some(gate);
-    let id = commit.add(2, Box::new(Patient { log, gate }));
+    let id = commit.add(2, Box::new(GatedSnapshots { log, gate }));
     commit.save_snapshot(id, None, vec![part("large")]);
     commit.append(id, 1, vec![record("shrink")]);
     commit.compact(id, None, vec![part("smaller")]);
@@ -265,12 +265,12 @@ fn failed_sync_is_reported_and_never_followed_by_success() {
 
 /// A subfolder of a simulated disk.
 #[derive(Clone)]
-struct Within {
+struct Subfolder {
     disk: Simulated,
     folder: String,
 }
 
-impl Within {
+impl Subfolder {
     fn new(disk: &Simulated, folder: &str) -> Self {
         Self {
             disk: disk.clone(),
@@ -283,7 +283,7 @@ impl Within {
     }
 }
 
-impl Disk for Within {
+impl Disk for Subfolder {
     fn duplicate(&self) -> Box<dyn Disk> {
         Box::new(self.clone())
     }
@@ -328,8 +328,8 @@ fn owner(replica: u128) -> Owner {
 
 /// Opens the shared log and the replica logs, as a host does at startup.
 fn open_all(disk: &Simulated) -> Result<(Log, Vec<(Log, Recovered)>), StorageError> {
-    let folder = |replica| Within::new(disk, &log_name(replica));
-    let place = Box::new(Within::new(disk, "shared"));
+    let folder = |replica| Subfolder::new(disk, &log_name(replica));
+    let place = Box::new(Subfolder::new(disk, "shared"));
     let (mut shared, found) = Log::open(place, owner(u128::MAX))?;
     shared::replay(&mut shared, "shared", &found, |replica| {
         Some((Box::new(folder(replica)), owner(replica)))
@@ -346,9 +346,9 @@ struct Written {
 }
 
 /// A xorshift pseudorandom number generator.
-struct Dice(u64);
+struct Xorshift(u64);
 
-impl Dice {
+impl Xorshift {
     fn below(&mut self, bound: usize) -> usize {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -374,7 +374,7 @@ fn check(written: &mut Written, found: &Recovered) {
 fn write_rounds(
     disk: &Simulated,
     all: &mut [Written],
-    dice: &mut Dice,
+    random: &mut Xorshift,
     incarnation: usize,
 ) -> bool {
     let Ok((shared, logs)) = open_all(disk) else {
@@ -395,7 +395,7 @@ fn write_rounds(
             .stores
             .insert(StoreId(replica), (u128::from(replica), store));
     }
-    let is_whole = write_all(&mut writer, all, dice, incarnation);
+    let is_whole = write_all(&mut writer, all, random, incarnation);
     // No thread of this incarnation may touch the disk after the power failure.
     let mut running = writer.saving.len();
     while running > 0 {
@@ -407,16 +407,16 @@ fn write_rounds(
 fn write_all(
     writer: &mut Writer<impl FnMut(Completed)>,
     all: &mut [Written],
-    dice: &mut Dice,
+    random: &mut Xorshift,
     incarnation: usize,
 ) -> bool {
     for round in 0..12 {
         let mut requests = Vec::new();
         for (id, written) in (0..).map(StoreId).zip(&mut *all) {
-            if dice.below(3) == 0 {
+            if random.below(3) == 0 {
                 continue;
             }
-            let records: Vec<Arc<[u8]>> = (0..=dice.below(2))
+            let records: Vec<Arc<[u8]>> = (0..=random.below(2))
                 .map(|more| Arc::from(format!("{incarnation} {round} {more} {}", id.0).as_bytes()))
                 .collect();
             written.records.extend(records.iter().cloned());
@@ -428,16 +428,16 @@ fn write_all(
                     records,
                 },
             ));
-            if dice.below(8) == 0 {
+            if random.below(8) == 0 {
                 let parts = vec![write_sequence.to_le_bytes().to_vec().into()];
-                let write_sequence = (dice.below(2) == 0).then_some(write_sequence);
-                let purpose = [Purpose::Routine, Purpose::Compaction][dice.below(2)];
+                let write_sequence = (random.below(2) == 0).then_some(write_sequence);
+                let purpose = [Purpose::Routine, Purpose::Compaction][random.below(2)];
                 requests.push((id, Request::snapshot(write_sequence, parts, purpose)));
             }
         }
         let mut completed = writer.round(requests);
         // Leave some snapshots in progress when the next records arrive.
-        while completed.failed.is_empty() && !writer.saving.is_empty() && dice.below(4) > 0 {
+        while completed.failed.is_empty() && !writer.saving.is_empty() && random.below(4) > 0 {
             let next = writer.shared.take(true).unwrap();
             let more = writer.round(next);
             completed.durable.extend(more.durable);
@@ -446,7 +446,7 @@ fn write_all(
         for (id, write_sequence) in completed.durable {
             all[id.0 as usize].durable = write_sequence as usize;
         }
-        if dice.below(6) == 0 {
+        if random.below(6) == 0 {
             writer.empty_shared();
         }
         if !completed.failed.is_empty() || writer.shared_log.is_none() {
@@ -460,19 +460,19 @@ fn write_all(
 /// reopens all logs each time.
 #[test]
 fn group_commits_survive_power_failure_after_any_operation() {
-    let mut dice = Dice(0x2545_f491_4f6c_dd1d);
+    let mut random = Xorshift(0x2545_f491_4f6c_dd1d);
     for operations in 0.. {
         let mut completed = true;
         for _ in 0..4 {
             let disk = Simulated::new();
             let mut all: [Written; REPLICAS as usize] = Default::default();
             disk.fail_after(Some(operations));
-            completed &= write_rounds(&disk, &mut all, &mut dice, 0);
-            disk.power_cut(|bytes| dice.below(bytes + 1));
+            completed &= write_rounds(&disk, &mut all, &mut random, 0);
+            disk.power_cut(|bytes| random.below(bytes + 1));
             for incarnation in 1..3 {
-                disk.fail_after(Some(dice.below(60) as u64));
-                write_rounds(&disk, &mut all, &mut dice, incarnation);
-                disk.power_cut(|bytes| dice.below(bytes + 1));
+                disk.fail_after(Some(random.below(60) as u64));
+                write_rounds(&disk, &mut all, &mut random, incarnation);
+                disk.power_cut(|bytes| random.below(bytes + 1));
             }
             let (_, logs) = open_all(&disk).unwrap();
             for (written, (_, found)) in all.iter_mut().zip(&logs) {
@@ -579,10 +579,11 @@ fn without_room(
     drop(commit);
     all.extend(rounds);
     assert!(all.iter().all(|round| round.failed.is_empty()));
-    let told = all.iter().flat_map(|round| &round.durable);
+    let reported = all.iter().flat_map(|round| &round.durable);
     (
         open().1,
-        told.map(|(_, write_sequence)| *write_sequence)
+        reported
+            .map(|(_, write_sequence)| *write_sequence)
             .max()
             .unwrap(),
     )
@@ -596,17 +597,17 @@ fn close(commit: &GroupCommit, id: StoreId) {
 
 #[test]
 fn snapshot_without_room_is_skipped_if_nothing_depends_on_it() {
-    let (found, told) = without_room(None, |_, _, _| ());
-    assert_eq!((found.snapshot, told), (None, 3));
+    let (found, reported) = without_room(None, |_, _, _| ());
+    assert_eq!((found.snapshot, reported), (None, 3));
     assert_eq!(found.records, [record("before"), record("after")]);
 }
 
 #[test]
 fn a_snapshot_on_which_records_depend_waits_for_room() {
-    let (found, told) = without_room(Some(2), |_, _, has_room| {
+    let (found, reported) = without_room(Some(2), |_, _, has_room| {
         has_room.store(true, Ordering::Relaxed);
     });
-    assert_eq!((found.snapshot, told), (Some(part("all")), 3));
+    assert_eq!((found.snapshot, reported), (Some(part("all")), 3));
     assert_eq!(found.records, [record("after")]);
 }
 
@@ -614,8 +615,8 @@ fn a_snapshot_on_which_records_depend_waits_for_room() {
 fn store_closed_while_waiting_for_room_drops_dependent_writes() {
     let removed = without_room(Some(2), |commit, id, _| close(commit, id));
     let stopped = without_room(Some(2), |_, _, _| ());
-    for (found, told) in [removed, stopped] {
-        assert_eq!((found.snapshot, told), (None, 1));
+    for (found, reported) in [removed, stopped] {
+        assert_eq!((found.snapshot, reported), (None, 1));
         assert_eq!(found.records, [record("before")]);
     }
 }

@@ -190,12 +190,12 @@ impl DiskFile for RealFile {
             return false;
         }
         let allocated = fallocate(&*file, FallocateFlags::KEEP_SIZE, 0, bytes);
-        let is_lacking = allocated.is_err_and(|error| room::is_lacking(&error.into()));
-        if is_lacking {
+        let is_out_of_space = allocated.is_err_and(|error| room::is_out_of_space(&error.into()));
+        if is_out_of_space {
             // Release any space that was allocated before the failure.
             let _ = file.set_len(0);
         }
-        !is_lacking
+        !is_out_of_space
     }
 
     fn free(&mut self, pause: &mut dyn FnMut()) {

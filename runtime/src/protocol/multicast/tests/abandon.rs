@@ -16,12 +16,12 @@ const ID: RequestId = RequestId {
 
 /// Two members whose methods run until the test calls `finish`.
 struct Pair {
-    replica_ids: [Logical; 2],
+    replicas: [Logical; 2],
     group: Group,
     outputs: VecDeque<(usize, Output)>,
     millis: u64,
     /// Whether the second member is partitioned from the first and from the directory.
-    is_cut: bool,
+    is_partitioned: bool,
     /// The executions that each member has started.
     begun: [Vec<(Ticket, Mode)>; 2],
 }
@@ -39,11 +39,11 @@ impl Pair {
             )
         };
         let mut pair = Self {
-            replica_ids: [0, 1].map(|replica_id| start(replica_id).unwrap()),
+            replicas: [0, 1].map(|replica_id| start(replica_id).unwrap()),
             group: config(0).group,
             outputs: VecDeque::new(),
             millis: 0,
-            is_cut: false,
+            is_partitioned: false,
             begun: Default::default(),
         };
         let (id, acknowledged, call) = (ID, 0, [1].into());
@@ -72,7 +72,7 @@ impl Pair {
 
     fn step(&mut self, replica_id: usize, input: Input<'_>) {
         let mut out = Vec::new();
-        self.replica_ids[replica_id].step(input, at(self.millis), &mut out);
+        self.replicas[replica_id].step(input, at(self.millis), &mut out);
         self.outputs
             .extend(out.into_iter().map(|output| (replica_id, output)));
     }
@@ -98,7 +98,7 @@ impl Pair {
     }
 
     fn send(&mut self, replica_id: usize, message: &[u8]) {
-        if !self.is_cut {
+        if !self.is_partitioned {
             let from = ReplicaId(u16::try_from(replica_id).unwrap());
             self.step(1 - replica_id, Input::Message { from, message });
         }
@@ -114,7 +114,7 @@ impl Pair {
             Output::Execute {
                 ticket, stamped, ..
             } => self.begun[replica_id].push((ticket, stamped.unwrap().mode)),
-            Output::Directory(proposal) if replica_id == 0 || !self.is_cut => {
+            Output::Directory(proposal) if replica_id == 0 || !self.is_partitioned => {
                 if let Some(group) = self.group.after(&proposal) {
                     self.step(replica_id, Input::Group(&group));
                     self.group = group;
@@ -148,7 +148,7 @@ fn a_method_that_one_member_has_finished_is_not_abandoned() {
 fn member_excluded_while_suspended_follows_the_others_decision() {
     for (is_abandoned, expected) in [(false, Mode::Foreign), (true, Mode::Abandoned)] {
         let mut pair = Pair::running();
-        pair.is_cut = true;
+        pair.is_partitioned = true;
         pair.step(1, Input::Abandon(ID));
         pair.run_for(5000);
         assert_eq!(pair.group.active.members.len(), 1);
@@ -159,7 +159,7 @@ fn member_excluded_while_suspended_follows_the_others_decision() {
         pair.finish(0);
         // After this delay, the second member is too far behind to rejoin without catching up.
         pair.run_for(1000);
-        pair.is_cut = false;
+        pair.is_partitioned = false;
         pair.run_for(500);
         assert_eq!(pair.modes(1).last(), Some(&expected));
         assert!(pair.modes(1).len() > 1, "the execution is still suspended");

@@ -117,7 +117,7 @@ fn first_ordered_recorded_value_wins_and_its_calls_keep_their_numbers() {
     let mut vote = Vote::new(BUILD, Executed::default());
     deliver(&mut vote, &[1], None);
     vote.recorded_value(Ticket(1), step(0, 10), &mut Vec::new());
-    assert_eq!(vote.drawn.as_ref().unwrap().step, step(0, 10));
+    assert_eq!(vote.local_value.as_ref().unwrap().step, step(0, 10));
     let counts = Output::ValueRecorded {
         ticket: Ticket(1),
         step: step(0, 20),
@@ -125,7 +125,7 @@ fn first_ordered_recorded_value_wins_and_its_calls_keep_their_numbers() {
     assert_eq!(deliver(&mut vote, &[], Some(step(0, 20))), [counts]);
     assert_eq!(deliver(&mut vote, &[], Some(step(0, 10))), []);
     vote.recorded_value(Ticket(1), step(0, 30), &mut Vec::new());
-    assert_eq!(vote.drawn, None);
+    assert_eq!(vote.local_value, None);
     end_first(&mut vote);
     assert_eq!(
         *vote.executed.journal.tell(id(2)).unwrap().last,
@@ -205,7 +205,7 @@ fn extra_recorded_value_stops_legacy_replay() {
     vote.run(&mut out);
     assert_eq!(out, [Output::Cancel { ticket: Ticket(1) }, Output::Undo]);
     assert_eq!(
-        (vote.drawn.is_some(), vote.log_index()),
+        (vote.local_value.is_some(), vote.log_index()),
         (false, LogIndex(0))
     );
 }
