@@ -38,7 +38,7 @@ pub const ROLL_BACK: u64 = READ_ONLY - 4;
 pub(crate) const REFUSE: u64 = READ_ONLY - 5;
 
 /// Whether `number` is one of the reserved method numbers above.
-pub(crate) fn is_of_runtime(number: u64) -> bool {
+pub(crate) fn is_reserved_method(number: u64) -> bool {
     (REFUSE..=SETTLE).contains(&number)
 }
 

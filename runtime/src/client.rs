@@ -139,7 +139,7 @@ pub struct Client {
     known_at: BTreeMap<LinkId, SocketAddr>,
     unavailable_after: Duration,
     /// Number of requests sent since incoming events were last processed.
-    unheard: u32,
+    sent_since_poll: u32,
     /// Unnamed servers that are deleted when this session ends.
     owned: Vec<ServerId>,
     /// The journaled method execution on whose behalf the client is calling, if any.
@@ -188,7 +188,7 @@ impl Client {
             by_link: BTreeMap::new(),
             known_at: BTreeMap::new(),
             unavailable_after,
-            unheard: 0,
+            sent_since_poll: 0,
             owned: Vec::new(),
             nested: None,
         };
@@ -259,8 +259,8 @@ impl Client {
     fn set_hosts(&mut self, hosts: Vec<HostInfo>) {
         let ids = hosts.iter().map(|host| host.id).collect();
         self.session.set_hosts(self.home, ids);
-        self.session.know(&hosts);
-        self.links.know(&hosts);
+        self.session.update_hosts(&hosts);
+        self.links.update_hosts(&hosts);
         self.hosts = hosts;
     }
 
@@ -288,7 +288,7 @@ impl Client {
 
     /// Processes received events and expired timers, without blocking.
     fn drive(&mut self) {
-        self.unheard = 0;
+        self.sent_since_poll = 0;
         let mut out = Vec::new();
         let now = self.clock.now();
         for (link, event) in self.links.take() {
@@ -312,8 +312,8 @@ impl Client {
                     if let Some(known) = self.hosts.iter_mut().find(|known| known.id == host) {
                         known.alive = false;
                     }
-                    self.look_elsewhere(host, link);
-                    self.session.know(&self.hosts);
+                    self.switch_host(host, link);
+                    self.session.update_hosts(&self.hosts);
                 }
             }
         }
@@ -326,7 +326,7 @@ impl Client {
 
     /// Drops the link to an unreachable host if the host's address has changed, so that the next
     /// request dials the new address.
-    fn look_elsewhere(&mut self, host: HostId, link: LinkId) {
+    fn switch_host(&mut self, host: HostId, link: LinkId) {
         if self.address_of(host) != self.known_at.get(&link).copied() {
             self.by_host.remove(&host);
             self.by_link.remove(&link);

@@ -93,13 +93,15 @@ pub enum ToKernel {
 impl ToKernel {
     /// Whether an encoded message may cause a large response.
     #[must_use]
-    pub fn asks_for_much(message: &[u8]) -> bool {
-        message.first().is_some_and(|tag| *tag >= LOOKS)
+    pub fn has_large_response(message: &[u8]) -> bool {
+        message
+            .first()
+            .is_some_and(|tag| *tag >= INSPECTION_TAG_MIN)
     }
 }
 
 /// The lowest tag of the inspection and administration messages.
-const LOOKS: u8 = 2;
+const INSPECTION_TAG_MIN: u8 = 2;
 
 /// A message from a kernel to a client.
 #[derive(Clone, Debug, PartialEq, Eq)]

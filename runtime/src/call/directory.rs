@@ -166,7 +166,7 @@ impl DirectoryCall {
 
     /// Whether ordinary programs may make this call. The others are for hosts and operators.
     #[must_use]
-    pub const fn is_usual(&self) -> bool {
+    pub const fn is_allowed_for_programs(&self) -> bool {
         matches!(
             self,
             Self::Create { .. } | Self::Find { .. } | Self::Delete(_)

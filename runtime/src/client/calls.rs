@@ -12,12 +12,12 @@ use std::time::Duration;
 /// Bytes of a frame that are reserved for everything but the call itself.
 const OVERHEAD_BYTES: usize = 4096;
 /// Maximum number of requests sent before the client polls for incoming messages.
-const UNHEARD_MAX: u32 = 64;
+const SENT_SINCE_POLL_MAX: u32 = 64;
 /// Time for which a creation waits for unreachable hosts, and the interval between its attempts.
 const TIMEOUT: Duration = Duration::from_millis(1500);
-const ASK_AGAIN: Duration = Duration::from_millis(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// Time for which [`Client::end`] waits for the directory.
-const FAREWELL: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Client {
     /// Creates the servers of one `server` expression, and waits until all of them accept commands.
@@ -77,7 +77,7 @@ impl Client {
                     if std::mem::take(&mut awaits_directory) {
                         deadline = self.clock.now() + TIMEOUT;
                     }
-                    let pause = self.clock.now() + ASK_AGAIN;
+                    let pause = self.clock.now() + RETRY_INTERVAL;
                     self.drive_until(Some(pause), |_| Ok(None::<()>))?;
                 }
                 reply => return Err(unexpected(&reply)),
@@ -143,7 +143,7 @@ impl Client {
             if !self
                 .nested
                 .as_ref()
-                .is_some_and(|nested| nested.must_go_on())
+                .is_some_and(|nested| nested.must_not_fail())
             {
                 why.push_str("; the limit of one call is 1 MiB");
             }
@@ -156,8 +156,8 @@ impl Client {
         let now = self.clock.now();
         let ticket = self.session.invoke(server, kind, call, now, &mut out);
         self.send(&out);
-        self.unheard += 1;
-        if self.unheard >= UNHEARD_MAX {
+        self.sent_since_poll += 1;
+        if self.sent_since_poll >= SENT_SINCE_POLL_MAX {
             // A program that invokes without ever waiting must still process redirects.
             self.poll();
         }
@@ -354,7 +354,7 @@ impl Client {
     }
 
     /// Keeps an idle session connected if it owns servers, which would otherwise be deleted.
-    pub(super) fn stay_present(&mut self) {
+    pub(super) fn keep_alive(&mut self) {
         if !self.owned.is_empty() {
             self.poll();
             let hosts: Vec<HostId> = self.hosts.iter().map(|host| host.id).collect();
@@ -371,7 +371,7 @@ impl Client {
         let call = Call::encode(&[], &[&DirectoryCall::Delete(owned).to_bytes()]);
         if let Ok(ticket) = self.submit(ServerId::DIRECTORY, Kind::Change, call) {
             // If this times out, the kernels delete the servers when they detect the disconnection.
-            let _ = self.wait_any(&[ticket], Some(FAREWELL));
+            let _ = self.wait_any(&[ticket], Some(SHUTDOWN_TIMEOUT));
         }
     }
 

@@ -41,7 +41,7 @@ struct Shared {
     access: Arc<Access>,
     client: Option<Client>,
     /// Whether a background thread is retrying calls that methods invoked without waiting.
-    looked_after: bool,
+    has_retry_thread: bool,
     keep: Option<Box<dyn Any + Send>>,
 }
 
@@ -60,7 +60,7 @@ impl Connector {
             addresses,
             access,
             client: None,
-            looked_after: false,
+            has_retry_thread: false,
             keep: None,
         })
     }
@@ -74,7 +74,7 @@ impl Connector {
             addresses: Vec::new(),
             access: Arc::default(),
             client: None,
-            looked_after: false,
+            has_retry_thread: false,
             keep: None,
         })
     }
@@ -120,8 +120,8 @@ impl Connector {
             return Ok(live());
         };
         let drawn = || {
-            let repeated = lock(nested).as_mut().map_or(Ok(None), Nested::repeated)?;
-            if let Some(value) = repeated {
+            let replayed = lock(nested).as_mut().map_or(Ok(None), Nested::replayed)?;
+            if let Some(value) = replayed {
                 return Ok(value);
             }
             let value = live();
@@ -158,12 +158,13 @@ impl Connector {
     }
 
     /// Sends the calls that the method has invoked and that are still buffered.
-    pub fn let_leave(&self) {
+    pub fn flush_calls(&self) {
         let nested = self.nested.as_deref().map(lock);
-        let left = nested.is_some_and(|nested| nested.as_ref().is_some_and(Nested::has_left_calls));
+        let left =
+            nested.is_some_and(|nested| nested.as_ref().is_some_and(Nested::has_buffered_calls));
         if left {
             // This fails if the execution was cancelled, and then the calls must not be sent.
-            let _ = self.with(Client::let_leave);
+            let _ = self.with(Client::flush_calls);
         }
     }
 
@@ -174,32 +175,32 @@ impl Connector {
             return;
         }
         // If the execution was cancelled, its buffered calls are dropped.
-        let _ = self.with(Client::let_go);
+        let _ = self.with(Client::end_execution);
         let mut shared = self.lock();
         let waits = shared.client.as_ref().is_some_and(Client::has_unanswered);
-        if waits && !std::mem::replace(&mut shared.looked_after, true) {
+        if waits && !std::mem::replace(&mut shared.has_retry_thread, true) {
             let after = Self {
                 nested: None,
                 ..self.clone()
             };
             // If no thread can be started, the retries happen when the next method makes a call.
-            let started = world::spawn("invocations", move || after.look_after());
-            shared.looked_after = started.is_ok();
+            let started = world::spawn("invocations", move || after.retry_in_background());
+            shared.has_retry_thread = started.is_ok();
         }
     }
 
-    fn look_after(&self) {
+    fn retry_in_background(&self) {
         loop {
             let mut shared = self.lock();
             let stopped = self.stopped.load(Ordering::Relaxed);
             let client = shared.client.as_mut().filter(|_| !stopped);
-            if !client.is_some_and(Client::look_after) {
-                shared.looked_after = false;
+            if !client.is_some_and(Client::retry_in_background) {
+                shared.has_retry_thread = false;
                 return;
             }
             drop(shared);
             // Give methods a chance to lock the client.
-            world::sleep(LOOK_AFTER_PAUSE);
+            world::sleep(BACKGROUND_PAUSE);
         }
     }
 
@@ -246,14 +247,14 @@ impl Connector {
     /// be recorded in the journal, and could report as not executed a call that an earlier leader
     /// or another replica has already sent.
     fn connect(&self, shared: &Shared) -> Result<Client, CallError> {
-        let must_go_on = |nested| {
+        let must_not_fail = |nested| {
             lock::<Option<Nested>>(nested)
                 .as_ref()
                 .is_some_and(|nested| !nested.is_closed())
         };
         loop {
             match Client::connect_with(&shared.addresses, Arc::clone(&shared.access)) {
-                Err(_) if self.nested.as_deref().is_some_and(must_go_on) => {
+                Err(_) if self.nested.as_deref().is_some_and(must_not_fail) => {
                     world::sleep(CONNECT_AGAIN)
                 }
                 connected => return connected,
@@ -267,9 +268,9 @@ impl Connector {
     }
 
     /// Keeps an idle session connected, so that its unnamed servers survive restarts of hosts.
-    pub(crate) fn stay_present(&self) {
+    pub(crate) fn keep_alive(&self) {
         if let Some(client) = &mut self.lock().client {
-            client.stay_present();
+            client.keep_alive();
         }
     }
 
@@ -287,7 +288,7 @@ impl Connector {
                 Ok(shared) => return shared,
                 // A simulated thread must yield to the scheduler instead of blocking.
                 Err(TryLockError::WouldBlock) if world::here().is_some() => {
-                    world::sleep(LOOK_AFTER_PAUSE);
+                    world::sleep(BACKGROUND_PAUSE);
                 }
                 Err(_) => return lock(&self.shared),
             }
@@ -298,7 +299,7 @@ impl Connector {
 /// Interval between the connection attempts of a journaled method.
 const CONNECT_AGAIN: Duration = Duration::from_millis(50);
 /// Interval at which the background thread polls the requests that no method waits for.
-const LOOK_AFTER_PAUSE: Duration = Duration::from_millis(2);
+const BACKGROUND_PAUSE: Duration = Duration::from_millis(2);
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)

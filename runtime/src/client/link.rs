@@ -16,7 +16,7 @@ use crate::transport::{Access, Identity, Listed, Role};
 use crate::wall::WallClock;
 use crate::wire::{Wire, frame_with};
 use dial::Dialed;
-use line::Line;
+use line::Connection;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Read};
@@ -52,7 +52,7 @@ pub enum LinkEvent {
 /// The connections of one client.
 pub trait Links: Send {
     /// Updates the host list, which determines the keys that connections accept.
-    fn know(&mut self, _hosts: &[HostInfo]) {}
+    fn update_hosts(&mut self, _hosts: &[HostInfo]) {}
     /// Opens a link to `address`, and keeps it connected until it is hung up.
     fn dial(&mut self, address: SocketAddr) -> LinkId;
     /// Closes a link.
@@ -70,7 +70,7 @@ pub trait Links: Send {
 struct Link {
     address: SocketAddr,
     /// `None` while the link is being dialed.
-    line: Option<Line>,
+    line: Option<Connection>,
     /// Set to stop the dialer thread.
     unwanted: Arc<AtomicBool>,
 }
@@ -101,7 +101,7 @@ impl Drop for Sockets {
 }
 
 impl Links for Sockets {
-    fn know(&mut self, hosts: &[HostInfo]) {
+    fn update_hosts(&mut self, hosts: &[HostInfo]) {
         self.access.list(Listed::of(hosts));
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 const STATE_ANSWER: Duration = Duration::from_secs(10);
 
 /// The effect of one message on a survey of all hosts.
-enum Said<T> {
+enum SurveyStep<T> {
     /// The host's answer is complete.
     Answer(T),
     /// The answer is incomplete; send this request next.
@@ -45,10 +45,10 @@ impl Client {
         let found = self.survey(&piece(0, 0), |host, message| {
             let state = match message {
                 ToClient::ReplicaState { server: of, state } if of == server => state,
-                _ => return Said::Nothing,
+                _ => return SurveyStep::Nothing,
             };
             let Some(here) = state else {
-                return Said::Answer(None);
+                return SurveyStep::Answer(None);
             };
             let state = match begun.remove(&host) {
                 _ if here.offset == 0 => Some(here),
@@ -57,15 +57,15 @@ impl Client {
             };
             // The piece does not continue the current transfer, so start over.
             let Some(state) = state else {
-                return Said::Ask(piece(0, 0));
+                return SurveyStep::Ask(piece(0, 0));
             };
             let length = state.piece.len() as u64;
             if length >= state.total {
-                return Said::Answer(Some(state));
+                return SurveyStep::Answer(Some(state));
             }
             let committed = state.committed;
             begun.insert(host, state);
-            Said::Ask(piece(committed, length))
+            SurveyStep::Ask(piece(committed, length))
         });
         let states: Vec<ReplicaState> = found
             .into_iter()
@@ -93,7 +93,7 @@ impl Client {
     fn survey<T>(
         &mut self,
         question: &ToKernel,
-        mut pick: impl FnMut(HostId, ToClient) -> Said<T>,
+        mut pick: impl FnMut(HostId, ToClient) -> SurveyStep<T>,
     ) -> BTreeMap<HostId, T> {
         let hosts: Vec<HostId> = self.hosts.iter().map(|host| host.id).collect();
         for host in &hosts {
@@ -126,14 +126,14 @@ impl Client {
                     LinkEvent::Message(message) => {
                         if matches!(message, ToClient::ReplicaState { .. }) {
                             match pick(host, message) {
-                                Said::Answer(answer) => {
+                                SurveyStep::Answer(answer) => {
                                     answers.insert(host, answer);
                                 }
-                                Said::Ask(next) => {
+                                SurveyStep::Ask(next) => {
                                     deadline = now + STATE_ANSWER;
                                     out.push((host, next));
                                 }
-                                Said::Nothing => {}
+                                SurveyStep::Nothing => {}
                             }
                         } else {
                             self.session.handle(host, message, now, &mut out);

@@ -21,7 +21,7 @@ use crate::identity::ServerId;
 use crate::message::ServerRequest;
 use crate::protocol::{Journaled, Step};
 use crate::wire::{Reader, Wire, checksum};
-use numbers::{Number, Numbers};
+use numbers::{CallNumber, Numbers};
 use ordered::Ordered;
 use recorded_value::RecordedValue;
 use std::collections::VecDeque;
@@ -41,7 +41,7 @@ const VALUE_BYTES_MAX: usize = 8 << 20;
 /// Size of uncommitted values at which a step is committed without waiting for the next call.
 const STEP_BYTES: usize = 1 << 20;
 /// Duration of one background poll for the requests that no method waits for.
-const LOOK_AFTER: Duration = Duration::from_millis(3);
+const BACKGROUND_POLL: Duration = Duration::from_millis(3);
 
 /// The interface through which a method execution commits its steps.
 pub trait Gate: Send + Sync {
@@ -105,14 +105,14 @@ pub struct Nested {
 struct Call {
     server: u64,
     /// `None` for a constructor call, which has a fixed id because the server also sends it.
-    number: Option<Number>,
+    number: Option<CallNumber>,
     bytes: Vec<u8>,
     sent: Option<Ticket>,
     outcome: Option<Result<Reply, CallError>>,
 }
 
 /// A call that is ready to be sent.
-struct Leaving {
+struct OutgoingCall {
     index: usize,
     server: ServerId,
     /// `None` for a constructor call.
@@ -174,7 +174,7 @@ impl Nested {
     ///
     /// # Errors
     /// `Diverged` if a different kind of value was recorded.
-    pub fn repeated<T: Wire>(&mut self) -> Result<Option<T>, CallError> {
+    pub fn replayed<T: Wire>(&mut self) -> Result<Option<T>, CallError> {
         match self.known()? {
             Some(RecordedValue::Value(bytes)) => {
                 T::from_bytes(&bytes).map(Some).map_err(|_| diverged())
@@ -205,7 +205,7 @@ impl Nested {
         }
     }
 
-    fn drew(&mut self, recorded_value: RecordedValue) {
+    fn record_value(&mut self, recorded_value: RecordedValue) {
         let size = recorded_value.size();
         self.recorded_bytes += size;
         self.fresh_bytes += size;
@@ -241,7 +241,7 @@ impl Nested {
         Ok(Ticket(FIRST_TICKET + self.calls.len() as u64 - 1))
     }
 
-    fn number(&mut self, server: u64, bytes: &[u8]) -> Result<Number, CallError> {
+    fn number(&mut self, server: u64, bytes: &[u8]) -> Result<CallNumber, CallError> {
         let digest = checksum(&[bytes]);
         let number = match self.replay.pop_front() {
             Some(RecordedValue::Called {
@@ -249,7 +249,7 @@ impl Nested {
                 number: sequence,
                 digest: same,
                 generation,
-            }) if known == server && (same == digest || self.is_of_first_release) => Number {
+            }) if known == server && (same == digest || self.is_of_first_release) => CallNumber {
                 sequence,
                 generation,
                 is_shared: true,
@@ -257,13 +257,13 @@ impl Nested {
             Some(_) => return Err(diverged()),
             None => {
                 let (sequence, generation) = self.numbers.next(server);
-                self.drew(RecordedValue::Called {
+                self.record_value(RecordedValue::Called {
                     server,
                     number: sequence,
                     digest,
                     generation,
                 });
-                Number {
+                CallNumber {
                     sequence,
                     generation,
                     is_shared: self.ordered.is_some(),
@@ -341,7 +341,7 @@ impl Nested {
     }
 
     /// Whether buffered calls are ready to be sent. Always false during replay.
-    pub(super) fn has_left_calls(&self) -> bool {
+    pub(super) fn has_buffered_calls(&self) -> bool {
         let repeats = !self.replay.is_empty();
         !repeats
             && self
@@ -365,7 +365,7 @@ impl Nested {
     }
 
     /// Replaces the unknown outcome of a call with its reply.
-    pub(super) fn is_settled(&mut self, request: ServerRequest, reply: &Reply) {
+    pub(super) fn mark_settled(&mut self, request: ServerRequest, reply: &Reply) {
         for call in &mut self.calls {
             if matches!(&call.outcome, Some(Err(CallError::OutcomeUnknown { call, .. })) if call.request == request)
             {
@@ -375,10 +375,10 @@ impl Nested {
     }
 
     /// Takes the buffered calls that have no outcome yet, for sending.
-    fn leaving(&mut self) -> Vec<Leaving> {
+    fn take_outgoing(&mut self) -> Vec<OutgoingCall> {
         let first = std::mem::replace(&mut self.unsent, self.calls.len());
         self.unsent_bytes = 0;
-        let mut leaving = Vec::new();
+        let mut take_outgoing = Vec::new();
         for index in first..self.calls.len() {
             let Some(call) = self.calls.get_mut(index) else {
                 continue;
@@ -389,14 +389,14 @@ impl Nested {
             let bytes = std::mem::take(&mut call.bytes);
             let (server, number) = (call.server, call.number);
             let number = number.map(|number| self.numbers.numbered(server, number));
-            leaving.push(Leaving {
+            take_outgoing.push(OutgoingCall {
                 index,
                 server: ServerId(server),
                 number,
                 bytes,
             });
         }
-        leaving
+        take_outgoing
     }
 
     fn call_of(&mut self, ticket: Ticket) -> Option<(u32, &mut Call)> {
@@ -434,7 +434,7 @@ impl Client {
         if nested.replay.is_empty()
             && (waiting > UNSENT_MAX || nested.unsent_bytes > UNSENT_BYTES_MAX)
         {
-            self.let_leave()?;
+            self.flush_calls()?;
         }
         Ok(ticket)
     }
@@ -443,7 +443,7 @@ impl Client {
     ///
     /// # Errors
     /// `Stopped` if the execution was cancelled.
-    pub(super) fn let_leave(&mut self) -> Result<(), CallError> {
+    pub(super) fn flush_calls(&mut self) -> Result<(), CallError> {
         let Some(nested) = self.nested.as_mut() else {
             return Ok(());
         };
@@ -460,8 +460,8 @@ impl Client {
         }
 
         let (mut out, now) = (Vec::new(), self.clock.now());
-        for call in nested.leaving() {
-            let Leaving { index, server, .. } = call;
+        for call in nested.take_outgoing() {
+            let OutgoingCall { index, server, .. } = call;
             let sent = match call.number {
                 Some(numbered) => self
                     .session
@@ -494,7 +494,7 @@ impl Client {
         let Some(mut nested) = self.nested.take() else {
             return Ok(live(self));
         };
-        let value = match nested.repeated() {
+        let value = match nested.replayed() {
             Ok(None) => {
                 let value = live(self);
                 nested.keep(value)
@@ -507,8 +507,8 @@ impl Client {
     }
 
     /// Ends the execution: sends the buffered calls and releases the tickets of unanswered ones.
-    pub(super) fn let_go(&mut self) -> Result<(), CallError> {
-        let left = self.let_leave();
+    pub(super) fn end_execution(&mut self) -> Result<(), CallError> {
+        let left = self.flush_calls();
         let left = left.and_then(|()| self.nested.as_mut().map_or(Ok(()), Nested::end));
         let calls = self.nested.iter().flat_map(|nested| &nested.calls);
         let unanswered = calls.filter(|call| call.outcome.is_none());
@@ -523,11 +523,11 @@ impl Client {
     }
 
     /// Briefly drives the retries of unanswered requests. Returns whether any remain.
-    pub(super) fn look_after(&mut self) -> bool {
+    pub(super) fn retry_in_background(&mut self) -> bool {
         if !self.has_unanswered() {
             return false;
         }
-        let pause = self.clock.now() + LOOK_AFTER;
+        let pause = self.clock.now() + BACKGROUND_POLL;
         self.links.wait(Some(pause));
         self.drive();
         self.has_unanswered()

@@ -25,14 +25,14 @@ use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
 use failure::{failed, outcome_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use stream::{Numbers, Origin, Stream, StreamKey};
+use stream::{Numbering, Origin, Stream, StreamKey};
 
 /// Time without a response after which the client probes the leader.
 const PROBE: Duration = Duration::from_millis(200);
 /// Time without a response to a probe after which the client tries another host.
 const TIMEOUT: Duration = Duration::from_millis(400);
 /// A longer gap between ticks is attributed to the program, and does not count toward timeouts.
-const OWN_PAUSE: Duration = Duration::from_millis(500);
+const IDLE_GAP: Duration = Duration::from_millis(500);
 
 /// The kind of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,7 +122,7 @@ impl Session {
     }
 
     /// Updates the host information that error messages use.
-    pub(super) fn know(&mut self, hosts: &[HostInfo]) {
+    pub(super) fn update_hosts(&mut self, hosts: &[HostInfo]) {
         self.known = hosts.to_vec();
     }
 
@@ -141,8 +141,8 @@ impl Session {
         out: &mut Vec<Outgoing>,
     ) -> Ticket {
         let (numbers, origin) = match kind {
-            Kind::Construction => (Numbers::Construction, Origin::Shared),
-            Kind::Change | Kind::Read => (Numbers::Own, Origin::Own),
+            Kind::Construction => (Numbering::Construction, Origin::Shared),
+            Kind::Change | Kind::Read => (Numbering::Own, Origin::Own),
         };
         self.queue(
             (StreamKey { server, numbers }, kind, origin),
@@ -162,12 +162,12 @@ impl Session {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) -> Ticket {
-        let numbers = Numbers::Journal(numbered.session);
+        let numbers = Numbering::Journal(numbered.session);
         let key = StreamKey { server, numbers };
         if !self.streams.contains_key(&key) {
             // Keep the streams of earlier sessions until their requests are answered.
             let is_replaced = |old: &StreamKey| {
-                matches!(old.numbers, Numbers::Journal(session)
+                matches!(old.numbers, Numbering::Journal(session)
                 if old.server == server || random_bits_of(session) != random_bits_of(numbered.session))
             };
             self.streams
@@ -191,7 +191,7 @@ impl Session {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) -> Ticket {
-        let numbers = Numbers::Of(session);
+        let numbers = Numbering::Of(session);
         let key = StreamKey { server, numbers };
         self.queue(
             (key, Kind::Change, Origin::Shared),
@@ -205,13 +205,13 @@ impl Session {
     /// Drops the idle streams that were opened for settling.
     pub(super) fn end_settling(&mut self) {
         let is_needed = |key: &StreamKey, stream: &Stream| {
-            !matches!(key.numbers, Numbers::Of(_)) || !stream.is_idle()
+            !matches!(key.numbers, Numbering::Of(_)) || !stream.is_idle()
         };
         self.streams.retain(|key, stream| is_needed(key, stream));
     }
 
     /// Replaces the unknown outcome of a request with its reply, if its ticket is still held.
-    pub(super) fn is_settled(&mut self, request: ServerRequest, reply: &Reply) {
+    pub(super) fn mark_settled(&mut self, request: ServerRequest, reply: &Reply) {
         for state in self.tickets.values_mut() {
             if let Some((_, outcome)) = &mut state.outcome
                 && matches!(outcome, Err(CallError::OutcomeUnknown { call, .. }) if call.request == request)
@@ -263,7 +263,7 @@ impl Session {
             self.deleted.insert(*server);
             let first = StreamKey {
                 server: *server,
-                numbers: Numbers::Own,
+                numbers: Numbering::Own,
             };
             let keys = self.streams.range(first..).map(|(key, _)| *key);
             let keys: Vec<StreamKey> = keys.take_while(|key| key.server == *server).collect();
@@ -273,8 +273,8 @@ impl Session {
                     let why = format!("{server} was deleted");
                     let error = match key.numbers {
                         // An attempt to settle a call reports this as `Settled::Forgotten`.
-                        Numbers::Of(_) => CallError::ServerFailed(why),
-                        Numbers::Own | Numbers::Construction | Numbers::Journal(_) => {
+                        Numbering::Of(_) => CallError::ServerFailed(why),
+                        Numbering::Own | Numbering::Construction | Numbering::Journal(_) => {
                             failed(*server, given_up, why)
                         }
                     };
@@ -307,7 +307,7 @@ impl Session {
         self.connected.remove(&host);
         for stream in self.streams.values_mut() {
             if stream.target == host && !stream.is_idle() {
-                stream.look_elsewhere(&self.hosts, None, now);
+                stream.switch_host(&self.hosts, None, now);
             }
         }
     }
@@ -331,7 +331,7 @@ impl Session {
                 why: Refusal::NeedsCommand,
             } => {
                 if let Some((key, stream)) = find(&mut self.streams, request) {
-                    stream.heard(now);
+                    stream.leader_responded(now);
                     stream.needs_command(request.id.sequence);
                     self.send_held(key, now, out);
                 }
@@ -357,7 +357,7 @@ impl Session {
             }
             ToClient::Working { request } => {
                 if let Some((_, stream)) = find(&mut self.streams, request) {
-                    stream.heard(now);
+                    stream.leader_responded(now);
                 }
             }
             ToClient::Unknown { request } => {
@@ -400,7 +400,7 @@ impl Session {
         }
         stream.leader = leader;
         let before = stream.target;
-        stream.look_elsewhere(all, leader, now);
+        stream.switch_host(all, leader, now);
         if stream.retry_at.is_none()
             && stream.target != before
             && connected.contains(&stream.target)
@@ -419,7 +419,7 @@ impl Session {
         let Some((key, stream)) = find(&mut self.streams, request) else {
             return;
         };
-        stream.heard(now);
+        stream.leader_responded(now);
         if outcome.is_ok() && !stream.may_be_answered(request.id.sequence) {
             return;
         }
@@ -466,8 +466,8 @@ impl Session {
             if stream.is_idle() {
                 continue;
             }
-            if pause > OWN_PAUSE {
-                stream.grant(pause, now);
+            if pause > IDLE_GAP {
+                stream.extend_timeouts(pause, now);
             }
             let is_overdue = now.since(stream.alive) > self.unavailable_after;
             if is_overdue && !stream.try_another(&self.hosts, now) {
@@ -480,9 +480,9 @@ impl Session {
                     stream.send_all(key.server, now, out);
                 }
             } else if stream.retry_at.is_none() {
-                if now.since(stream.spoken) > TIMEOUT + PROBE {
-                    stream.look_elsewhere(&self.hosts, None, now);
-                } else if now.since(stream.spoken) > PROBE
+                if now.since(stream.last_activity) > TIMEOUT + PROBE {
+                    stream.switch_host(&self.hosts, None, now);
+                } else if now.since(stream.last_activity) > PROBE
                     && !std::mem::replace(&mut stream.probed, true)
                     && self.connected.contains(&stream.target)
                     && let Some(message) = stream.probe(key.server)
@@ -502,9 +502,9 @@ impl Session {
     pub(super) fn resume(&mut self, now: Time) {
         let pause = now.since(self.driven);
         self.driven = now;
-        if pause > OWN_PAUSE {
+        if pause > IDLE_GAP {
             for stream in self.streams.values_mut() {
-                stream.grant(pause, now);
+                stream.extend_timeouts(pause, now);
             }
         }
     }
@@ -546,10 +546,10 @@ fn find(
 ) -> Option<(StreamKey, &mut Stream)> {
     let ServerRequest { server, id } = request;
     let all = [
-        Numbers::Of(id.session),
-        Numbers::Journal(id.session),
-        Numbers::Own,
-        Numbers::Construction,
+        Numbering::Of(id.session),
+        Numbering::Journal(id.session),
+        Numbering::Own,
+        Numbering::Construction,
     ];
     let mut keys = all.map(|numbers| StreamKey { server, numbers }).into_iter();
     let has = |stream: &Stream| stream.session == id.session && stream.has(id.sequence);

@@ -24,7 +24,7 @@ impl Client {
     ) -> Result<Ticket, CallError> {
         self.session.resume(self.clock.now());
         self.session
-            .set_patience(timeout.map_or(self.unavailable_after, |_| Duration::MAX));
+            .set_timeout(timeout.map_or(self.unavailable_after, |_| Duration::MAX));
         let Some(id) = request_id.filter(|_| !is_read_only(method)) else {
             return self.invoke(server, method, args);
         };

@@ -95,12 +95,12 @@ impl Client {
     /// `Stopped`, or `Diverged` if a replayed method recorded a different kind of value at this
     /// point.
     pub fn settle(&mut self, call: UnknownCall) -> Result<Settled, CallError> {
-        let repeated = self.nested.as_mut().map_or(Ok(None), Nested::repeated)?;
-        let settled = match repeated {
+        let replayed = self.nested.as_mut().map_or(Ok(None), Nested::replayed)?;
+        let settled = match replayed {
             Some(settled) => settled,
             None => {
-                self.let_leave()?;
-                let settled = self.find_out(call)?;
+                self.flush_calls()?;
+                let settled = self.send_settle_requests(call)?;
                 match self.nested.as_mut() {
                     Some(nested) => nested.keep(settled)?,
                     None => settled,
@@ -108,12 +108,12 @@ impl Client {
             }
         };
         if let (Some(nested), Settled::Executed(reply)) = (self.nested.as_mut(), &settled) {
-            nested.is_settled(call.request, reply);
+            nested.mark_settled(call.request, reply);
         }
         Ok(settled)
     }
 
-    fn find_out(&mut self, call: UnknownCall) -> Result<Settled, CallError> {
+    fn send_settle_requests(&mut self, call: UnknownCall) -> Result<Settled, CallError> {
         let last = call.request.id.sequence;
         let since = call.since.max(last.saturating_sub(SETTLED_MAX)).max(1);
         let nothing = Call::encode(&[], &[&SETTLE.to_le_bytes()]);
@@ -137,7 +137,7 @@ impl Client {
         self.session.end_settling();
         Ok(match outcome {
             Ok(reply) => {
-                self.session.is_settled(call.request, &reply);
+                self.session.mark_settled(call.request, &reply);
                 Settled::Executed(reply)
             }
             Err(CallError::Never) => Settled::Never,

@@ -117,7 +117,7 @@ async fn run(
         Ok(session) => session,
         Err(error) => return observed.end(Err(error)),
     };
-    observed.is_sent();
+    observed.mark_sent();
     let sent =
         async move { observed.end(session.call(request, cluster.backend(), deadline).await) };
     Sent(Some(Box::pin(sent))).await

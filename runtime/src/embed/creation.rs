@@ -16,8 +16,8 @@ use std::pin::Pin;
 use std::time::Duration;
 
 /// Time for which `find_or_create` waits for the cluster, and the interval between its attempts.
-const PATIENCE: Duration = Duration::from_secs(60);
-const ASK_AGAIN: Duration = Duration::from_millis(250);
+const CREATE_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 type Start<C> = Box<dyn FnOnce(ServerOptions, &mut Context) -> Outcome<Ref<C>> + Send>;
 
@@ -187,7 +187,7 @@ fn find_or_create<T: Class>(
     cx: &mut Context,
 ) -> Outcome<Ref<T>> {
     let clock = Clock::here();
-    let deadline = clock.now() + PATIENCE;
+    let deadline = clock.now() + CREATE_TIMEOUT;
     // Transient errors: the cluster is unavailable, it has too few hosts so far, or another
     // instance created the server first.
     let passing = [
@@ -206,7 +206,7 @@ fn find_or_create<T: Class>(
         if !may_pass || clock.now() > deadline {
             return outcome;
         }
-        world::sleep(ASK_AGAIN);
+        world::sleep(RETRY_INTERVAL);
     }
 }
 

@@ -31,7 +31,7 @@ impl Observed {
         }
     }
 
-    pub(super) fn is_sent(&mut self) {
+    pub(super) fn mark_sent(&mut self) {
         self.outcome = "unknown";
     }
 

@@ -17,7 +17,7 @@ use std::time::Duration;
 pub(super) type Job = Box<dyn FnOnce(&mut Context) + Send>;
 
 /// Time for which closing the pool waits for running jobs.
-const FAREWELL: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Interval at which an idle thread maintains its connections.
 const IDLE: Duration = Duration::from_secs(1);
@@ -104,20 +104,20 @@ impl Pool {
             state.idle -= 1;
             if waited.timed_out() {
                 drop(state);
-                connector.stay_present();
+                connector.keep_alive();
                 state = self.lock();
             }
         }
     }
 
-    /// Ends the sessions. Waits up to `FAREWELL` for running jobs.
+    /// Ends the sessions. Waits up to `SHUTDOWN_TIMEOUT` for running jobs.
     pub(super) fn close(&self) {
         let mut state = self.lock();
         state.is_closed = true;
         self.work.notify_all();
         let ended = self
             .left
-            .wait_timeout_while(state, FAREWELL, |state| state.threads > 0);
+            .wait_timeout_while(state, SHUTDOWN_TIMEOUT, |state| state.threads > 0);
         // Threads that are still running exit with the process.
         drop(ended);
     }

@@ -28,8 +28,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 const SEED_VARIABLE: &str = "CMSL_SEED";
 const HOSTS_MAX: u16 = 63;
 /// Number of attempts to find a leader, and the interval between them.
-const LOOKS_MAX: u32 = 1000;
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const LEADER_POLLS_MAX: u32 = 1000;
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Defines the `testing` submodule of an included program.
 #[doc(hidden)]
@@ -248,12 +248,12 @@ impl TestCluster {
                 .find(|replica| replica.server == named.server)?;
             (replica.leads && replica.has_quorum).then_some((replica.ballot, host.me))
         };
-        for _ in 0..LOOKS_MAX {
+        for _ in 0..LEADER_POLLS_MAX {
             let hosts = self.simulation.direct(Directed::statuses);
             if let Some((_, host)) = hosts.iter().filter_map(ballot).max() {
                 return name_of(host);
             }
-            self.advance(LOOK_AGAIN).await;
+            self.advance(LEADER_POLL_INTERVAL).await;
         }
         panic!("no server named \"{server}\" has a leader");
     }

@@ -1,6 +1,6 @@
 //! The encoding of the messages between a client and a kernel.
 
-use super::{LOOKS, Refusal, ToClient, ToKernel};
+use super::{INSPECTION_TAG_MIN, Refusal, ToClient, ToKernel};
 use crate::identity::ServerId;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
@@ -57,7 +57,7 @@ impl Wire for ToKernel {
                 to.u8(6);
                 request.write(to);
             }
-            Self::Status => to.u8(LOOKS),
+            Self::Status => to.u8(INSPECTION_TAG_MIN),
             Self::ReplicaState {
                 server,
                 committed,

@@ -257,7 +257,7 @@ impl Context {
 pub fn sleep(seconds: f64, cx: &mut Context) {
     // Send pending `invoke` calls first, so that they run during the sleep.
     if let Some(connector) = &cx.connector {
-        connector.let_leave();
+        connector.flush_calls();
     }
     if let Ok(duration) = Duration::try_from_secs_f64(seconds) {
         crate::thread::waits();

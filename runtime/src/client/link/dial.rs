@@ -1,6 +1,6 @@
 //! Establishes one connection on a dedicated thread, retrying with exponential backoff.
 
-use super::line::Line;
+use super::line::Connection;
 use crate::transport::{self, Access, Closed, Identity, Stream};
 use socket2::SockRef;
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(200);
 const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The result of one connection attempt.
-pub(super) type Dialed = Result<Line, Closed>;
+pub(super) type Dialed = Result<Connection, Closed>;
 
 /// Dials until it succeeds or `unwanted` is set. Reports each attempt to `tell`.
 pub(super) fn run(
@@ -43,5 +43,5 @@ fn dial(address: SocketAddr, identity: &Identity, access: &Access) -> Dialed {
     if let Stream::Tcp(stream) = &stream {
         let _ = SockRef::from(stream).set_tcp_user_timeout(Some(UNACKNOWLEDGED_TIMEOUT));
     }
-    Ok(Line::new(stream, met))
+    Ok(Connection::new(stream, met))
 }

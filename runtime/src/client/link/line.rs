@@ -15,7 +15,7 @@ use tokio::io::Interest;
 const READ_BYTES: usize = 64 << 10;
 
 /// A connection that has completed its handshake.
-pub(super) struct Line {
+pub(super) struct Connection {
     /// Declared before `stream` so that it is dropped first.
     watch: Watch,
     stream: Stream,
@@ -28,13 +28,13 @@ pub(super) struct Line {
     unsent: Vec<u8>,
 }
 
-impl AsFd for Line {
+impl AsFd for Connection {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.stream.as_fd()
     }
 }
 
-impl Line {
+impl Connection {
     pub(super) fn new(stream: Stream, met: Met) -> Self {
         Self {
             watch: Watch::default(),

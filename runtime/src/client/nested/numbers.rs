@@ -18,7 +18,7 @@ pub(super) const LEGACY_LIFETIME: u128 = 600_000_000_000;
 
 /// The identity of one nested call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Number {
+pub(super) struct CallNumber {
     pub sequence: u64,
     /// Generation of the renewed session, or 0 for the journal's original session.
     pub generation: u64,
@@ -73,13 +73,13 @@ impl Numbers {
     }
 
     /// Marks a number as used by an unanswered call.
-    pub(super) fn take(&mut self, server: u64, number: Number) {
+    pub(super) fn take(&mut self, server: u64, number: CallNumber) {
         self.used.insert(server, number.sequence);
         let open = self.open.entry((server, number.generation)).or_default();
         open.insert(number.sequence);
     }
 
-    pub(super) fn replied(&mut self, server: u64, number: Number) {
+    pub(super) fn replied(&mut self, server: u64, number: CallNumber) {
         if let Some(open) = self.open.get_mut(&(server, number.generation)) {
             open.remove(&number.sequence);
         }
@@ -94,7 +94,7 @@ impl Numbers {
 
     /// Returns the identity under which a call is sent. It acknowledges the replies that are in the
     /// journal and those of earlier methods, so that the callee can discard them.
-    pub(super) fn numbered(&self, server: u64, number: Number) -> Numbered {
+    pub(super) fn numbered(&self, server: u64, number: CallNumber) -> Numbered {
         let open = self.open.get(&(server, number.generation));
         let first = open.and_then(BTreeSet::first).unwrap_or(&number.sequence);
         Numbered {

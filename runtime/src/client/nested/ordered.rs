@@ -28,7 +28,7 @@ impl Nested {
     }
 
     /// Whether a local failure would make this replica diverge from the others.
-    pub(in crate::client) fn must_go_on(&self) -> bool {
+    pub(in crate::client) fn must_not_fail(&self) -> bool {
         self.ordered.is_some() && !self.is_closed()
     }
 
@@ -71,7 +71,7 @@ impl Nested {
     /// and returns the agreed value, which may differ.
     pub(super) fn agree(&mut self, own: RecordedValue) -> Result<Option<RecordedValue>, CallError> {
         let Some(Ordered { taken, .. }) = self.ordered else {
-            self.drew(own);
+            self.record_value(own);
             return Ok(None);
         };
         let mut recorded_values = Writer::new();

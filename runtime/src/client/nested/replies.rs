@@ -14,7 +14,7 @@ impl Client {
         if let Some(known) = unknown(self.nested.as_mut())?.known()? {
             return Ok(known);
         }
-        self.let_leave()?;
+        self.flush_calls()?;
         unknown(self.nested.as_mut())?.begin_to_wait();
         let own = live(self);
         let nested = unknown(self.nested.as_mut())?;
@@ -53,7 +53,7 @@ impl Client {
         let nested = unknown(self.nested.as_mut())?;
         nested.replied(ticket, &outcome);
         if nested.fresh_bytes >= STEP_BYTES {
-            self.let_leave()?;
+            self.flush_calls()?;
         }
         outcome
     }

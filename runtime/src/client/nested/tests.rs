@@ -48,7 +48,7 @@ fn reply(text: &str) -> Result<Reply, CallError> {
 #[test]
 fn replay_gets_same_values_and_makes_same_calls() {
     let mut first = begin(None);
-    assert_eq!(first.repeated::<u64>(), Ok(None));
+    assert_eq!(first.replayed::<u64>(), Ok(None));
     first.keep(41_u64).unwrap();
     first.call(3, false, b"one".to_vec()).unwrap();
     first.call(4, false, b"two".to_vec()).unwrap();
@@ -57,12 +57,12 @@ fn replay_gets_same_values_and_makes_same_calls() {
     assert_eq!(first.step(), Ok(None));
 
     let mut again = begin(Some(told(&[&step])));
-    assert_eq!(again.repeated(), Ok(Some(41_u64)));
+    assert_eq!(again.replayed(), Ok(Some(41_u64)));
     again.call(3, false, b"one".to_vec()).unwrap();
-    assert!(!again.has_left_calls(), "still replaying");
+    assert!(!again.has_buffered_calls(), "still replaying");
     again.call(4, false, b"two".to_vec()).unwrap();
     assert_eq!(again.step(), Ok(None), "the step is already in the journal");
-    let numbers = again.leaving().into_iter().map(|call| call.number);
+    let numbers = again.take_outgoing().into_iter().map(|call| call.number);
     // The earlier leader may have sent them.
     let first = Some(Numbered {
         session: 7,
@@ -84,7 +84,7 @@ fn deviation_from_journal_is_an_error() {
         let mut again = begin(Some(told(&[&step])));
         assert!(again.call(server, false, bytes.to_vec()).is_err());
     }
-    assert!(begin(Some(told(&[&step]))).repeated::<u64>().is_err());
+    assert!(begin(Some(told(&[&step]))).replayed::<u64>().is_err());
 }
 
 #[test]
@@ -94,11 +94,11 @@ fn replies_are_acknowledged_only_once_recorded() {
         nested.call(3, false, vec![number]).unwrap();
     }
     nested.step().unwrap();
-    nested.leaving();
+    nested.take_outgoing();
     let mut acknowledged_after = |replied: u64| {
         nested.replied(Ticket(FIRST_TICKET + replied), &reply("done"));
         nested.call(3, false, Vec::new()).unwrap();
-        nested.leaving()[0].number.unwrap().acknowledged
+        nested.take_outgoing()[0].number.unwrap().acknowledged
     };
     assert_eq!(acknowledged_after(1), 0, "the first call is unanswered");
     assert_eq!(acknowledged_after(0), 2);
@@ -109,8 +109,11 @@ fn replies_are_acknowledged_only_once_recorded() {
 fn expired_session_is_renewed_for_this_method_and_later_ones() {
     let own = Caller::Server.session(2, 99);
     let begin = |journaled| Nested::begin(journaled, own, Arc::<Open>::default()).unwrap();
-    let leaving = |nested: &mut Nested| -> Vec<(u128, u64)> {
-        let numbers = nested.leaving().into_iter().filter_map(|call| call.number);
+    let take_outgoing = |nested: &mut Nested| -> Vec<(u128, u64)> {
+        let numbers = nested
+            .take_outgoing()
+            .into_iter()
+            .filter_map(|call| call.number);
         numbers
             .map(|number| (number.session, number.acknowledged))
             .collect()
@@ -124,7 +127,7 @@ fn expired_session_is_renewed_for_this_method_and_later_ones() {
     first.call(4, false, Vec::new()).unwrap();
     let renewed = Caller::Server.session(50, 99);
     let expected = [(own, 0), (renewed, 1), (own, 0)];
-    assert_eq!(leaving(&mut first), expected);
+    assert_eq!(take_outgoing(&mut first), expected);
 
     let journaled = Journaled {
         session: own,
@@ -134,14 +137,14 @@ fn expired_session_is_renewed_for_this_method_and_later_ones() {
     for server in [3, 3, 4] {
         again.call(server, false, Vec::new()).unwrap();
     }
-    assert_eq!(leaving(&mut again), expected);
+    assert_eq!(take_outgoing(&mut again), expected);
 
     let mut next = begin(Some(Journaled {
         recorded_values: Vec::new(),
         ..journaled
     }));
     next.call(3, false, Vec::new()).unwrap();
-    assert_eq!(leaving(&mut next), [(renewed, 2)]);
+    assert_eq!(take_outgoing(&mut next), [(renewed, 2)]);
 }
 
 #[test]
@@ -237,6 +240,6 @@ fn logical_call_over_journal_limit_is_never_sent() {
         nested.call(2, false, Vec::new()),
         Err(CallError::ResourceExhausted(_))
     ));
-    assert!(!nested.has_left_calls());
-    assert_eq!(nested.repeated::<i64>(), Ok(None));
+    assert!(!nested.has_buffered_calls());
+    assert_eq!(nested.replayed::<i64>(), Ok(None));
 }

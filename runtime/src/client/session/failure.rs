@@ -4,7 +4,7 @@
 //! `ServerFailed`. Its [stream](super::stream) tracks which case applies.
 
 use super::silence::UNREADABLE;
-use super::stream::{GivenUp, Numbers};
+use super::stream::{GivenUp, Numbering};
 use super::{Outgoing, Session, find};
 use crate::client::{CallError, Reply, UnknownCall};
 use crate::clock::Time;
@@ -27,7 +27,7 @@ impl Session {
             }
             let unknown = stream.is_unknown(request.id.sequence, why);
             // An attempt to settle a call reports this as `Settled::Forgotten`.
-            let unknown = unknown.filter(|_| !matches!(key.numbers, Numbers::Of(_)));
+            let unknown = unknown.filter(|_| !matches!(key.numbers, Numbering::Of(_)));
             self.take_answer(request, Err(refused(request, why, unknown)), now, out);
         }
     }
@@ -46,12 +46,12 @@ impl Session {
         };
         match key.numbers {
             // An earlier request may be about to commit, so wait for the response to that one.
-            Numbers::Own if !stream.is_first(request.id.sequence) => {
+            Numbering::Own if !stream.is_first(request.id.sequence) => {
                 return stream.was_not_taken(request.id.sequence);
             }
-            Numbers::Own => {
+            Numbering::Own => {
                 let generation = generation.max(self.generation);
-                if stream.begin_anew(generation) {
+                if stream.move_to_new_session(generation) {
                     return stream.send_all(key.server, now, out);
                 }
                 for given_up in stream.fail_all(generation) {
@@ -60,10 +60,10 @@ impl Session {
                 }
                 return;
             }
-            Numbers::Journal(session) => {
+            Numbering::Journal(session) => {
                 self.expired.insert(key.server, (session, generation));
             }
-            Numbers::Construction | Numbers::Of(_) => {}
+            Numbering::Construction | Numbering::Of(_) => {}
         }
         self.refuse(request, Refusal::Forgotten, now, out);
     }

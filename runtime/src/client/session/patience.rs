@@ -1,6 +1,6 @@
 //! Support for callers that set their own timeout.
 
-use super::stream::{Numbers, StreamKey};
+use super::stream::{Numbering, StreamKey};
 use super::{Session, failed, silence};
 use crate::clock::Time;
 use crate::identity::ServerId;
@@ -8,13 +8,13 @@ use std::time::Duration;
 
 impl Session {
     /// Sets the time after which a server counts as unavailable.
-    pub(in crate::client) fn set_patience(&mut self, patience: Duration) {
+    pub(in crate::client) fn set_timeout(&mut self, patience: Duration) {
         self.unavailable_after = patience;
     }
 
     /// Fails all pending requests to a server. `waited` is the timeout to report in the error.
     pub(in crate::client) fn give_up(&mut self, server: ServerId, waited: Duration, now: Time) {
-        let numbers = Numbers::Own;
+        let numbers = Numbering::Own;
         let Some(stream) = self.streams.get_mut(&StreamKey { server, numbers }) else {
             return;
         };
@@ -23,7 +23,7 @@ impl Session {
         if now.since(stream.alive) > super::PROBE + super::TIMEOUT {
             why = format!("{why}: {}", silence::reason(stream, &self.known));
         }
-        stream.silent = now.since(stream.spoken);
+        stream.silent = now.since(stream.last_activity);
         for given_up in stream.fail_all(self.generation) {
             self.answer(given_up.ticket, Err(failed(server, given_up, why.clone())));
         }

@@ -27,12 +27,12 @@ const FOLLOWED_AT_ONCE: u32 = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct StreamKey {
     pub server: ServerId,
-    pub numbers: Numbers,
+    pub numbers: Numbering,
 }
 
 /// The source of a stream's session id and sequence numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Numbers {
+pub(super) enum Numbering {
     /// The client's own session.
     Own,
     /// The fixed id of the constructor call, which the server also sends to itself.
@@ -56,9 +56,9 @@ impl StreamKey {
     /// Returns the session id with which the stream starts.
     pub(super) fn session(self, own: u128) -> u128 {
         match self.numbers {
-            Numbers::Own => own,
-            Numbers::Construction => u128::from(self.server.0),
-            Numbers::Of(session) | Numbers::Journal(session) => session,
+            Numbering::Own => own,
+            Numbering::Construction => u128::from(self.server.0),
+            Numbering::Of(session) | Numbering::Journal(session) => session,
         }
     }
 }
@@ -105,8 +105,8 @@ pub(super) struct Stream {
     sent: u64,
     sent_read: u64,
     /// Number of requests that were sent and are not complete.
-    flying: usize,
-    /// Upper limit for `flying`.
+    in_flight: usize,
+    /// Upper limit for `in_flight`.
     window: usize,
     /// Number of replies since the window last changed.
     answered: usize,
@@ -128,11 +128,11 @@ pub(super) struct Stream {
     /// The time of the last response from a leader with a quorum, or when the stream was last idle.
     pub alive: Time,
     /// The start of the current wait for the target: the last resend or response.
-    pub spoken: Time,
+    pub last_activity: Time,
     /// Whether a host has reported, since a leader last responded, that its program cannot read the
     /// state.
     pub is_unreadable: bool,
-    /// Whether the target has been probed since `spoken`.
+    /// Whether the target has been probed since `last_activity`.
     pub probed: bool,
     /// The time for which the target had been silent when the last request was given up. The next
     /// request continues from it, or requests with short timeouts would never switch hosts.
@@ -151,7 +151,7 @@ impl Stream {
             holds: false,
             sent: 0,
             sent_read: 0,
-            flying: 0,
+            in_flight: 0,
             window: usize::MAX,
             answered: 0,
             target: home,
@@ -164,7 +164,7 @@ impl Stream {
             pause: RETRY_MIN,
             redirected: 0,
             alive: now,
-            spoken: now,
+            last_activity: now,
             probed: false,
             silent: Duration::ZERO,
         }
@@ -195,7 +195,7 @@ impl Stream {
         if self.is_idle() {
             self.alive = now;
             self.tried.clear();
-            self.spoken = now - std::mem::take(&mut self.silent);
+            self.last_activity = now - std::mem::take(&mut self.silent);
             self.probed = false;
         }
         let request = Pending {
@@ -245,7 +245,7 @@ impl Stream {
             self.sent_read
         };
         let request = request.or_else(|| self.reads.remove(&seq))?;
-        self.flying -= usize::from(seq <= sent);
+        self.in_flight -= usize::from(seq <= sent);
         self.answered += 1;
         if self.answered >= self.window {
             self.answered = 0;
@@ -302,7 +302,7 @@ impl Stream {
 
     /// Moves the pending requests to a new session of this generation, unless any of them may have
     /// been executed. Returns whether they were moved.
-    pub(super) fn begin_anew(&mut self, generation: u64) -> bool {
+    pub(super) fn move_to_new_session(&mut self, generation: u64) -> bool {
         if self.pending.values().any(Pending::is_in_doubt) {
             return false;
         }
@@ -334,7 +334,7 @@ impl Stream {
         self.holds = false;
         let reads = std::mem::take(&mut self.reads).into_values();
         let pending = std::mem::take(&mut self.pending);
-        self.flying = 0;
+        self.in_flight = 0;
         let (session, first) = (self.session, pending.first_key_value());
         let since = first.map_or(0, |(first, _)| *first);
         let unsent = pending.iter().find(|(_, request)| request.sent == 0);
@@ -381,10 +381,10 @@ impl Stream {
     }
 
     /// Resets the timeouts and the backoff after a response from a leader.
-    pub(super) fn heard(&mut self, now: Time) {
+    pub(super) fn leader_responded(&mut self, now: Time) {
         self.is_unreadable = false;
         self.alive = now;
-        self.spoken = now;
+        self.last_activity = now;
         self.probed = false;
         self.redirected = 0;
         self.pause = RETRY_MIN;
@@ -400,21 +400,21 @@ impl Stream {
         let Some(untried) = all.iter().find(|host| !self.tried.contains(host)) else {
             return false;
         };
-        (self.target, self.retry_at, self.spoken) = (*untried, Some(now), now);
+        (self.target, self.retry_at, self.last_activity) = (*untried, Some(now), now);
         true
     }
 
     /// Excludes `pause` from the time that counts toward timeouts.
-    pub(super) fn grant(&mut self, pause: Duration, now: Time) {
+    pub(super) fn extend_timeouts(&mut self, pause: Duration, now: Time) {
         self.alive = (self.alive + pause).min(now);
-        self.spoken = now;
+        self.last_activity = now;
         self.probed = false;
     }
 
     /// Switches the target to `leader` if it is known, and otherwise to the next candidate host.
-    pub(super) fn look_elsewhere(&mut self, all: &[HostId], leader: Option<HostId>, now: Time) {
+    pub(super) fn switch_host(&mut self, all: &[HostId], leader: Option<HostId>, now: Time) {
         self.tried.insert(self.target);
-        self.spoken = now;
+        self.last_activity = now;
         self.probed = false;
         if let Some(leader) = leader
             && leader != self.target
@@ -449,7 +449,7 @@ impl Stream {
     /// Handles an overloaded target: halves the window and retries after a delay.
     pub(super) fn refused(&mut self, now: Time) {
         self.tried.insert(self.target);
-        self.window = (self.flying / 2).max(1);
+        self.window = (self.in_flight / 2).max(1);
         self.answered = 0;
         self.retry_soon(now);
     }
@@ -463,7 +463,7 @@ impl Stream {
 
     /// Returns the first unsent request, unless reads or the window hold it back.
     fn next_unsent(&mut self) -> Option<(u64, &mut Pending)> {
-        if self.flying >= self.window {
+        if self.in_flight >= self.window {
             return None;
         }
         let (requests, sent) = if self.reads.is_empty() {
@@ -493,7 +493,7 @@ impl Stream {
                 call,
             };
             out.push((self.target, message));
-            self.flying += 1;
+            self.in_flight += 1;
             if self.reads.is_empty() {
                 self.sent = seq;
             } else {
@@ -514,12 +514,12 @@ impl Stream {
     /// back.
     pub(super) fn send_all(&mut self, server: ServerId, now: Time, out: &mut Vec<Outgoing>) {
         self.retry_at = None;
-        self.spoken = now;
+        self.last_activity = now;
         self.probed = false;
         for read in std::mem::take(&mut self.reads).into_values() {
             self.push_read(read);
         }
-        (self.sent, self.sent_read, self.flying) = (0, 0, 0);
+        (self.sent, self.sent_read, self.in_flight) = (0, 0, 0);
         self.send_more(server, out);
     }
 
@@ -531,6 +531,6 @@ impl Stream {
             super::PROBE
         };
         self.retry_at
-            .unwrap_or(self.spoken + next + Duration::from_millis(1))
+            .unwrap_or(self.last_activity + next + Duration::from_millis(1))
     }
 }

@@ -165,7 +165,7 @@ impl Handler for Connections {
         let mut frames = std::mem::take(frames);
         let is_client = matches!(other, Other::Client(_));
         while is_client && frames.len() > 1 {
-            let much = |frame: &Frame| ToKernel::asks_for_much(&frame.payload);
+            let much = |frame: &Frame| ToKernel::has_large_response(&frame.payload);
             let Some(place) = frames.iter().position(much) else {
                 break;
             };

@@ -182,7 +182,9 @@ impl Host {
         };
         let may = match (rights, request.server) {
             (Rights::All, _) => true,
-            (Rights::Calls, ServerId::DIRECTORY) => asked().is_none_or(|call| call.is_usual()),
+            (Rights::Calls, ServerId::DIRECTORY) => {
+                asked().is_none_or(|call| call.is_allowed_for_programs())
+            }
             (Rights::Calls, _) => !Call::decode(call)
                 .is_ok_and(|call| [RESET_CLOCK, ROLL_BACK].contains(&call.method())),
             (Rights::Joins(own), ServerId::DIRECTORY) => {

@@ -6,7 +6,7 @@
 //! hosts take over as leaders.
 
 use super::{Effect, Host};
-use crate::call::{Call, is_of_runtime, is_read_only};
+use crate::call::{Call, is_read_only, is_reserved_method};
 use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
 use crate::kernel::log::Level;
@@ -102,7 +102,7 @@ impl Host {
         }
         let (replica, call) = (self.replicas.get(&server)?, Call::decode(call).ok()?);
         let method = call.method();
-        if !call.chain.is_empty() || is_read_only(method) || is_of_runtime(method) {
+        if !call.chain.is_empty() || is_read_only(method) || is_reserved_method(method) {
             return None;
         }
         let (host, disk) = self.indispensable_short_disk(replica)?;

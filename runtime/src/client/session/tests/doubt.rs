@@ -56,7 +56,7 @@ fn unsent_constructor_call_has_unknown_outcome() {
 #[test]
 fn every_host_is_tried_before_a_call_is_given_up() {
     let (mut session, mut out) = (session(), Vec::new());
-    session.set_patience(Duration::from_millis(100));
+    session.set_timeout(Duration::from_millis(100));
     let ticket = invoke(&mut session, &mut out);
     (1..100).for_each(|step| session.tick(at(step * 50), &mut out));
     let asked: BTreeSet<u16> = sent(&mut out).into_iter().map(|(host, ..)| host).collect();
