@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// Inclusive upper bounds of the histogram buckets, in microseconds. One more bucket holds longer
 /// durations.
-pub const CLASSES: [u64; 11] = [
+pub const BUCKET_BOUNDS: [u64; 11] = [
     100, 300, 1_000, 3_000, 10_000, 30_000, 100_000, 300_000, 1_000_000, 3_000_000, 10_000_000,
 ];
 /// Length of a window. The maximum covers the current and the previous window.
@@ -17,7 +17,7 @@ const WEIGHT: u32 = 8;
 #[derive(Clone, Debug, Default)]
 pub struct Times {
     /// Number of samples in each bucket. The last bucket has no upper bound.
-    pub classes: [u64; CLASSES.len() + 1],
+    pub classes: [u64; BUCKET_BOUNDS.len() + 1],
     /// Sum of all samples.
     pub total: Duration,
     usual: Duration,
@@ -30,7 +30,7 @@ impl Times {
     /// Records an operation that took `took` and finished at `now`.
     pub fn note(&mut self, took: Duration, now: Time) {
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
-        let class = CLASSES.partition_point(|longest| *longest < micros);
+        let class = BUCKET_BOUNDS.partition_point(|longest| *longest < micros);
         if let Some(count) = self.classes.get_mut(class) {
             *count += 1;
         }
@@ -97,7 +97,7 @@ mod tests {
             times.note(Duration::from_micros(micros), Time::ZERO);
         }
         assert_eq!((times.classes[0], times.classes[1]), (2, 1));
-        assert_eq!(times.classes[CLASSES.len()], 1);
+        assert_eq!(times.classes[BUCKET_BOUNDS.len()], 1);
         assert_eq!((times.count(), times.total.as_micros()), (4, 11_000_202));
     }
 

@@ -15,7 +15,7 @@ mod placement;
 
 pub use catalogue::{Catalogue, Change, Entry};
 pub use members::{Coming, Member, Members, Moves};
-pub use placement::{HostLoad, TooFew, Wanted, place};
+pub use placement::{HostLoad, PlacementRequest, TooFewHosts, place};
 
 use crate::call::directory::{DirectoryCall, DirectoryReply, Model, ServerSpec};
 use crate::identity::{HostId, PublicKey, Replication, ServerId};
@@ -56,7 +56,7 @@ pub struct HostIncarnation {
 /// One replica of the directory.
 pub struct Directory {
     live: Catalogue,
-    unsettled: VecDeque<Record>,
+    uncommitted: VecDeque<Record>,
     classes: &'static [ServerClass],
     shared: Arc<Mutex<Shared>>,
 }
@@ -73,7 +73,7 @@ impl Directory {
     pub fn new(classes: &'static [ServerClass], shared: Arc<Mutex<Shared>>) -> Self {
         Self {
             live: Catalogue::default(),
-            unsettled: VecDeque::new(),
+            uncommitted: VecDeque::new(),
             classes,
             shared,
         }
@@ -86,7 +86,7 @@ impl Directory {
     fn push(&mut self, change: Change) {
         let next_before = self.live.next();
         let inverse = self.live.apply(&change);
-        self.unsettled.push_back(Record {
+        self.uncommitted.push_back(Record {
             change,
             inverse,
             next_before,
@@ -173,7 +173,7 @@ impl Directory {
                 replicas: self.live.load(host.id),
             })
             .collect();
-        let wanted = Wanted {
+        let wanted = PlacementRequest {
             servers: spec.count.max(1) as usize,
             replicas: replicas as usize,
             preferred: &spec.hosts,
@@ -278,8 +278,8 @@ fn entry(
     })
 }
 
-fn exhausted(spec: &ServerSpec, few: TooFew) -> DirectoryReply {
-    let TooFew { needed, available } = few;
+fn exhausted(spec: &ServerSpec, few: TooFewHosts) -> DirectoryReply {
+    let TooFewHosts { needed, available } = few;
     let class = &spec.class;
     DirectoryReply::Exhausted(format!(
         "server {class}: {needed} hosts are needed, {available} available"
@@ -319,13 +319,13 @@ impl Service for Directory {
     }
 
     fn undo(&mut self) {
-        if let Some(record) = self.unsettled.pop_back() {
+        if let Some(record) = self.uncommitted.pop_back() {
             self.live.undo(&record.inverse, record.next_before);
         }
     }
 
     fn discard_undo(&mut self) {
-        if let Some(record) = self.unsettled.pop_front()
+        if let Some(record) = self.uncommitted.pop_front()
             && !record.change.is_empty()
         {
             let mut shared = self.shared();
@@ -341,7 +341,7 @@ impl Service for Directory {
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), Damaged> {
         let catalogue =
             Catalogue::from_bytes(snapshot).map_err(|error| Damaged::new(error.to_string()))?;
-        self.unsettled.clear();
+        self.uncommitted.clear();
         self.live = catalogue.clone();
         let mut shared = self.shared();
         shared.committed = catalogue;

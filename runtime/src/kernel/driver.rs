@@ -189,7 +189,7 @@ impl Driver {
 
     /// Delivers ticks to the core. Runs on a dedicated thread, so that a hung method cannot delay
     /// heartbeats.
-    fn keep_time(self: &Arc<Self>) {
+    fn run_timer(self: &Arc<Self>) {
         loop {
             let mut core = self.core();
             if self.ending.is_over() {

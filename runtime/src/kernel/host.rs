@@ -36,12 +36,12 @@ use crate::message::ToPeer;
 use crate::program::ServerClass;
 use crate::protocol::{Input, ReplicaId};
 use crate::transport::{Listed, Rights};
-use belonging::Told;
+use belonging::Logged;
 pub use clients::ListedReplica;
 use disks::Disks;
 pub use events::{Effect, Event};
 pub use members::{Peer, Stranger};
-use noticed::Seen;
+use noticed::Observations;
 use orphans::Presence;
 use programs::Record;
 use space::Space;
@@ -119,10 +119,10 @@ pub struct Host {
     seeds: Seeds,
     bootstrap: Bootstrap,
     started: Time,
-    told: Told,
+    told: Logged,
     /// Servers whose only replica was on this host and has lost its data.
     lost: BTreeSet<ServerId>,
-    seen: Seen,
+    seen: Observations,
     /// A hash of the program's fingerprint and of the code of its server classes.
     program: u64,
     clocks: Clocks,
@@ -173,9 +173,9 @@ impl Host {
             seeds,
             bootstrap,
             started: now,
-            told: Told::default(),
+            told: Logged::default(),
             lost: BTreeSet::new(),
-            seen: Seen::default(),
+            seen: Observations::default(),
             program,
             clocks,
             stopping: Stopping::default(),
@@ -196,7 +196,7 @@ impl Host {
         if let Err(why) = self.try_handle(event, now, effects) {
             effects.push(Effect::Fail(why));
         }
-        self.belong(effects);
+        self.advance_bootstrap(effects);
         if let Err(why) = self.follow_directory(now, effects) {
             effects.push(Effect::Fail(why));
         }
@@ -227,7 +227,7 @@ impl Host {
         effects: &mut Vec<Effect>,
     ) -> Result<(), String> {
         match event {
-            Event::FromPeer { from, message } => self.peer_says(from, message, now, effects),
+            Event::FromPeer { from, message } => self.on_peer_message(from, message, now, effects),
             Event::PeerLost(host) => {
                 self.bootstrap.lost(host);
                 if self.membership.lost(host) {
@@ -248,7 +248,7 @@ impl Host {
                 Ok(())
             }
             Event::FromClient { client, message } => {
-                self.client_says(client, message, now, effects)
+                self.on_client_message(client, message, now, effects)
             }
             Event::ClientLeft(client) => {
                 self.client_left(client, effects);
@@ -315,7 +315,7 @@ impl Host {
         replicas.unwrap_or(Time::NEVER).min(self.membership.due())
     }
 
-    fn peer_says(
+    fn on_peer_message(
         &mut self,
         from: HostId,
         message: &[u8],
@@ -337,7 +337,9 @@ impl Host {
         match message {
             ToPeer::NameTaken => self.name_is_taken(from, effects),
             ToPeer::Removed => self.is_removed(from, effects),
-            ToPeer::Heartbeat { join_state, .. } if !belongs => self.peer_stands(from, join_state),
+            ToPeer::Heartbeat { join_state, .. } if !belongs => {
+                self.on_peer_join_state(from, join_state)
+            }
             ToPeer::Group { .. } | ToPeer::Directory(_) | ToPeer::State(_) if !belongs => {}
             ToPeer::Group { .. } if self.space.is_disk_behind() => {}
             ToPeer::Directory(call) => self.ask_directory(call, now, effects)?,
@@ -356,13 +358,15 @@ impl Host {
                 self.stopping.heard(from, stop);
                 self.disks.heard(from, short_disk);
                 self.peer_clock(from, clock, now, effects)?;
-                changed |= at.is_some_and(|at| self.peer_is_at(from, &at, effects));
-                self.peer_stands(from, join_state);
+                changed |= at.is_some_and(|at| self.record_peer_address(from, &at, effects));
+                self.on_peer_join_state(from, join_state);
                 owners
                     .into_iter()
                     .for_each(|session| self.presence.seen(session, now));
                 let program = ProgramId { fingerprint, code };
-                changed |= self.membership.incarnations(from, incarnation, program);
+                changed |= self
+                    .membership
+                    .record_incarnation(from, incarnation, program);
             }
             ToPeer::Group { server, message } => {
                 let input = Input::Message {
@@ -384,7 +388,7 @@ impl Host {
         if beat {
             effects.push(Effect::Heartbeat(self.heartbeat()));
             self.end_orphans(now, effects)?;
-            self.tend(now, effects)?;
+            self.tend_placement(now, effects)?;
             self.note_waiting(now, effects);
             self.notice(now, effects);
             self.tend_clocks(now, effects)?;
@@ -408,7 +412,7 @@ impl Host {
     /// Notifies the replicas, the directory and the clients that the set of hosts or their
     /// reachability has changed.
     fn hosts_changed(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
-        self.forget_where_lost_hosts_were();
+        self.forget_announced_addresses();
         self.show_hosts();
         let directory = Arc::new(self.directory_here());
         if let Some(replica) = self.replicas.get_mut(&ServerId::DIRECTORY) {

@@ -219,7 +219,7 @@ impl Job {
 
     /// Replaces an execution that is too large for a command with an exception. A method that has
     /// called other servers must always get a command, so the protocol must not reject it.
-    fn within_a_command(&mut self, call: &[u8], execution: Execution) -> Execution {
+    fn enforce_command_size(&mut self, call: &[u8], execution: Execution) -> Execution {
         let bytes = execution.delta.len() + execution.reply.len();
         if bytes <= EFFECT_BYTES_MAX {
             return execution;

@@ -17,8 +17,8 @@ pub const HEARTBEAT: Duration = Duration::from_millis(50);
 pub const SUSPICION: Duration = Duration::from_millis(250);
 /// Longer gaps between messages count as outages, and do not raise the timeout.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// With each message, the estimate of a host's usual pause decays by 1/`FORGETTING`.
-const FORGETTING: u32 = 16;
+/// With each message, the estimate of a host's usual pause decays by 1/`PAUSE_DECAY`.
+const PAUSE_DECAY: u32 = 16;
 
 /// The share of a server's hosts that run the program of this host.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -57,9 +57,9 @@ struct Peer {
 
 impl Peer {
     /// Records a message. The gap of an outage does not count as a pause.
-    fn speaks(&mut self, now: Time) {
+    fn record_message(&mut self, now: Time) {
         let pause = self.heard.map_or(Duration::ZERO, |heard| now.since(heard));
-        let usual = self.pause - self.pause / FORGETTING;
+        let usual = self.pause - self.pause / PAUSE_DECAY;
         self.pause = if pause > PAUSE_MAX {
             usual
         } else {
@@ -147,7 +147,7 @@ impl Membership {
         let Some(peer) = self.peers.get_mut(&host) else {
             return false;
         };
-        peer.speaks(now);
+        peer.record_message(now);
         if !peer.alive {
             // The host may have restarted, so its incarnation is unknown until its next heartbeat.
             peer.incarnation = 0;
@@ -157,7 +157,12 @@ impl Membership {
 
     /// Records the incarnation and program that `host` reports. Returns whether the incarnation has
     /// changed.
-    pub fn incarnations(&mut self, host: HostId, incarnation: u64, program: ProgramId) -> bool {
+    pub fn record_incarnation(
+        &mut self,
+        host: HostId,
+        incarnation: u64,
+        program: ProgramId,
+    ) -> bool {
         let Some(peer) = self.peers.get_mut(&host) else {
             return false;
         };
@@ -313,13 +318,13 @@ mod tests {
         let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
         let other = HostId(1);
         membership.heard(other, at(0));
-        membership.incarnations(other, 7, program(0));
+        membership.record_incarnation(other, 7, program(0));
         membership.heard(other, at(1));
         membership.lost(other);
         assert_eq!(membership.incarnation(other), 7);
         membership.heard(other, at(2));
         assert_eq!(membership.incarnation(other), 0);
-        assert!(membership.incarnations(other, 7, program(0)));
+        assert!(membership.record_incarnation(other, 7, program(0)));
     }
 
     #[test]
@@ -328,7 +333,7 @@ mod tests {
         let mut membership = Membership::new(HostId(0), hosts, (1, program(2)), at(0));
         assert_eq!(membership.share(&hosts), Share::Undecided);
         let mut hears = |host, code| {
-            membership.incarnations(HostId(host), 1, program(code));
+            membership.record_incarnation(HostId(host), 1, program(code));
             membership.share(&hosts)
         };
         assert_eq!(hears(1, 1), Share::Undecided);

@@ -1,6 +1,6 @@
 //! A host's metrics, in the Prometheus text format.
 
-use super::counters::{CLASSES, Counters, Times};
+use super::counters::{BUCKET_BOUNDS, Counters, Times};
 use super::host::ListedReplica;
 use crate::identity::Replication;
 use crate::status::{DiskSpace, WriteTimes};
@@ -41,28 +41,23 @@ impl SystemMetrics {
     #[must_use]
     pub fn render(&self) -> String {
         let mut text = String::new();
-        let mut metric = |name, kind, means, value: u64| {
-            head(&mut text, name, kind, means);
+        let mut metric = |name, kind, help, value: u64| {
+            head(&mut text, name, kind, help);
             let _ = writeln!(text, "{name} {value}");
         };
         if let Some(disk) = self.disk {
-            let means = "Free space on the file system of the data folder.";
-            metric("cmsl_disk_free_bytes", "gauge", means, disk.free_bytes);
-            let means = "Size of the file system of the data folder.";
-            metric("cmsl_disk_total_bytes", "gauge", means, disk.total_bytes);
-            let means = "Free space below which the host rejects calls that change data.";
-            metric(
-                "cmsl_disk_reserve_bytes",
-                "gauge",
-                means,
-                disk.reserve_bytes,
-            );
+            let help = "Free space on the file system of the data folder.";
+            metric("cmsl_disk_free_bytes", "gauge", help, disk.free_bytes);
+            let help = "Size of the file system of the data folder.";
+            metric("cmsl_disk_total_bytes", "gauge", help, disk.total_bytes);
+            let help = "Free space below which the host rejects calls that change data.";
+            metric("cmsl_disk_reserve_bytes", "gauge", help, disk.reserve_bytes);
         }
         let (lines, prints) = (self.dropped_log_lines, self.dropped_prints);
-        let means = "Log lines dropped because their reader did not keep up.";
-        metric("cmsl_dropped_log_lines_total", "counter", means, lines);
-        let means = "Prints of methods dropped because standard output was blocked.";
-        metric("cmsl_dropped_prints_total", "counter", means, prints);
+        let help = "Log lines dropped because their reader did not keep up.";
+        metric("cmsl_dropped_log_lines_total", "counter", help, lines);
+        let help = "Prints of methods dropped because standard output was blocked.";
+        metric("cmsl_dropped_prints_total", "counter", help, prints);
         text
     }
 }
@@ -182,8 +177,8 @@ impl Metrics {
                 escaped(name)
             );
         }
-        let means = "Amount by which the system clock is ahead of the median of all hosts.";
-        head(&mut text, "cmsl_clock_difference_seconds", "gauge", means);
+        let help = "Amount by which the system clock is ahead of the median of all hosts.";
+        head(&mut text, "cmsl_clock_difference_seconds", "gauge", help);
         let _ = writeln!(
             text,
             "cmsl_clock_difference_seconds {}",
@@ -201,28 +196,28 @@ impl Metrics {
             let _ = writeln!(text, "cmsl_data_bytes {bytes}");
         }
         let waiting = seconds(self.writes.waiting);
-        let means = "Age of the oldest write that is not durable yet.";
-        head(&mut text, "cmsl_write_waiting_seconds", "gauge", means);
+        let help = "Age of the oldest write that is not durable yet.";
+        head(&mut text, "cmsl_write_waiting_seconds", "gauge", help);
         let _ = writeln!(text, "cmsl_write_waiting_seconds {waiting}");
         let Counters {
             writes,
             methods,
             calls,
         } = &self.counters;
-        let means = "Time from submitting a write until it is durable.";
-        histogram(&mut text, "cmsl_write_seconds", means, writes);
-        let means = "Execution time of methods on this host.";
-        histogram(&mut text, "cmsl_method_seconds", means, methods);
-        let means = "Time from the arrival of a call at this host until its response.";
-        histogram(&mut text, "cmsl_call_seconds", means, calls);
+        let help = "Time from submitting a write until it is durable.";
+        histogram(&mut text, "cmsl_write_seconds", help, writes);
+        let help = "Execution time of methods on this host.";
+        histogram(&mut text, "cmsl_method_seconds", help, methods);
+        let help = "Time from the arrival of a call at this host until its response.";
+        histogram(&mut text, "cmsl_call_seconds", help, calls);
         for gauge in &GAUGES {
             self.servers(&mut text, gauge);
         }
         text
     }
 
-    fn servers(&self, text: &mut String, (name, kind, means, value): &Gauge) {
-        head(text, name, kind, means);
+    fn servers(&self, text: &mut String, (name, kind, help, value): &Gauge) {
+        head(text, name, kind, help);
         for listed in &self.replicas {
             let Some(value) = value(listed) else { continue };
             let _ = writeln!(
@@ -236,14 +231,14 @@ impl Metrics {
     }
 }
 
-fn head(text: &mut String, name: &str, kind: &str, means: &str) {
-    let _ = writeln!(text, "# HELP {name} {means}\n# TYPE {name} {kind}");
+fn head(text: &mut String, name: &str, kind: &str, help: &str) {
+    let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
 }
 
-fn histogram(text: &mut String, name: &str, means: &str, times: &Times) {
-    head(text, name, "histogram", means);
+fn histogram(text: &mut String, name: &str, help: &str, times: &Times) {
+    head(text, name, "histogram", help);
     let mut count = 0;
-    for (class, longest) in times.classes.iter().zip(CLASSES) {
+    for (class, longest) in times.classes.iter().zip(BUCKET_BOUNDS) {
         count += class;
         let longest = seconds(Duration::from_micros(longest));
         let _ = writeln!(text, "{name}_bucket{{le=\"{longest}\"}} {count}");

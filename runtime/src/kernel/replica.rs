@@ -20,7 +20,7 @@ mod work;
 
 use abandon::Interrupts;
 pub use background::{BackgroundTask, Done};
-use backup::Copied;
+use backup::BackupDownload;
 use hash::Hashes;
 pub use hash::{HashJob, Hashed};
 pub(super) use outputs::ForHost;
@@ -92,7 +92,7 @@ impl Seeds {
 }
 
 /// A protocol input that the replica generated itself while performing work.
-enum Inner {
+enum InternalInput {
     Executed(Ticket, Execution),
     SnapshotTaken(LogIndex, Part),
     SnapshotSkipped,
@@ -149,7 +149,7 @@ pub struct Replica {
     /// Whether a snapshot has been taken since this process started.
     has_snapshot: bool,
     /// The snapshot that a backup client is downloading.
-    copied: Option<Copied>,
+    copied: Option<BackupDownload>,
     /// The gate at which the running method waits for its journal steps.
     gate: Option<(Ticket, Arc<StepGate>)>,
     /// Gates of executions that received recorded values before they started.
@@ -157,13 +157,13 @@ pub struct Replica {
     versions: Versions,
     interrupts: Interrupts,
     /// The time until which `now ()` is frozen, if it is.
-    stands_until: Option<Time>,
+    frozen_until: Option<Time>,
     watched: Watched,
     space: Space,
     /// The latest request or execution, if it exceeds the size of a command.
     oversized: Option<Oversized>,
     /// Whether the data stored before this start is still being loaded.
-    begins: bool,
+    is_loading: bool,
 }
 
 /// Returns the id of a server's constructor call, the only request that a server sends to itself.
@@ -215,11 +215,11 @@ impl Replica {
             early_gates: BTreeMap::new(),
             versions: Versions::default(),
             interrupts: Interrupts::default(),
-            stands_until: None,
+            frozen_until: None,
             watched: Watched::default(),
             space: Space::default(),
             oversized: None,
-            begins: true,
+            is_loading: true,
         }
     }
 
@@ -246,7 +246,7 @@ impl Replica {
         self.review(cx, &mut inner)?;
         self.distribute(cx, &mut inner);
         self.perform(cx, &mut inner)?;
-        self.has_begun(cx)?;
+        self.finish_loading(cx)?;
         self.note_disk(cx, &mut inner);
         self.drain(inner, cx)
     }
@@ -269,28 +269,28 @@ impl Replica {
         self.distribute(cx, &mut inner);
         self.perform(cx, &mut inner)?;
         if self.must_construct() {
-            inner.push_back(Inner::Construct);
+            inner.push_back(InternalInput::Construct);
         }
         self.drain(inner, cx)
     }
 
     fn drain(
         &mut self,
-        mut inner: VecDeque<Inner>,
+        mut inner: VecDeque<InternalInput>,
         cx: &mut HostContext<'_>,
     ) -> Result<(), String> {
         while let Some(event) = inner.pop_front() {
             let input = match event {
-                Inner::Executed(ticket, execution) => Input::Executed { ticket, execution },
-                Inner::SnapshotTaken(number, state) => Input::SnapshotTaken {
+                InternalInput::Executed(ticket, execution) => Input::Executed { ticket, execution },
+                InternalInput::SnapshotTaken(number, state) => Input::SnapshotTaken {
                     log_index: number,
                     state,
                 },
-                Inner::SnapshotSkipped => Input::SnapshotSkipped,
-                Inner::WantSnapshot => Input::WantSnapshot,
-                Inner::Durable(write_sequence) => Input::Durable { write_sequence },
-                Inner::MayLead(may_lead) => Input::MayLead(may_lead),
-                Inner::Construct => {
+                InternalInput::SnapshotSkipped => Input::SnapshotSkipped,
+                InternalInput::WantSnapshot => Input::WantSnapshot,
+                InternalInput::Durable(write_sequence) => Input::Durable { write_sequence },
+                InternalInput::MayLead(may_lead) => Input::MayLead(may_lead),
+                InternalInput::Construct => {
                     self.constructing = true;
                     let call = Call::encode(&[], &[&self.entry.args]).into();
                     Input::Request(Request {
@@ -360,7 +360,7 @@ impl Replica {
             Outcome::LeftOpen if self.entry.group.is_some() => {
                 return self.step(Input::Contradicted(ticket), cx);
             }
-            Outcome::LeftOpen => self.cannot_end_a_method(method, cx)?,
+            Outcome::LeftOpen => self.wait_for_former_program(method, cx)?,
         }
         self.bound_replay(took, cx)?;
         self.step(Input::Executed { ticket, execution }, cx)
@@ -382,7 +382,7 @@ impl Replica {
             });
             return Ok(());
         }
-        if self.turns_away(client, &request, cx)? {
+        if self.intercept_request(client, &request, cx)? {
             return Ok(());
         }
         let blank = self.committed == 0 && self.entry.id != ServerId::DIRECTORY;
@@ -537,7 +537,7 @@ impl Replica {
 
     /// Returns the leader, the reason for its election if it is this host, and the number of
     /// committed commands that this replica is known to lack.
-    pub(super) fn follows(&self) -> (Option<HostId>, Option<Reason>, u64) {
+    pub(super) fn leader_info(&self) -> (Option<HostId>, Option<Reason>, u64) {
         let status = self.machine.status();
         let leader = status.leader.map(|replica_id| HostId(replica_id.0));
         (leader, status.stood_for, status.behind)
@@ -548,7 +548,7 @@ impl Replica {
         let state_hash = self.state_hash();
         ReplicaStatus {
             state_hash,
-            ..self.join_state(now)
+            ..self.cheap_status(now)
         }
     }
 

@@ -1,6 +1,6 @@
 //! Downloads the snapshots of servers from a running cluster, on the caller's thread.
 
-use super::file::Unfinished;
+use super::file::BackupWriter;
 use super::{Failed, counted};
 use crate::contact::Contact;
 use crate::identity::{HostId, HostInfo, ServerId};
@@ -44,7 +44,7 @@ pub fn backup(
         return Err(Failed::new("the cluster has no directory"));
     }
     let servers = chosen(&directory, names)?;
-    let mut file = Unfinished::create(path, hosts.cluster, program.name)?;
+    let mut file = BackupWriter::create(path, hosts.cluster, program.name)?;
     file.begin(ServerId::DIRECTORY, directory.len() as u64)?;
     file.append(&directory)?;
     let mut copied = 0;

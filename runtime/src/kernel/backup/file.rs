@@ -33,7 +33,7 @@ const HEAD_BYTES: usize = 8 + 16 + 2;
 type Place = (ServerId, u64, u64);
 
 /// A backup that is being written.
-pub(super) struct Unfinished {
+pub(super) struct BackupWriter {
     path: PathBuf,
     temporary: PathBuf,
     file: File,
@@ -50,7 +50,7 @@ fn failed<'a>(action: &'a str, path: &'a Path) -> impl Fn(io::Error) -> Failed +
     move |error| Failed::new(format_args!("cannot {action} {}: {error}", path.display()))
 }
 
-impl Unfinished {
+impl BackupWriter {
     /// Creates the temporary file and writes the header.
     pub(super) fn create(path: &Path, cluster: u128, program: &str) -> Result<Self, Failed> {
         let mut name = path.file_name().unwrap_or_default().to_owned();
@@ -115,7 +115,7 @@ impl Unfinished {
     }
 }
 
-impl Drop for Unfinished {
+impl Drop for BackupWriter {
     fn drop(&mut self) {
         if !self.is_whole {
             // Best effort: remove the temporary file of a failed backup.
@@ -126,7 +126,7 @@ impl Drop for Unfinished {
 
 /// A complete backup whose hash has been verified.
 #[derive(Debug)]
-pub(super) struct Whole {
+pub(super) struct VerifiedBackup {
     path: PathBuf,
     file: File,
     /// The name of the program that was backed up.
@@ -134,7 +134,7 @@ pub(super) struct Whole {
     parts: Vec<Place>,
 }
 
-impl Whole {
+impl VerifiedBackup {
     /// Opens a backup, and reads all of it to verify its hash.
     pub(super) fn open(path: &Path) -> Result<Self, Failed> {
         let shown = path.display();
@@ -250,7 +250,7 @@ mod tests {
     use super::*;
 
     fn write(path: &Path) {
-        let mut file = Unfinished::create(path, 7, "store").unwrap();
+        let mut file = BackupWriter::create(path, 7, "store").unwrap();
         for (server, bytes) in [(0, "directory"), (3, "state")] {
             file.begin(ServerId(server), bytes.len() as u64).unwrap();
             file.append(bytes.as_bytes()).unwrap();
@@ -263,7 +263,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("backup");
         write(&path);
-        let whole = Whole::open(&path).unwrap();
+        let whole = VerifiedBackup::open(&path).unwrap();
         assert_eq!(whole.program, "store");
         let servers: Vec<ServerId> = whole.servers().collect();
         assert_eq!(servers, [ServerId(0), ServerId(3)]);
@@ -280,13 +280,13 @@ mod tests {
         let good = fs::read(&path).unwrap();
         for cut in 0..good.len() {
             fs::write(&path, &good[..cut]).unwrap();
-            Whole::open(&path).unwrap_err();
+            VerifiedBackup::open(&path).unwrap_err();
         }
         for bit in 0..good.len() * 8 {
             let mut bad = good.clone();
             bad[bit / 8] ^= 1 << (bit % 8);
             fs::write(&path, bad).unwrap();
-            Whole::open(&path).unwrap_err();
+            VerifiedBackup::open(&path).unwrap_err();
         }
     }
 
@@ -295,10 +295,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("backup");
         write(&path);
-        let mut file = Unfinished::create(&path, 7, "store").unwrap();
+        let mut file = BackupWriter::create(&path, 7, "store").unwrap();
         file.append(b"half").unwrap();
         drop(file);
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
-        Whole::open(&path).unwrap();
+        VerifiedBackup::open(&path).unwrap();
     }
 }

@@ -5,7 +5,7 @@
 //! would be. The identity file is written last, and the folder is not a valid data folder without
 //! it.
 
-use super::file::Whole;
+use super::file::VerifiedBackup;
 use super::{Failed, counted};
 use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
@@ -33,7 +33,7 @@ pub fn restore(
 ) -> Result<String, Failed> {
     let data = host.data.as_deref();
     let data = data.ok_or_else(|| Failed::new("restoring needs a data folder; pass --data"))?;
-    let whole = Whole::open(file)?;
+    let whole = VerifiedBackup::open(file)?;
     if whole.program != program.name {
         return Err(Failed::new(format_args!(
             "{} is a backup of program {}, but this program is {}",
@@ -110,7 +110,7 @@ fn remove(data: &Path, is_new: bool) -> io::Result<()> {
 }
 
 fn read<T>(
-    whole: &Whole,
+    whole: &VerifiedBackup,
     server: ServerId,
     decode: fn(&Part) -> Result<T, WireError>,
 ) -> Result<T, Failed> {
@@ -137,7 +137,7 @@ fn check(program: &Program, entry: &Entry, state: &Part) -> Result<(), Failed> {
 
 /// Writes the snapshots, and then the identity file that makes the data folder valid.
 fn write(
-    (whole, catalogue): (&Whole, &Catalogue),
+    (whole, catalogue): (&VerifiedBackup, &Catalogue),
     directory: Backup,
     host: HostId,
     folder: &Folder,

@@ -19,7 +19,7 @@ pub struct HostLoad {
 
 /// A placement request.
 #[derive(Clone, Copy, Debug)]
-pub struct Wanted<'a> {
+pub struct PlacementRequest<'a> {
     /// Number of servers.
     pub servers: usize,
     /// Number of replicas per server, each on a different host.
@@ -36,7 +36,7 @@ pub struct Wanted<'a> {
 
 /// The error for a placement with too few hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TooFew {
+pub struct TooFewHosts {
     pub needed: usize,
     pub available: usize,
 }
@@ -45,7 +45,10 @@ pub struct TooFew {
 ///
 /// # Errors
 /// Fails if there are fewer hosts than replicas, or if the reachable hosts cannot form a quorum.
-pub fn place(wanted: Wanted<'_>, hosts: &[HostLoad]) -> Result<Vec<Vec<HostId>>, TooFew> {
+pub fn place(
+    wanted: PlacementRequest<'_>,
+    hosts: &[HostLoad],
+) -> Result<Vec<Vec<HostId>>, TooFewHosts> {
     let needed = wanted.replicas.max(1);
     let alive = hosts.iter().filter(|host| host.alive).count();
     let available = if wanted.alive_only {
@@ -54,10 +57,10 @@ pub fn place(wanted: Wanted<'_>, hosts: &[HostLoad]) -> Result<Vec<Vec<HostId>>,
         hosts.len()
     };
     if available < needed {
-        return Err(TooFew { needed, available });
+        return Err(TooFewHosts { needed, available });
     }
     if alive < needed / 2 + 1 {
-        return Err(TooFew {
+        return Err(TooFewHosts {
             needed,
             available: alive,
         });
@@ -109,9 +112,9 @@ mod tests {
         preferred: &[u16],
         disjoint: bool,
         hosts: &[HostLoad],
-    ) -> Result<Vec<Vec<u16>>, TooFew> {
+    ) -> Result<Vec<Vec<u16>>, TooFewHosts> {
         let preferred: Vec<HostId> = preferred.iter().copied().map(HostId).collect();
-        let wanted = Wanted {
+        let wanted = PlacementRequest {
             servers,
             replicas,
             preferred: &preferred,
@@ -166,13 +169,13 @@ mod tests {
 
     #[test]
     fn too_few_hosts_are_reported_with_counts() {
-        let few = TooFew {
+        let few = TooFewHosts {
             needed: 3,
             available: 2,
         };
         assert_eq!(placed(1, 3, &[], false, &hosts(&[true; 2])), Err(few));
         let dead = hosts(&[true, false, false]);
-        let few = TooFew {
+        let few = TooFewHosts {
             needed: 3,
             available: 1,
         };

@@ -99,7 +99,7 @@ impl Driver {
                 }
                 Effect::Votes { server, again } => self.votes(server, again),
                 Effect::RecordProgram(id) => self.store(move |folder| folder.record_program(id)),
-                Effect::Found(join_state) => self.found(join_state),
+                Effect::StoreJoinState(join_state) => self.store_join_state(join_state),
                 Effect::Note(line) => self.note(line),
                 Effect::Log(level, line) => self.say(level, line),
                 Effect::Hash(job) => self.hash(job),
@@ -218,7 +218,7 @@ impl Driver {
     }
 
     /// Stores this host's join state durably, and then notifies the core.
-    fn found(self: &Arc<Self>, join_state: JoinState) {
+    fn store_join_state(self: &Arc<Self>, join_state: JoinState) {
         let driver = Arc::clone(self);
         self.store(move |folder| {
             folder.store(join_state)?;

@@ -23,7 +23,7 @@ use tokio::sync::watch;
 /// Timeout for each shutdown phase. Running methods get this long to finish before the host stops,
 /// and as long again before the shutdown is reported as incomplete.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
-pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(2);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Timeout for the first shutdown phase, in which methods that call other servers finish.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
@@ -57,7 +57,7 @@ impl Embedded {
         if ending.is_over()
             && let Err(why) = ending.end()
         {
-            return clear_up(runtime, running, |_| started(Err(why)));
+            return clean_up(runtime, running, |_| started(Err(why)));
         }
         let (tell, outcome) = watch::channel(None);
         let is_to_stop = Arc::new(AtomicBool::new(false));
@@ -74,7 +74,7 @@ impl Embedded {
         hand_over(&running.driver);
         finish_folder_writes(&running.driver);
         let outcome = ending.end();
-        clear_up(runtime, running, |cleared| {
+        clean_up(runtime, running, |cleared| {
             tell.send_replace(Some(outcome.and(cleared)));
         });
     }
@@ -129,7 +129,7 @@ pub(super) fn drain(driver: &Arc<Driver>) {
                                 running; only the same version of the program can finish it",
             );
         }
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -141,7 +141,7 @@ pub(super) fn finish_folder_writes(driver: &Driver) {
         && !driver.ending.is_over()
         && Instant::now() < deadline
     {
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -158,13 +158,13 @@ fn hand_over(driver: &Arc<Driver>) {
         if !driver.core().host.leads_any() {
             return;
         }
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
 /// Releases the resources of a stopped kernel, and reports the result to `done`. The data folder
 /// stays locked while any thread could still write to it.
-fn clear_up(runtime: Runtime, running: Running, done: impl FnOnce(Result<(), String>)) {
+fn clean_up(runtime: Runtime, running: Running, done: impl FnOnce(Result<(), String>)) {
     let Running {
         mut driver,
         listening,
@@ -196,7 +196,7 @@ fn clear_up(runtime: Runtime, running: Running, done: impl FnOnce(Result<(), Str
                        locked until the method returns or the process exits";
             done(Err(why.to_owned()));
         }
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(POLL_INTERVAL);
     }
     if let Some(done) = done {
         done(Ok(()));

@@ -77,7 +77,7 @@ impl Driver {
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) {
-        self.run_in_background(self.bring(events));
+        self.run_in_background(self.enqueue_or_handle(events));
     }
 
     /// Like `dispatch`, but runs quick methods on the calling thread. The host must be able to
@@ -86,7 +86,7 @@ impl Driver {
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) {
-        self.run_all(self.bring(events), None);
+        self.run_all(self.enqueue_or_handle(events), None);
     }
 
     /// Like `dispatch_and_run`, for a client connection, which is either a dedicated thread or a
@@ -96,7 +96,7 @@ impl Driver {
         client: ClientId,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) {
-        let ready = self.bring(events);
+        let ready = self.enqueue_or_handle(events);
         if ready.is_empty() || tokio::task::try_id().is_none() {
             self.run_all(ready, Some(client));
         } else if self.worker_runs_methods.swap(true, Ordering::Relaxed) {
@@ -129,13 +129,13 @@ impl Driver {
 
     fn run_inline(self: &Arc<Self>, job: Job) -> Vec<Job> {
         let (finished, took) = self.execute(job);
-        self.bring(move |host, now, effects| {
+        self.enqueue_or_handle(move |host, now, effects| {
             host.handle(Event::Executed { finished, took }, now, effects);
         })
     }
 
     /// Handles or queues `events`. Returns the methods that are ready to run on the calling thread.
-    fn bring(
+    fn enqueue_or_handle(
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) -> Vec<Job> {

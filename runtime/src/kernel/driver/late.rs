@@ -9,16 +9,16 @@ use std::sync::{Arc, OnceLock};
 
 /// The handler of the listener.
 #[derive(Default)]
-pub(super) struct Late(OnceLock<Arc<Connections>>);
+pub(super) struct DeferredHandler(OnceLock<Arc<Connections>>);
 
-impl Late {
+impl DeferredHandler {
     pub(super) fn set(&self, connections: Arc<Connections>) {
         // This is called only once, so it cannot fail.
         let _ = self.0.set(connections);
     }
 }
 
-impl Handler for Late {
+impl Handler for DeferredHandler {
     fn connected(&self, connection: &Connection) {
         match self.0.get() {
             Some(connections) => connections.connected(connection),

@@ -1,6 +1,6 @@
 //! A kernel that runs as a standalone process, and exits on a signal.
 
-use super::embedded::{LOOK_AGAIN, PATIENCE, drain, finish_folder_writes};
+use super::embedded::{PATIENCE, POLL_INTERVAL, drain, finish_folder_writes};
 use super::ending::Ending;
 use super::start::{StartError, launch};
 use super::{Driver, LimitSettings, logger};
@@ -31,7 +31,7 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     let launched = launch(program, options, ending, LimitSettings::default());
     let (runtime, running) = launched.inspect_err(|_| logger::flush())?;
     output::print_for_host(format_args!("listening {}\n", running.listening.address()));
-    runtime.block_on(told_to_end(options.with_parent));
+    runtime.block_on(shutdown_requested(options.with_parent));
     drain(&running.driver);
     rest(&running.driver);
     finish_folder_writes(&running.driver);
@@ -58,7 +58,7 @@ fn rest(driver: &Arc<Driver>) {
                  snapshots: only this version of the program can recover from their logs",
             );
         }
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -91,7 +91,7 @@ fn end_at_panic() {
 
 /// Waits for SIGTERM, for SIGINT unless the process was started with it ignored, or for the end of
 /// standard input if a parent holds its other end.
-async fn told_to_end(with_parent: bool) {
+async fn shutdown_requested(with_parent: bool) {
     let told = Arc::new(Notify::new());
     if with_parent {
         let told = Arc::clone(&told);

@@ -12,36 +12,36 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 /// Polling interval for leadership and for the exit of `main`.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// Delay before `main` is restarted. The delay doubles after every [`PATIENT_STARTS`] consecutive
-/// runs shorter than [`AT_ONCE`]. It grows slowly because other hosts may still be about to join.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Delay before `main` is restarted. The delay doubles after every [`STARTS_PER_DOUBLING`] consecutive
+/// runs shorter than [`SHORT_RUN`]. It grows slowly because other hosts may still be about to join.
 const START_AGAIN: Duration = Duration::from_secs(1);
-const PATIENT_STARTS: u32 = 8;
+const STARTS_PER_DOUBLING: u32 = 8;
 const PAUSE_MAX: Duration = Duration::from_secs(60);
-const AT_ONCE: Duration = Duration::from_secs(10);
+const SHORT_RUN: Duration = Duration::from_secs(10);
 /// Time between SIGTERM and SIGKILL when `main` is stopped.
-const FAREWELL: Duration = Duration::from_secs(5);
+const KILL_AFTER: Duration = Duration::from_secs(5);
 
 /// Starts a thread that runs `main` with `arguments` whenever this host leads the directory.
 pub(super) fn keep_main(driver: &Arc<Driver>, arguments: Vec<String>) -> io::Result<()> {
     let driver = Arc::downgrade(driver);
-    thread::spawn("main", move || look_after(&driver, &arguments))?;
+    thread::spawn("main", move || supervise_main(&driver, &arguments))?;
     Ok(())
 }
 
-fn look_after(driver: &Weak<Driver>, arguments: &[String]) {
+fn supervise_main(driver: &Weak<Driver>, arguments: &[String]) {
     let mut running: Option<(Child, TcpListener)> = None;
-    let (mut started, mut pause, mut in_vain) = (Instant::now(), Duration::ZERO, 0_u32);
+    let (mut started, mut pause, mut short_runs) = (Instant::now(), Duration::ZERO, 0_u32);
     while let Some(driver) = driver.upgrade() {
         if let Some((main, _)) = &mut running
             && let Ok(Some(status)) = main.try_wait()
         {
-            in_vain = if started.elapsed() < AT_ONCE {
-                in_vain + 1
+            short_runs = if started.elapsed() < SHORT_RUN {
+                short_runs + 1
             } else {
                 0
             };
-            let doubled = 2_u32.saturating_pow(in_vain / PATIENT_STARTS);
+            let doubled = 2_u32.saturating_pow(short_runs / STARTS_PER_DOUBLING);
             pause = START_AGAIN.saturating_mul(doubled).min(PAUSE_MAX);
             let seconds = pause.as_secs();
             driver.note(format_args!(
@@ -49,7 +49,7 @@ fn look_after(driver: &Weak<Driver>, arguments: &[String]) {
             ));
             (running, started) = (None, Instant::now());
         }
-        let is_here = driver.core().host.leads_all();
+        let is_here = driver.core().host.leads_directory_with_quorum();
         match &mut running {
             Some((main, _)) if !is_here => {
                 driver.note(
@@ -75,7 +75,7 @@ fn look_after(driver: &Weak<Driver>, arguments: &[String]) {
             Some(_) | None => {}
         }
         drop(driver);
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -104,12 +104,12 @@ fn start(driver: &Driver, arguments: &[String]) -> io::Result<(Child, TcpListene
     Ok((main, lifeline))
 }
 
-/// Stops `main` with SIGTERM, and kills it if it has not exited after [`FAREWELL`].
+/// Stops `main` with SIGTERM, and kills it if it has not exited after [`KILL_AFTER`].
 fn end(main: &mut Child) {
-    let deadline = Instant::now() + FAREWELL;
+    let deadline = Instant::now() + KILL_AFTER;
     let _ = kill_process(Pid::from_child(main), Signal::TERM);
     while matches!(main.try_wait(), Ok(None)) && Instant::now() < deadline {
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(POLL_INTERVAL);
     }
     // The process may already have exited, so errors are ignored.
     let _ = main.kill();

@@ -7,7 +7,7 @@ use super::dialer::{Dialer, known};
 use super::ending::Ending;
 use super::event_queue::EventQueue;
 use super::greedy::Greedy;
-use super::late::Late;
+use super::late::DeferredHandler;
 use super::limits::LimitSettings;
 use super::logger::Logger;
 use super::service::keep_main;
@@ -160,11 +160,11 @@ fn identity(program: &Program, options: &KernelOptions, join_state: JoinState) -
 
 /// Also listens locally under the host's advertised address, once its DNS name resolves, so that
 /// programs on this machine can use the same address as remote ones.
-fn offer_here(
+fn listen_locally(
     tcp: &Tcp,
     options: &KernelOptions,
     identity: &Introduction,
-    late: &Arc<Late>,
+    late: &Arc<DeferredHandler>,
     runtime: &Runtime,
 ) {
     let own = options.peers.get(&options.me).map(|own| own.at.clone());
@@ -201,14 +201,14 @@ fn start(
         Arc::clone(&bootstrapped),
         Arc::clone(&access),
     );
-    let late = Arc::new(Late::default());
+    let late = Arc::new(DeferredHandler::default());
     let listening = tcp
         .listen(&options.listen, identity.clone(), Arc::clone(&late) as _)
         .map_err(StartError::Listen)?;
     if let Some(folder) = &folder {
         folder.listens(join_state).map_err(StartError::Storage)?;
     }
-    offer_here(&tcp, options, &identity, &late, runtime);
+    listen_locally(&tcp, options, &identity, &late, runtime);
     let mut peers = options.peers.clone();
     // For port 0, use the port that the operating system assigned.
     if let Some(own) = peers.get_mut(&options.me)
@@ -217,7 +217,7 @@ fn start(
         *own = Peer::new(&own.name, listening.address()).with_key(own.key);
     }
     if let Some(own) = peers.get_mut(&options.me) {
-        own.said = options.announces;
+        own.is_announced = options.announces;
     }
     let data = (folder, join_state, bootstrapped);
     let carriers = Carriers::new(listening.address()).map_err(StartError::Setting)?;
@@ -245,7 +245,7 @@ fn start(
         keep_main(&driver, arguments.clone()).map_err(StartError::System)?;
     }
     let timer = Arc::clone(&driver);
-    thread::spawn("timer", move || timer.keep_time()).map_err(StartError::System)?;
+    thread::spawn("timer", move || timer.run_timer()).map_err(StartError::System)?;
     Ok(Running { driver, listening })
 }
 

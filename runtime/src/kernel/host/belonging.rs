@@ -13,7 +13,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 
 /// The conditions that have already been logged.
 #[derive(Debug, Default)]
-pub(super) struct Told {
+pub(super) struct Logged {
     excluded: bool,
     waits: bool,
     name_taken: bool,
@@ -43,7 +43,7 @@ impl Host {
     }
 
     /// Records the join state that another host reports as stored.
-    pub(super) fn peer_stands(&mut self, from: HostId, join_state: JoinState) {
+    pub(super) fn on_peer_join_state(&mut self, from: HostId, join_state: JoinState) {
         self.told.name_taken = false;
         self.bootstrap.heard(from, join_state);
     }
@@ -60,10 +60,10 @@ impl Host {
     }
 
     /// Requests the next bootstrap write, if any, and logs once if this host is excluded.
-    pub(super) fn belong(&mut self, effects: &mut Vec<Effect>) {
+    pub(super) fn advance_bootstrap(&mut self, effects: &mut Vec<Effect>) {
         let new = self.options.new_cluster;
         if let Some(join_state) = self.bootstrap.store(|| new) {
-            effects.push(Effect::Found(join_state));
+            effects.push(Effect::StoreJoinState(join_state));
         }
         if self.bootstrap.excluded().is_some() && !std::mem::replace(&mut self.told.excluded, true)
         {
@@ -146,7 +146,7 @@ impl Host {
             clock: self.clocks.system_time(self.seen.now),
             stop: self.stopping.own,
             short_disk: self.disks.own(),
-            at: self.says_where(),
+            at: self.announced_address(),
         }
         .write(&mut bytes);
         bytes.into_bytes()

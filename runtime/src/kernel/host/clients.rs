@@ -60,7 +60,7 @@ impl Host {
         replicas.for_each(|replica| replica.forget(client, effects));
     }
 
-    pub(super) fn client_says(
+    pub(super) fn on_client_message(
         &mut self,
         client: ClientId,
         message: &[u8],
@@ -383,8 +383,8 @@ impl Host {
             tolerance: replica.entry.tolerance,
             protocol: replica.entry.protocol(),
             hosts: replica.entry.hosts.len(),
-            behind: replica.follows().2,
-            replica: replica.join_state(self.seen.now),
+            behind: replica.leader_info().2,
+            replica: replica.cheap_status(self.seen.now),
         };
         self.replicas.values().map(listed).collect()
     }

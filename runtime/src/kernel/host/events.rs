@@ -74,7 +74,7 @@ pub enum Event<'a> {
         /// Whether `stored` covers everything that the replica has acknowledged.
         kept: Kept,
     },
-    /// The join state of an [`Effect::Found`] is durable.
+    /// The join state of an [`Effect::StoreJoinState`] is durable.
     Bootstrapped,
     /// The DNS name of a host was resolved.
     Resolved { host: HostId, address: SocketAddr },
@@ -157,7 +157,7 @@ pub enum Effect {
         again: bool,
     },
     /// Store this host's join state durably, then deliver [`Event::Bootstrapped`].
-    Found(JoinState),
+    StoreJoinState(JoinState),
     /// Durably record that the program with this id has run on this data.
     RecordProgram(u64),
     /// Replace the set of hosts: connect to these, and disconnect from all others.

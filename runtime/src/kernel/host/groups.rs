@@ -123,7 +123,7 @@ impl Host {
 
     /// Describes a replica's epoch and members for the log. The caller prepends the server's title.
     pub(super) fn membership_text(&self, replica: &Replica, now: Time) -> String {
-        let status = replica.join_state(now);
+        let status = replica.cheap_status(now);
         let members: Vec<_> = replica
             .group()
             .into_iter()

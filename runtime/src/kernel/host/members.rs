@@ -42,7 +42,7 @@ pub struct Peer {
     /// The resolved form of `at`. Its port is 0 until it is resolved.
     pub address: SocketAddr,
     /// Whether the host itself announced `at` in its current incarnation.
-    pub said: bool,
+    pub is_announced: bool,
     /// The host's key, or `None` if it uses plaintext connections or its key is not known yet.
     pub key: Option<PublicKey>,
 }
@@ -55,7 +55,7 @@ impl Peer {
             name: name.to_owned(),
             at: at.to_owned(),
             address: at.parse().unwrap_or(NOWHERE),
-            said: false,
+            is_announced: false,
             key: None,
         }
     }
@@ -171,7 +171,7 @@ impl Host {
 
     /// Whether this host leads the directory and can reach a majority of its voters.
     #[must_use]
-    pub fn leads_all(&self) -> bool {
+    pub fn leads_directory_with_quorum(&self) -> bool {
         let hosts = self.directory_hosts();
         let heard = hosts.iter().filter(|host| self.membership.is_alive(**host));
         self.leads(ServerId::DIRECTORY) && heard.count() > hosts.len() / 2
@@ -197,13 +197,21 @@ impl Host {
     }
 
     /// Returns this host's address if it is configured to announce it.
-    pub(super) fn says_where(&self) -> Option<String> {
-        let own = self.peers.get(&self.options.me).filter(|own| own.said);
+    pub(super) fn announced_address(&self) -> Option<String> {
+        let own = self
+            .peers
+            .get(&self.options.me)
+            .filter(|own| own.is_announced);
         own.map(|own| own.at.clone())
     }
 
     /// Records the address that another host announces. Returns whether it has changed.
-    pub(super) fn peer_is_at(&mut self, host: HostId, at: &str, effects: &mut Vec<Effect>) -> bool {
+    pub(super) fn record_peer_address(
+        &mut self,
+        host: HostId,
+        at: &str,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
         let Some(peer) = self.peers.get_mut(&host) else {
             return false;
         };
@@ -211,7 +219,7 @@ impl Host {
         if is_news {
             *peer = Peer::new(&peer.name, at).with_key(peer.key);
         }
-        peer.said = true;
+        peer.is_announced = true;
         self.has_moved |= is_news;
         if is_news {
             effects.push(Effect::Peers(self.peers.clone()));
@@ -221,9 +229,9 @@ impl Host {
 
     /// Stops trusting the announced addresses of unreachable hosts. Such a host may return at a
     /// different address, which it then reports to the directory.
-    pub(super) fn forget_where_lost_hosts_were(&mut self) {
+    pub(super) fn forget_announced_addresses(&mut self) {
         for (host, peer) in &mut self.peers {
-            peer.said &= *host == self.options.me || self.membership.is_alive(*host);
+            peer.is_announced &= *host == self.options.me || self.membership.is_alive(*host);
         }
     }
 
@@ -253,8 +261,8 @@ impl Host {
             }
             let joined = shared.committed.members().joined();
             let peer = |(id, member): (HostId, &Member)| {
-                let said = self.peers.get(&id).filter(|peer| peer.said);
-                let peer = said.cloned().unwrap_or_else(|| Peer::of(member));
+                let is_announced = self.peers.get(&id).filter(|peer| peer.is_announced);
+                let peer = is_announced.cloned().unwrap_or_else(|| Peer::of(member));
                 (id, peer.with_key(member.key))
             };
             joined.map(peer).collect()

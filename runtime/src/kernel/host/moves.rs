@@ -21,7 +21,11 @@ const TEND_AGAIN: Duration = Duration::from_millis(500);
 
 impl Host {
     /// Drives the replicas toward their target placement. Called at each heartbeat.
-    pub(super) fn tend(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
+    pub(super) fn tend_placement(
+        &mut self,
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), String> {
         self.change_groups(now, effects)?;
         if now.since(self.tended) < TEND_AGAIN {
             return Ok(());
@@ -102,7 +106,7 @@ impl Host {
             calls.extend(self.change_to_make(catalogue, entry, now));
         }
         for (host, member) in catalogue.members().joined() {
-            let peer = self.peers.get(&host).filter(|peer| peer.said);
+            let peer = self.peers.get(&host).filter(|peer| peer.is_announced);
             if let Some(peer) = peer.filter(|peer| peer.at != member.address) {
                 calls.push(DirectoryCall::Join {
                     host,

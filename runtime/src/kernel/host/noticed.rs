@@ -24,7 +24,7 @@ const NAMED_MAX: usize = 3;
 
 /// A host's observations since it started.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct Observations {
     /// The time of the last event.
     pub now: Time,
     pub counters: Counters,
@@ -46,34 +46,34 @@ struct Server {
     leader: Option<HostId>,
     /// The last logged membership, under `protocol logical`.
     members: String,
-    leaderless: Lasting,
-    behind: Lasting,
+    leaderless: LastingCondition,
+    behind: LastingCondition,
 }
 
 /// A condition that is logged once it has lasted for [`PATIENCE`], and again when it ends.
 #[derive(Clone, Debug, Default)]
-struct Lasting {
+struct LastingCondition {
     since: Option<Time>,
     told: bool,
 }
 
-/// A transition of a [`Lasting`] condition that must be logged.
+/// A transition of a [`LastingCondition`] condition that must be logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Turn {
+enum Transition {
     Begins,
     Ends,
 }
 
-impl Lasting {
-    fn look(&mut self, is_so: bool, now: Time) -> Option<Turn> {
+impl LastingCondition {
+    fn look(&mut self, is_so: bool, now: Time) -> Option<Transition> {
         if !is_so {
             self.since = None;
-            return std::mem::take(&mut self.told).then_some(Turn::Ends);
+            return std::mem::take(&mut self.told).then_some(Transition::Ends);
         }
         let since = *self.since.get_or_insert(now);
         let begins = !self.told && now.since(since) >= PATIENCE;
         self.told |= begins;
-        begins.then_some(Turn::Begins)
+        begins.then_some(Transition::Begins)
     }
 }
 
@@ -162,28 +162,28 @@ impl Host {
                 }
                 continue;
             }
-            let (leader, stood_for, behind) = replica.follows();
+            let (leader, stood_for, behind) = replica.leader_info();
             let is_other = leader.is_some() && known.leader != leader;
             if let Some(leader) = leader.filter(|_| is_other) {
-                let why = known
-                    .leader
-                    .map_or(String::new(), |before| self.why_not(before, stood_for));
+                let why = known.leader.map_or(String::new(), |before| {
+                    self.leader_change_reason(before, stood_for)
+                });
                 let servers = led.entry((leader, why)).or_default();
                 servers.push(title.clone());
                 known.leader = Some(leader);
             }
             match known.leaderless.look(leader.is_none(), now) {
-                Some(Turn::Begins) => lines.push(format!("{title} has no leader")),
-                Some(Turn::Ends) if !is_other => {
+                Some(Transition::Begins) => lines.push(format!("{title} has no leader")),
+                Some(Transition::Ends) if !is_other => {
                     lines.push(format!("{title} has a leader again"));
                 }
-                Some(Turn::Ends) | None => {}
+                Some(Transition::Ends) | None => {}
             }
             match known.behind.look(behind > 0, now) {
-                Some(Turn::Begins) => {
+                Some(Transition::Begins) => {
                     lines.push(format!("{title} is catching up: {behind} commands behind"));
                 }
-                Some(Turn::Ends) => lines.push(format!("{title} has caught up")),
+                Some(Transition::Ends) => lines.push(format!("{title} has caught up")),
                 None => {}
             }
         }
@@ -195,7 +195,7 @@ impl Host {
 
     /// Returns a message suffix that explains why host `before` no longer leads. `stood_for` is the
     /// reason for the election, which only the new leader knows.
-    fn why_not(&self, before: HostId, stood_for: Option<Reason>) -> String {
+    fn leader_change_reason(&self, before: HostId, stood_for: Option<Reason>) -> String {
         let name = self.name_of(before);
         match stood_for {
             _ if !self.membership.is_alive(before) => format!(", because {name} is unreachable"),
@@ -236,13 +236,13 @@ mod tests {
 
     #[test]
     fn lasting_condition_is_logged_once_and_brief_one_is_not() {
-        let mut lasting = Lasting::default();
+        let mut lasting = LastingCondition::default();
         assert_eq!(lasting.look(true, at(0)), None);
         assert_eq!(lasting.look(false, at(900)), None);
         assert_eq!(lasting.look(true, at(950)), None);
-        assert_eq!(lasting.look(true, at(1950)), Some(Turn::Begins));
+        assert_eq!(lasting.look(true, at(1950)), Some(Transition::Begins));
         assert_eq!(lasting.look(true, at(2950)), None);
-        assert_eq!(lasting.look(false, at(3000)), Some(Turn::Ends));
+        assert_eq!(lasting.look(false, at(3000)), Some(Transition::Ends));
         assert_eq!(lasting.look(false, at(3050)), None);
     }
 

@@ -157,7 +157,7 @@ impl Host {
             return Ok(());
         }
         let volatile = self.is_volatile(&entry);
-        let (first, contacts) = self.group_at_first(&entry);
+        let (first, contacts) = self.initial_group(&entry);
         let replica_ids = |hosts: Vec<HostId>| hosts.iter().map(|host| ReplicaId(host.0)).collect();
         let options = MachineOptions {
             me: ReplicaId(self.options.me.0),
@@ -193,7 +193,7 @@ impl Host {
 
     /// Returns the initial hosts of a server's group, and the hosts to contact for its current
     /// membership.
-    fn group_at_first(&self, entry: &Entry) -> (Vec<HostId>, Vec<HostId>) {
+    fn initial_group(&self, entry: &Entry) -> (Vec<HostId>, Vec<HostId>) {
         if entry.id == ServerId::DIRECTORY {
             let first = (0..self.options.initial_hosts).map(HostId).collect();
             (first, self.peers.keys().copied().collect())

@@ -66,7 +66,7 @@ impl StepGate {
 
     /// Sends a step to the core and blocks until `is_done` holds. Returns false if the gate is
     /// closed.
-    fn hand_in(&self, step: Step, is_done: impl Fn(&State) -> bool) -> bool {
+    fn submit_step(&self, step: Step, is_done: impl Fn(&State) -> bool) -> bool {
         let Some(post) = self.post.get() else {
             return false;
         };
@@ -92,11 +92,11 @@ impl StepGate {
 
 impl Gate for StepGate {
     fn commit(&self, step: Step) -> bool {
-        self.hand_in(step, |state| state.committed)
+        self.submit_step(step, |state| state.committed)
     }
 
     fn order(&self, step: Step, index: usize) {
-        self.hand_in(step, |state| state.drawn.len() > index);
+        self.submit_step(step, |state| state.drawn.len() > index);
     }
 
     fn drawn(&self, index: usize) -> Option<Step> {

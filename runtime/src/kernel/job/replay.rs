@@ -79,7 +79,7 @@ impl Job {
             self.service.undo();
             return self.instead(object::raised(&CallError::Diverged.to_string()));
         }
-        self.within_a_command(call.body, execution)
+        self.enforce_command_size(call.body, execution)
     }
 
     /// Returns the connector for a journaled execution. Also restores the time, seed and host from

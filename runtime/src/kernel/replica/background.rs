@@ -6,7 +6,7 @@
 
 use super::show::{Shown, ToShow};
 use super::work::Work;
-use super::{ClientId, HostContext, Inner, Replica};
+use super::{ClientId, HostContext, InternalInput, Replica};
 use crate::identity::ServerId;
 use crate::kernel::host::Effect;
 use crate::kernel::job::Incarnation;
@@ -22,10 +22,10 @@ const BYTES_MAX: usize = 1 << 20;
 pub struct BackgroundTask {
     server: ServerId,
     incarnation: Incarnation,
-    what: What,
+    what: TaskKind,
 }
 
-enum What {
+enum TaskKind {
     Write(LogIndex, Frozen),
     Measure(Frozen),
     Show(ClientId, ToShow),
@@ -40,17 +40,17 @@ struct Reading {
     work: VecDeque<Work>,
     result: Result<(), Damaged>,
     /// Whether this is the data stored before the replica started.
-    begins: bool,
+    is_loading: bool,
 }
 
 /// The result of a [`BackgroundTask`].
 pub struct Done {
     server: ServerId,
     incarnation: Incarnation,
-    what: Came,
+    what: TaskResult,
 }
 
-enum Came {
+enum TaskResult {
     Written(LogIndex, Vec<u8>),
     /// The serialised size of the state, in bytes.
     Measured(usize),
@@ -62,7 +62,7 @@ enum Came {
 impl BackgroundTask {
     /// Returns an effect that drops a potentially large value in the background.
     pub(super) fn drop(server: ServerId, what: impl Any + Send) -> Effect {
-        let (what, incarnation) = (What::Drop(Box::new(what)), Incarnation::default());
+        let (what, incarnation) = (TaskKind::Drop(Box::new(what)), Incarnation::default());
         Effect::BackgroundTask(Box::new(BackgroundTask {
             server,
             incarnation,
@@ -73,23 +73,23 @@ impl BackgroundTask {
     /// Whether the task may run at low priority, because no client is waiting for it.
     #[must_use]
     pub fn can_wait(&self) -> bool {
-        !matches!(self.what, What::Read(_) | What::Show(..))
+        !matches!(self.what, TaskKind::Read(_) | TaskKind::Show(..))
     }
 
     /// Runs the task. May be called on any thread.
     #[must_use]
     pub fn run(self) -> Done {
         let what = match self.what {
-            What::Write(log_index, frozen) => Came::Written(log_index, frozen()),
-            What::Measure(frozen) => Came::Measured(frozen().len()),
-            What::Show(client, state) => Came::Shown(client, state()),
-            What::Read(mut reading) => {
+            TaskKind::Write(log_index, frozen) => TaskResult::Written(log_index, frozen()),
+            TaskKind::Measure(frozen) => TaskResult::Measured(frozen().len()),
+            TaskKind::Show(client, state) => TaskResult::Shown(client, state()),
+            TaskKind::Read(mut reading) => {
                 reading.run();
-                Came::Read(reading)
+                TaskResult::Read(reading)
             }
-            What::Drop(what) => {
+            TaskKind::Drop(what) => {
                 drop(what);
-                Came::Dropped
+                TaskResult::Dropped
             }
         };
         Done {
@@ -107,7 +107,7 @@ impl Done {
 
     /// Drops the result in the background, because its replica no longer exists.
     pub(in crate::kernel) fn forget(self, effects: &mut Vec<Effect>) {
-        if !matches!(self.what, Came::Dropped) {
+        if !matches!(self.what, TaskResult::Dropped) {
             effects.push(BackgroundTask::drop(self.server, self.what));
         }
     }
@@ -153,12 +153,12 @@ impl Replica {
         service: &dyn Service,
         cx: &mut HostContext<'_>,
     ) {
-        self.run_task(What::Write(log_index, service.freeze()), cx);
+        self.run_task(TaskKind::Write(log_index, service.freeze()), cx);
     }
 
     /// Measures the serialised size of the current state in the background.
     pub(super) fn measure_in_background(&self, service: &dyn Service, cx: &mut HostContext<'_>) {
-        self.run_task(What::Measure(service.freeze()), cx);
+        self.run_task(TaskKind::Measure(service.freeze()), cx);
     }
 
     /// Serialises the state for an inspecting client in the background.
@@ -168,10 +168,10 @@ impl Replica {
         state: ToShow,
         cx: &mut HostContext<'_>,
     ) {
-        self.run_task(What::Show(client, state), cx);
+        self.run_task(TaskKind::Show(client, state), cx);
     }
 
-    fn run_task(&self, what: What, cx: &mut HostContext<'_>) {
+    fn run_task(&self, what: TaskKind, cx: &mut HostContext<'_>) {
         let (server, incarnation) = (self.entry.id, self.incarnation.clone());
         let background = Box::new(BackgroundTask {
             server,
@@ -203,10 +203,10 @@ impl Replica {
             service,
             work: std::mem::replace(&mut self.work, rest),
             result: Ok(()),
-            begins: self.begins,
+            is_loading: self.is_loading,
         };
         self.versions.fit.is_reading = true;
-        self.run_task(What::Read(reading), cx);
+        self.run_task(TaskKind::Read(reading), cx);
     }
 
     /// Handles the result of a background task.
@@ -221,28 +221,28 @@ impl Replica {
         }
         let mut inner = VecDeque::new();
         match done.what {
-            Came::Written(log_index, state) => {
+            TaskResult::Written(log_index, state) => {
                 let former = self.machine.snapshot();
-                let taken = Inner::SnapshotTaken(log_index, state.into());
+                let taken = InternalInput::SnapshotTaken(log_index, state.into());
                 self.drain(VecDeque::from([taken]), cx)?;
                 self.has_snapshot = true;
                 cx.effects.push(BackgroundTask::drop(self.entry.id, former));
             }
-            Came::Measured(bytes) => self.measured(bytes, cx)?,
-            Came::Shown(client, shown) => self.begin_to_show(client, shown, cx),
-            Came::Dropped => {}
-            Came::Read(mut reading) => {
+            TaskResult::Measured(bytes) => self.measured(bytes, cx)?,
+            TaskResult::Shown(client, shown) => self.begin_to_show(client, shown, cx),
+            TaskResult::Dropped => {}
+            TaskResult::Read(mut reading) => {
                 reading.work.append(&mut self.work);
                 self.work = reading.work;
-                self.begins = reading.begins;
+                self.is_loading = reading.is_loading;
                 self.versions.fit.is_reading = false;
                 self.restores(reading.result, cx, &mut inner)?;
                 self.note_surplus(reading.service.as_ref(), cx, &mut inner);
                 self.service = Some(reading.service);
-                if self.begins {
-                    self.has_begun(cx)?;
+                if self.is_loading {
+                    self.finish_loading(cx)?;
                 }
-                self.tell_whether_it_may_lead(&mut inner);
+                self.update_may_lead(&mut inner);
                 self.perform(cx, &mut inner)?;
             }
         }

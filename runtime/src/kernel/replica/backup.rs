@@ -13,7 +13,7 @@ const PIECE_BYTES_MAX: usize = 1 << 20;
 
 /// A snapshot that a client is downloading. It is kept until the client has received the last chunk
 /// or disconnects.
-pub(super) struct Copied {
+pub(super) struct BackupDownload {
     pub(super) client: ClientId,
     number: u64,
     parts: Vec<Part>,
@@ -21,7 +21,7 @@ pub(super) struct Copied {
     asked: Time,
 }
 
-impl Copied {
+impl BackupDownload {
     fn piece(&mut self, offset: u64, now: Time) -> BackupPiece {
         let pause = now.since(std::mem::replace(&mut self.asked, now));
         let total: usize = self.parts.iter().map(|part| part.len()).sum();
@@ -73,7 +73,7 @@ impl Replica {
         let taken = self.machine.snapshot().filter(|_| self.has_snapshot);
         if let Some((taken, parts)) = taken.filter(|(taken, _)| taken.0 >= wanted) {
             let number = taken.0;
-            let mut copied = Copied {
+            let mut copied = BackupDownload {
                 client,
                 number,
                 parts,

@@ -126,7 +126,7 @@ impl Replica {
     /// Starts a hash for comparison if one is due. Called after each committed command.
     pub(super) fn compare_if_due(&mut self, service: &dyn Service, cx: &mut HostContext<'_>) {
         let is_due = self.committed.is_multiple_of(self.hashes.every);
-        if is_due && !self.begins && self.entry.hosts.len() > 1 && self.entry.group.is_none() {
+        if is_due && !self.is_loading && self.entry.hosts.len() > 1 && self.entry.group.is_none() {
             let job = self.hash_job_of(service);
             cx.effects.extend(job.map(Effect::Hash));
         }

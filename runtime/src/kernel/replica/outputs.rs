@@ -2,7 +2,7 @@
 //! and the rest are queued as work.
 
 use super::work::Work;
-use super::{HostContext, Inner, Replica};
+use super::{HostContext, InternalInput, Replica};
 use crate::call::Call;
 use crate::identity::{Caller, HostId};
 use crate::kernel::host::Effect;
@@ -23,7 +23,11 @@ pub(in crate::kernel) enum ForHost {
 }
 
 impl Replica {
-    pub(super) fn distribute(&mut self, cx: &mut HostContext<'_>, inner: &mut VecDeque<Inner>) {
+    pub(super) fn distribute(
+        &mut self,
+        cx: &mut HostContext<'_>,
+        inner: &mut VecDeque<InternalInput>,
+    ) {
         let server = self.entry.id;
         let mut outputs = std::mem::take(&mut self.outputs);
         for output in outputs.drain(..) {
@@ -98,15 +102,15 @@ impl Replica {
         &mut self,
         output: Output,
         cx: &mut HostContext<'_>,
-        inner: &mut VecDeque<Inner>,
+        inner: &mut VecDeque<InternalInput>,
     ) {
         let server = self.entry.id;
         match output {
             Output::Persist { write_sequence, .. } if self.volatile => {
-                inner.push_back(Inner::Durable(write_sequence));
+                inner.push_back(InternalInput::Durable(write_sequence));
             }
             Output::SaveSnapshot { write_sequence, .. } if self.volatile => {
-                inner.extend(write_sequence.map(Inner::Durable));
+                inner.extend(write_sequence.map(InternalInput::Durable));
             }
             Output::Persist {
                 write_sequence,

@@ -62,14 +62,14 @@ impl Replica {
         };
         let clock = cx.clocks.time(cx.now);
         let bound = service.time_bound().map(Time::from_nanos);
-        let margin = if self.stands_until.is_some() {
+        let margin = if self.frozen_until.is_some() {
             LEAD
         } else {
             STANDSTILL_MIN
         };
         let until = bound.filter(|bound| *bound > clock + margin && cx.clocks.are_known());
         let (server, class) = (self.entry.id, &self.entry.class);
-        let line = match (std::mem::replace(&mut self.stands_until, until), until) {
+        let line = match (std::mem::replace(&mut self.frozen_until, until), until) {
             (None, Some(until)) => format!(
                 "{server} ({class}): now () is frozen until {}, because it has already returned \
                  that time and the clock of this host is {:.0} s behind it. If that time was \

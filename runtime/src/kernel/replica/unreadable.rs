@@ -7,7 +7,7 @@
 //! A program that has never run on this host's data is more likely a faulty edit than a previous
 //! version. If it cannot read the stored data, the host refuses to start.
 
-use super::{ClientId, HostContext, Inner, Replica};
+use super::{ClientId, HostContext, InternalInput, Replica};
 use crate::call::{Call, ROLL_BACK};
 use crate::kernel::host::Effect;
 use crate::message::{Refusal, ToClient};
@@ -23,7 +23,7 @@ pub(in crate::kernel) const IF_PREVIOUS: &str = "If a later version of the progr
 
 /// The extent to which a replica's program can read the state.
 #[derive(Debug, Default)]
-pub(super) struct Fit {
+pub(super) struct Readability {
     /// The reason why the state is unreadable. While it is set, no commands are applied.
     unfit: Option<String>,
     surplus: Option<Surplus>,
@@ -36,7 +36,7 @@ pub(super) struct Fit {
     pub(super) is_reading: bool,
 }
 
-impl Fit {
+impl Readability {
     /// Whether the state is unreadable, so that no commands are applied.
     pub(super) fn is_unfit(&self) -> bool {
         self.unfit.is_some()
@@ -69,7 +69,7 @@ impl Replica {
         &mut self,
         result: Result<(), Damaged>,
         cx: &mut HostContext<'_>,
-        inner: &mut VecDeque<Inner>,
+        inner: &mut VecDeque<InternalInput>,
     ) -> Result<(), String> {
         let why = match result {
             Ok(()) => return Ok(()),
@@ -78,13 +78,13 @@ impl Replica {
         };
         // The start is refused only if data was stored, which is not the case before a server's
         // first command.
-        if self.begins && !cx.has_run && self.machine.status().voted.0 > 0 {
+        if self.is_loading && !cx.has_run && self.machine.status().voted.0 > 0 {
             return Err(format!("{}: {why}. {IF_PREVIOUS}", self.entry.id));
         }
-        if self.versions.fit.unfit.replace(why).is_none() && !self.begins {
+        if self.versions.fit.unfit.replace(why).is_none() && !self.is_loading {
             self.log_unreadable(cx);
         }
-        self.tell_whether_it_may_lead(inner);
+        self.update_may_lead(inner);
         Ok(())
     }
 
@@ -94,7 +94,7 @@ impl Replica {
         &mut self,
         result: Result<(), Damaged>,
         cx: &mut HostContext<'_>,
-        inner: &mut VecDeque<Inner>,
+        inner: &mut VecDeque<InternalInput>,
     ) -> Result<(), String> {
         self.versions.fit.undone_at = None;
         self.versions.fit.unfit.take_if(|_| result.is_ok());
@@ -106,7 +106,7 @@ impl Replica {
         &mut self,
         service: &dyn Service,
         cx: &mut HostContext<'_>,
-        inner: &mut VecDeque<Inner>,
+        inner: &mut VecDeque<InternalInput>,
     ) {
         let (fit, surplus) = (&mut self.versions.fit, service.surplus());
         let may_return = surplus.is_none() && fit.undone_at == Some(self.committed);
@@ -117,25 +117,25 @@ impl Replica {
         if fit.surplus.is_none() {
             fit.rolls_back = false;
             // Other programs may be unable to read the log up to here.
-            inner.push_back(Inner::WantSnapshot);
+            inner.push_back(InternalInput::WantSnapshot);
             let (id, class) = (self.entry.id, &self.entry.class);
             let note = format!("{id} ({class}): this program can read the state again");
             cx.effects.push(Effect::Note(note));
-        } else if !had_surplus && !self.begins {
+        } else if !had_surplus && !self.is_loading {
             self.log_unreadable(cx);
         }
-        self.tell_whether_it_may_lead(inner);
+        self.update_may_lead(inner);
     }
 
     /// Completes the loading of the data stored before this start.
-    pub(super) fn has_begun(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
+    pub(super) fn finish_loading(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
         if let Some(surplus) = &self.versions.fit.surplus
             && !cx.has_run
         {
             let (id, reason) = (self.entry.id, &surplus.reason);
             return Err(format!("{id}: {reason}. {IF_PREVIOUS}"));
         }
-        self.begins = false;
+        self.is_loading = false;
         self.log_unreadable(cx);
         Ok(())
     }
@@ -160,7 +160,7 @@ impl Replica {
     }
 
     /// Responds to a request that must not reach the protocol. Returns whether it did.
-    pub(super) fn turns_away(
+    pub(super) fn intercept_request(
         &mut self,
         client: ClientId,
         request: &Request,
@@ -180,7 +180,7 @@ impl Replica {
         } else if !fit.is_unfit() && is_rollback() {
             self.versions.fit.rolls_back = true;
             let mut inner = VecDeque::new();
-            self.tell_whether_it_may_lead(&mut inner);
+            self.update_may_lead(&mut inner);
             return self.drain(inner, cx).map(|()| false);
         } else {
             let redirect = ToClient::Redirect {

@@ -6,8 +6,8 @@
 //! nothing that the others cannot read, and the last host with the old version does not need to
 //! read the new data. Until then the *incumbent* executes: the program that last changed the state.
 
-use super::unreadable::Fit;
-use super::{HostContext, Inner, Replica};
+use super::unreadable::Readability;
+use super::{HostContext, InternalInput, Replica};
 use crate::kernel::host::Effect;
 use crate::kernel::membership::Share;
 use crate::object::Service;
@@ -24,7 +24,7 @@ pub(super) struct Versions {
     is_incumbent: bool,
     /// Whether the replay of calls from release 0.2.0 has been logged.
     has_noted_assumption: bool,
-    pub(super) fit: Fit,
+    pub(super) fit: Readability,
     /// The log index after which an interrupted method is waiting to be finished, and that method.
     /// This program cannot finish it, because its code has changed.
     waits_after: Option<(u64, Option<Running>)>,
@@ -86,7 +86,7 @@ impl Replica {
     ) -> Result<(), String> {
         self.versions.share = share;
         let mut inner = VecDeque::new();
-        self.tell_whether_it_may_lead(&mut inner);
+        self.update_may_lead(&mut inner);
         self.drain(inner, cx)
     }
 
@@ -96,25 +96,25 @@ impl Replica {
         &mut self,
         service: &dyn Service,
         program: u64,
-        inner: &mut VecDeque<Inner>,
+        inner: &mut VecDeque<InternalInput>,
     ) {
         self.versions.is_incumbent = self.entry.group.is_some()
             || match service.last_program() {
                 Some(last) => last == program,
                 None => service.has_same_classes(),
             };
-        self.tell_whether_it_may_lead(inner);
+        self.update_may_lead(inner);
     }
 
     /// Steps down instead of starting an execution if this program must not execute yet. Returns
     /// whether it did. A lagging replica may detect this only after it has become leader.
-    pub(super) fn yields(&mut self, inner: &mut VecDeque<Inner>) -> bool {
+    pub(super) fn yields(&mut self, inner: &mut VecDeque<InternalInput>) -> bool {
         let is_excluded = self.versions.fit.excludes() && self.entry.group.is_none();
         let yields = self.versions.is_too_new() || is_excluded;
         if yields {
             self.versions.told = MayLead::No;
-            inner.push_back(Inner::MayLead(MayLead::No));
-            self.tell_whether_it_may_lead(inner);
+            inner.push_back(InternalInput::MayLead(MayLead::No));
+            self.update_may_lead(inner);
         }
         yields
     }
@@ -134,7 +134,7 @@ impl Replica {
     pub(super) fn retry_interrupted(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
         self.versions.waits_after = None;
         let mut inner = VecDeque::new();
-        self.tell_whether_it_may_lead(&mut inner);
+        self.update_may_lead(&mut inner);
         self.drain(inner, cx)
     }
 
@@ -142,7 +142,7 @@ impl Replica {
     pub(in crate::kernel) fn hand_over(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
         self.versions.hands_over = true;
         let mut inner = VecDeque::new();
-        self.tell_whether_it_may_lead(&mut inner);
+        self.update_may_lead(&mut inner);
         self.drain(inner, cx)
     }
 
@@ -153,11 +153,11 @@ impl Replica {
         self.drain(inner, cx)
     }
 
-    pub(super) fn note_disk(&mut self, cx: &HostContext<'_>, inner: &mut VecDeque<Inner>) {
+    pub(super) fn note_disk(&mut self, cx: &HostContext<'_>, inner: &mut VecDeque<InternalInput>) {
         // Under `protocol logical`, the other members exclude a replica whose writes take too long.
         self.versions.is_disk_full =
             cx.is_disk_full && !self.volatile && self.entry.group.is_none();
-        self.tell_whether_it_may_lead(inner);
+        self.update_may_lead(inner);
     }
 
     /// Checks that a state that another program may have written has the same meaning in this
@@ -165,7 +165,7 @@ impl Replica {
     pub(super) fn review(
         &mut self,
         cx: &mut HostContext<'_>,
-        inner: &mut VecDeque<Inner>,
+        inner: &mut VecDeque<InternalInput>,
     ) -> Result<(), String> {
         let Some(service) = self
             .service
@@ -183,7 +183,7 @@ impl Replica {
     pub(super) fn after_work(
         &mut self,
         cx: &mut HostContext<'_>,
-        inner: &mut VecDeque<Inner>,
+        inner: &mut VecDeque<InternalInput>,
     ) -> Result<(), String> {
         let is_due = |at: &mut u64| *at <= self.committed && self.service.is_some();
         if self.versions.reviews_at.take_if(is_due).is_some() {
@@ -202,7 +202,7 @@ impl Replica {
 
     /// Steps down because a method was interrupted after calling other servers, and its code
     /// differs in this program.
-    pub(super) fn cannot_end_a_method(
+    pub(super) fn wait_for_former_program(
         &mut self,
         method: Option<Running>,
         cx: &mut HostContext<'_>,
@@ -216,15 +216,15 @@ impl Replica {
             self.entry.id, self.entry.class
         )));
         let mut inner = VecDeque::new();
-        self.tell_whether_it_may_lead(&mut inner);
+        self.update_may_lead(&mut inner);
         self.drain(inner, cx)
     }
 
     /// Passes the replica's eligibility to lead to the protocol if it has changed.
-    pub(super) fn tell_whether_it_may_lead(&mut self, inner: &mut VecDeque<Inner>) {
+    pub(super) fn update_may_lead(&mut self, inner: &mut VecDeque<InternalInput>) {
         let may_lead = self.versions.may_lead(self.committed);
         if std::mem::replace(&mut self.versions.told, may_lead) != may_lead {
-            inner.push_back(Inner::MayLead(may_lead));
+            inner.push_back(InternalInput::MayLead(may_lead));
         }
     }
 }

@@ -72,7 +72,7 @@ impl Replica {
     }
 
     /// Returns the replica's current status. It includes the state hash only if that is cached.
-    pub(in crate::kernel) fn join_state(&self, now: Time) -> ReplicaStatus {
+    pub(in crate::kernel) fn cheap_status(&self, now: Time) -> ReplicaStatus {
         let status = self.machine.status();
         ReplicaStatus {
             server: self.entry.id,
@@ -98,7 +98,7 @@ impl Replica {
                 .interrupted()
                 .filter(|_| self.versions.waits_after() == Some(self.committed))
                 .cloned(),
-            stands_still_until: self.stands_until.map(|until| Rfc3339(until).to_string()),
+            stands_still_until: self.frozen_until.map(|until| Rfc3339(until).to_string()),
         }
     }
 

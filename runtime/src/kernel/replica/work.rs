@@ -1,6 +1,6 @@
 //! The queue of operations on the service. They run in order, one method at a time.
 
-use super::{HostContext, Inner, Replica};
+use super::{HostContext, InternalInput, Replica};
 use crate::call::Call;
 use crate::clock::Time;
 use crate::identity::{HostId, RequestId, ServerId};
@@ -108,9 +108,9 @@ impl Replica {
     pub(super) fn perform(
         &mut self,
         cx: &mut HostContext<'_>,
-        inner: &mut VecDeque<Inner>,
+        inner: &mut VecDeque<InternalInput>,
     ) -> Result<(), String> {
-        if self.begins {
+        if self.is_loading {
             self.versions.reviews_at = Some(self.machine.status().voted.0);
             self.read_in_background(cx);
         }
@@ -125,10 +125,10 @@ impl Replica {
             match work {
                 Work::Execute(Execute { ticket, .. }) if self.versions.fit.is_unfit() => {
                     // The replica has stepped down, so the protocol discards this result.
-                    inner.push_back(Inner::Executed(ticket, nothing()));
+                    inner.push_back(InternalInput::Executed(ticket, nothing()));
                 }
                 Work::TakeSnapshot(_) if self.versions.is_outdated() => {
-                    inner.push_back(Inner::SnapshotSkipped);
+                    inner.push_back(InternalInput::SnapshotSkipped);
                 }
                 Work::Apply(_) | Work::Undo | Work::DiscardUndo if self.versions.fit.is_unfit() => {
                 }
@@ -144,7 +144,7 @@ impl Replica {
                 Work::DiscardUndo => service.discard_undo(),
                 Work::Committed(log_index) => {
                     self.committed = log_index.0;
-                    self.tell_whether_it_may_lead(inner);
+                    self.update_may_lead(inner);
                     self.compare_if_due(service.as_ref(), cx);
                 }
                 Work::Install { log_index, state } => {
@@ -170,7 +170,7 @@ impl Replica {
     fn prepare(
         &mut self,
         cx: &mut HostContext<'_>,
-        inner: &mut VecDeque<Inner>,
+        inner: &mut VecDeque<InternalInput>,
     ) -> Result<(), String> {
         match self.work.front() {
             Some(Work::Install { .. }) => {
@@ -189,7 +189,7 @@ impl Replica {
         execute: Execute,
         mut service: Box<dyn Service>,
         cx: &mut HostContext<'_>,
-        inner: &mut VecDeque<Inner>,
+        inner: &mut VecDeque<InternalInput>,
     ) {
         let Execute { ticket, id, .. } = execute;
         self.note_incumbent(service.as_ref(), cx.program, inner);
@@ -198,7 +198,7 @@ impl Replica {
             // following `Undo` pops.
             let _ = service.apply(&[]);
             self.service = Some(service);
-            return inner.push_back(Inner::Executed(ticket, nothing()));
+            return inner.push_back(InternalInput::Executed(ticket, nothing()));
         }
         let mut job = self.job(&execute, service, cx);
         self.make_repeatable(&mut job, execute.journaled, execute.stamped);
@@ -206,7 +206,7 @@ impl Replica {
             let finished = job.run();
             self.interrupts.end();
             self.service = Some(finished.service);
-            inner.push_back(Inner::Executed(ticket, finished.execution));
+            inner.push_back(InternalInput::Executed(ticket, finished.execution));
         } else {
             self.watch(&job.call, id, cx);
             cx.effects.push(Effect::Run(Box::new(job)));

@@ -510,7 +510,10 @@ impl SimulatedHost {
                 drop(locked);
                 self.run_task(*background, shared);
             }
-            Effect::Votes { .. } | Effect::Found(_) | Effect::Note(_) | Effect::Log(..) => {}
+            Effect::Votes { .. }
+            | Effect::StoreJoinState(_)
+            | Effect::Note(_)
+            | Effect::Log(..) => {}
             Effect::Fail(why) => return Err(Stop::Fault(why)),
         }
         Ok(())

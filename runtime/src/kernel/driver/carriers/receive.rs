@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Poll timeout, after which the thread checks whether the kernel has stopped.
-const LOOK_AGAIN: Timespec = Timespec {
+const POLL_INTERVAL: Timespec = Timespec {
     tv_sec: 0,
     tv_nsec: 100_000_000,
 };
@@ -63,7 +63,7 @@ impl Driver {
             .collect();
         while !self.ending.is_over() {
             // An interrupted poll is harmless, because the ready flags are checked either way.
-            let _ = poll(&mut waits, Some(&LOOK_AGAIN));
+            let _ = poll(&mut waits, Some(&POLL_INTERVAL));
             let mut batch = Batch::default();
             for (port, wait) in ports.all().zip(&waits) {
                 if !wait.revents().is_empty() {
