@@ -229,7 +229,7 @@ impl Executive {
     }
 
     /// Returns the set that contains only this replica, or the empty set if it is not a member.
-    fn only_me(&self) -> ReplicaSet {
+    fn self_set(&self) -> ReplicaSet {
         let mut replica_ids = ReplicaSet::default();
         if let Some(position) = self.configuration().position(self.config.replica_id) {
             replica_ids.insert(position);
@@ -268,7 +268,7 @@ impl Executive {
     }
 
     /// Sends a message once everything that this replica has written is durable.
-    fn send_when_stable(&mut self, to: ReplicaId, message: &Message) {
+    fn send_when_durable(&mut self, to: ReplicaId, message: &Message) {
         let message = Bytes::from(message.to_bytes());
         self.stable.hold(Held::Send { to, message });
     }
@@ -280,7 +280,7 @@ impl Executive {
             return;
         };
         if self.configuration().position(from).is_none() {
-            self.handle_stranger(from, message, out);
+            self.handle_non_member(from, message, out);
             return;
         }
         self.election.heard(from, self.now);
@@ -344,7 +344,7 @@ impl Executive {
                 Held::OwnVote { ballot, log_index } => {
                     self.own_vote_is_durable(ballot, log_index, out)
                 }
-                Held::Remembers => self.remembers(out),
+                Held::ResumeVoting => self.finish_stale_recovery(out),
             }
         }
     }
@@ -401,7 +401,7 @@ impl Executive {
         match &self.role {
             RoleState::Following => {
                 self.check(
-                    self.executor.unissued() == 0,
+                    self.executor.uncommitted() == 0,
                     "a follower's service holds only committed commands",
                 );
             }
@@ -415,7 +415,7 @@ impl Executive {
                     "a candidate has promised no higher ballot",
                 );
                 self.check(
-                    self.executor.unissued() == 0,
+                    self.executor.uncommitted() == 0,
                     "a candidate has no uncommitted executions",
                 );
             }
@@ -477,7 +477,7 @@ impl Protocol for Executive {
             // only the leader executes.
             Input::Group(_) | Input::Clock(_) | Input::Abandon(_) | Input::Contradicted(_) => {}
         }
-        self.give_way(out);
+        self.step_down_if_required(out);
         self.end_step(ticked, out);
     }
 

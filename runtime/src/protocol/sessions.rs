@@ -64,7 +64,7 @@ pub struct Answer {
 pub struct Sessions {
     sessions: BTreeMap<u128, Session>,
     /// The watermark for each kind of [`Caller`]: the highest id of an evicted session.
-    forgotten: [Option<u128>; 3],
+    watermarks: [Option<u128>; 3],
     /// Number of sessions that belong to servers.
     servers: usize,
     /// Total size of the stored replies, in bytes.
@@ -160,11 +160,11 @@ impl Sessions {
     }
 
     fn watermark(&self, caller: Caller) -> Option<u128> {
-        self.forgotten.get(caller as usize).copied().flatten()
+        self.watermarks.get(caller as usize).copied().flatten()
     }
 
     fn raise_watermark(&mut self, id: u128) {
-        if let Some(watermark) = self.forgotten.get_mut(Caller::of(id) as usize) {
+        if let Some(watermark) = self.watermarks.get_mut(Caller::of(id) as usize) {
             *watermark = (*watermark).max(Some(id));
         }
     }
@@ -180,7 +180,7 @@ impl Sessions {
         let (reply, id) = (&entry.reply, entry.id.session);
         if !self.sessions.contains_key(&id) {
             if self.count_like(id) >= limits.count {
-                self.forget_idle(id);
+                self.evict_idle(id);
             }
             self.servers += usize::from(is_server(id));
         }
@@ -203,7 +203,7 @@ impl Sessions {
         while self.bytes > limits.bytes {
             let has_made_room = match eviction {
                 Eviction::Replies => self.drop_idle_replies(id),
-                Eviction::Sessions => self.sessions.len() > 1 && self.forget_idle(id),
+                Eviction::Sessions => self.sessions.len() > 1 && self.evict_idle(id),
             };
             if !has_made_room {
                 break;
@@ -242,7 +242,7 @@ impl Sessions {
 
     /// Returns the least recently used fraction of the matching sessions: at least one, if any
     /// match.
-    fn idlest(&self, matches: impl Fn(u128, &Session) -> bool) -> Vec<u128> {
+    fn least_recently_used(&self, matches: impl Fn(u128, &Session) -> bool) -> Vec<u128> {
         let all = self
             .sessions
             .iter()
@@ -256,8 +256,8 @@ impl Sessions {
 
     /// Evicts the least recently used sessions that count against the same limit as session `like`.
     /// Returns whether there were any.
-    fn forget_idle(&mut self, like: u128) -> bool {
-        let idle = self.idlest(|id, _| is_server(id) == is_server(like));
+    fn evict_idle(&mut self, like: u128) -> bool {
+        let idle = self.least_recently_used(|id, _| is_server(id) == is_server(like));
         idle.iter().for_each(|id| self.forget(*id));
         !idle.is_empty()
     }
@@ -273,7 +273,8 @@ impl Sessions {
     /// Drops the replies of the least recently used sessions other than `latest`. Returns whether
     /// there were any.
     fn drop_idle_replies(&mut self, latest: u128) -> bool {
-        let idle = self.idlest(|id, session| id != latest && !session.replies.is_empty());
+        let idle =
+            self.least_recently_used(|id, session| id != latest && !session.replies.is_empty());
         for id in &idle {
             if let Some(session) = self.sessions.get_mut(id) {
                 self.bytes -= session.bytes();
@@ -293,7 +294,7 @@ impl Wire for Sessions {
 
     fn write(&self, to: &mut Writer) {
         to.u8(WITH_WATERMARKS);
-        for watermark in self.forgotten {
+        for watermark in self.watermarks {
             to.option(watermark, |to, id| to.u128(id));
         }
         to.sequence(&self.sessions, |to, (id, session)| {
@@ -309,7 +310,7 @@ impl Wire for Sessions {
     }
 
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let forgotten = match from.u8()? {
+        let watermarks = match from.u8()? {
             0 => [None; 3],
             1 => [Some(from.u128()?), None, None],
             WITH_WATERMARKS => {
@@ -335,7 +336,7 @@ impl Wire for Sessions {
             bytes: sessions.values().map(Session::bytes).sum(),
             servers: sessions.keys().filter(|id| is_server(**id)).count(),
             sessions,
-            forgotten,
+            watermarks,
         })
     }
 }

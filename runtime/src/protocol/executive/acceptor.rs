@@ -57,7 +57,7 @@ impl Executive {
                 .collect(),
             frontier: self.log.frontier(),
         };
-        self.send_when_stable(from, &info);
+        self.send_when_durable(from, &info);
         self.check(
             self.next_ballot == ballot,
             "the promised ballot is the requested ballot",
@@ -74,7 +74,7 @@ impl Executive {
             ballot: self.next_ballot,
             alive: self.owner_is_alive(),
         };
-        self.send_when_stable(to, &message);
+        self.send_when_durable(to, &message);
     }
 
     /// Step 4, on the acceptor (q in the patent).
@@ -159,7 +159,7 @@ impl Executive {
             self.record_vote(ballot, command);
         }
         let voted = Message::Voted { ballot, id };
-        self.send_when_stable(ballot.replica_id, &voted);
+        self.send_when_durable(ballot.replica_id, &voted);
     }
 
     /// Writes a vote as a single record, which also raises the promise to the vote's ballot.

@@ -84,15 +84,15 @@ mod tests {
     use super::*;
     use crate::clock::Time;
     use crate::identity::RequestId;
-    use crate::protocol::executive::bench::{Bench, bytes, command, up_to};
+    use crate::protocol::executive::bench::{Harness, bytes, command, up_to};
     use crate::protocol::executive::{Config, Message, Recovered};
     use crate::protocol::{Input, Protocol, Refusal, Request, Role};
 
     /// Returns the snapshot that a replica with three committed commands takes on request.
     fn backup() -> Backup {
-        let mut bench = Bench::new(3);
+        let mut bench = Harness::new(3);
         let (commands, frontier) = ((1..=3).map(command).collect(), up_to(3));
-        let _ = bench.says(1, &Message::Commands { commands, frontier });
+        let _ = bench.deliver(1, &Message::Commands { commands, frontier });
         let out = bench.step(Input::WantSnapshot);
         let log_index = LogIndex(3);
         assert!(out.contains(&Output::TakeSnapshot { log_index }), "{out:?}");

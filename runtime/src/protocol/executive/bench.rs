@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// A replica whose writes become durable instantly.
-pub(super) struct Bench {
+pub(super) struct Harness {
     pub(super) replica_id: Executive,
     pub(super) now: Time,
 }
@@ -60,25 +60,25 @@ pub(super) fn command(number: u64) -> Arc<Command> {
     })
 }
 
-impl Bench {
-    pub(super) fn new(replica_ids: u16) -> Bench {
+impl Harness {
+    pub(super) fn new(replica_ids: u16) -> Harness {
         let configuration = Configuration::new((0..replica_ids).map(ReplicaId).collect()).unwrap();
         let config = Config::new(ReplicaId(0), configuration);
-        Bench {
+        Harness {
             replica_id: Executive::new(config, 1, Time::ZERO),
             now: Time::ZERO,
         }
     }
 
     /// Returns the first replica of a group of size `replica_ids`, as a candidate.
-    pub(super) fn trying(replica_ids: u16) -> Bench {
-        let mut bench = Bench::new(replica_ids);
+    pub(super) fn trying(replica_ids: u16) -> Harness {
+        let mut bench = Harness::new(replica_ids);
         while matches!(bench.replica_id.role, RoleState::Following) {
             bench.now = bench.now + Duration::from_millis(50);
             for input in [None, Some(Input::Tick)] {
                 input.map(|tick| bench.step(tick));
                 for other in 1..replica_ids {
-                    bench.says(other, &bench.heartbeat());
+                    bench.deliver(other, &bench.heartbeat());
                 }
             }
         }
@@ -87,8 +87,8 @@ impl Bench {
     }
 
     /// Returns the first of three replicas, as leader with the promise of the second.
-    pub(super) fn leading() -> Bench {
-        let mut bench = Bench::trying(3);
+    pub(super) fn leading() -> Harness {
+        let mut bench = Harness::trying(3);
         bench.promises(1, frontier());
         assert!(matches!(bench.replica_id.role, RoleState::Leading(_)));
         bench
@@ -96,7 +96,7 @@ impl Bench {
 
     /// Delivers a promise for the current ballot from peer `from`, which reports `frontier`.
     pub(super) fn promises(&mut self, from: u16, frontier: Frontier) -> Vec<Output> {
-        self.says(
+        self.deliver(
             from,
             &Message::BallotInfo {
                 ballot: self.ballot(),
@@ -159,7 +159,7 @@ impl Bench {
         all
     }
 
-    pub(super) fn says(&mut self, from: u16, message: &Message) -> Vec<Output> {
+    pub(super) fn deliver(&mut self, from: u16, message: &Message) -> Vec<Output> {
         let (from, message) = (ReplicaId(from), message.to_bytes());
         self.step(Input::Message {
             from,
@@ -213,7 +213,7 @@ impl Bench {
 
     pub(super) fn confirmed(&mut self, from: u16, round: u64) -> Vec<Output> {
         let ballot = self.ballot();
-        self.says(from, &Message::Confirmed { ballot, round })
+        self.deliver(from, &Message::Confirmed { ballot, round })
     }
 }
 

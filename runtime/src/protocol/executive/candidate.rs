@@ -67,7 +67,7 @@ impl Candidate {
 
 impl Executive {
     /// Step 1: starts a ballot higher than any that this replica has seen.
-    pub(super) fn stand(&mut self, reason: Reason, out: &mut Vec<Output>) {
+    pub(super) fn campaign(&mut self, reason: Reason, out: &mut Vec<Output>) {
         self.depose(out);
         let seen = self.next_ballot.max(self.election.highest_seen());
         let ballot = self.last_tried.max(seen).above(self.config.replica_id);
@@ -76,7 +76,7 @@ impl Executive {
         self.next_ballot = self.next_ballot.max(ballot);
         self.stable.write(&Record::Tried(ballot));
         self.stable.hold(Held::Begin(ballot));
-        let patience = self.ballot_patience();
+        let patience = self.ballot_timeout();
         self.role = RoleState::Trying(Candidate {
             ballot,
             first: self.log.next(),
@@ -87,16 +87,16 @@ impl Executive {
         });
         self.election.leader_is(None);
         self.election.stands(reason);
-        if self.own_writes() > self.config.heartbeat {
+        if self.write_latency() > self.config.heartbeat {
             // The ballot may be announced only once it is durable, but a heartbeat can report the
             // candidacy now.
-            self.tell_all(out);
+            self.broadcast_heartbeat(out);
         }
     }
 
     /// Handles the ballot becoming durable: announces it, and counts the candidate's own promise.
     pub(super) fn begin_is_durable(&mut self, ballot: Ballot, out: &mut Vec<Output>) {
-        let (me, now, patience) = (self.only_me(), self.now, self.quorum_writes());
+        let (me, now, patience) = (self.self_set(), self.now, self.quorum_write_latency());
         let RoleState::Trying(candidate) = &mut self.role else {
             return;
         };
@@ -112,7 +112,7 @@ impl Executive {
     }
 
     /// Resends `NextBallot` to the replicas whose promise is overdue.
-    pub(super) fn ask_again(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn resend_next_ballot(&mut self, out: &mut Vec<Output>) {
         let RoleState::Trying(candidate) = &self.role else {
             return;
         };
@@ -129,7 +129,7 @@ impl Executive {
         for replica_id in self.late_replicas(begun) {
             let position = self.configuration().position(replica_id);
             if position.is_some_and(|position| !promised.contains(position)) {
-                self.election.repeats(replica_id, self.now);
+                self.election.note_retransmission(replica_id, self.now);
                 self.send(replica_id, &message, out);
             }
         }
@@ -148,7 +148,7 @@ impl Executive {
         let Some(position) = self.configuration().position(from) else {
             return;
         };
-        let deadline = self.now + self.answer_patience();
+        let deadline = self.now + self.response_timeout();
         let RoleState::Trying(candidate) = &mut self.role else {
             return;
         };
@@ -170,7 +170,7 @@ impl Executive {
     /// Extends the candidate's deadline after progress in catching up, and checks whether it can
     /// now lead.
     pub(super) fn candidate_progresses(&mut self, out: &mut Vec<Output>) {
-        let deadline = self.now + self.answer_patience();
+        let deadline = self.now + self.response_timeout();
         if let RoleState::Trying(candidate) = &mut self.role {
             candidate.deadline = candidate.deadline.max(deadline);
             self.try_to_lead(out);
@@ -253,7 +253,7 @@ impl Executive {
             // The owner of the higher ballot is active, so give it time to succeed.
             self.start_election_timer();
         } else if self.eligibility() == Eligibility::Can {
-            self.stand(Reason::HigherBallot, out);
+            self.campaign(Reason::HigherBallot, out);
         }
     }
 }

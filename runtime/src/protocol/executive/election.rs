@@ -30,7 +30,7 @@ use crate::protocol::{LogIndex, MayLead, Output, Reason, ReplicaId};
 
 /// A replica that should not lead campaigns anyway after this many maximum election timeouts
 /// without a leader.
-const PATIENCE: u32 = 10;
+const LEADERLESS_TIMEOUTS: u32 = 10;
 
 /// A replica's view of its peers and of the leadership.
 #[derive(Debug, Clone)]
@@ -88,7 +88,7 @@ impl Peer {
     }
 
     /// The state of a peer from which nothing has been received.
-    const UNHEARD: Peer = Peer {
+    const UNKNOWN: Peer = Peer {
         heard: None,
         hears_me: false,
         votes: false,
@@ -113,7 +113,7 @@ impl Election {
         Election {
             configuration: config.configuration.clone(),
             me: config.replica_id,
-            peers: vec![Peer::UNHEARD; config.configuration.replica_ids().len()],
+            peers: vec![Peer::UNKNOWN; config.configuration.replica_ids().len()],
             heartbeat_at: Time::ZERO,
             election_at: Time::ZERO,
             evidence: Time::ZERO,
@@ -137,7 +137,7 @@ impl Election {
         let known = |replica_id: &ReplicaId| {
             let position = self.configuration.position(*replica_id);
             let peer = position.and_then(|position| self.peers.get(position));
-            peer.cloned().unwrap_or(Peer::UNHEARD)
+            peer.cloned().unwrap_or(Peer::UNKNOWN)
         };
         self.peers = configuration.replica_ids().iter().map(known).collect();
         self.configuration = configuration.clone();
@@ -155,16 +155,16 @@ impl Election {
 
     /// Whether a member has been silent for the timeout, which is `least`, or longer on a
     /// high-latency link.
-    pub(super) fn is_gone(&self, replica_id: ReplicaId, least: Duration, now: Time) -> bool {
+    pub(super) fn is_unreachable(&self, replica_id: ReplicaId, least: Duration, now: Time) -> bool {
         let position = self.configuration.position(replica_id);
         let peer = position.and_then(|position| self.peers.get(position));
         peer.is_some_and(|peer| !peer.is_reachable(least, now))
     }
 
     /// Records a retransmission to a replica.
-    pub(super) fn repeats(&mut self, replica_id: ReplicaId, now: Time) {
+    pub(super) fn note_retransmission(&mut self, replica_id: ReplicaId, now: Time) {
         if let Some(peer) = self.peer(replica_id) {
-            peer.link.repeats(now);
+            peer.link.note_retransmission(now);
         }
     }
 
@@ -178,7 +178,7 @@ impl Election {
     }
 
     /// Postpones the election timeout by `more`.
-    pub(super) fn put_off(&mut self, more: Duration) {
+    pub(super) fn postpone(&mut self, more: Duration) {
         self.election_at = self.election_at + more;
     }
 
@@ -486,25 +486,25 @@ impl Executive {
             self.measure_round_trip();
             self.beat(out);
             self.stable.flush_lazy();
-            self.request_state_again(out);
-            self.ask_again(out);
-            self.begin_again(out);
-            self.confirm_again(out);
-            self.change_again(out);
-            self.notice_loneliness(out);
+            self.resend_state_requests(out);
+            self.resend_next_ballot(out);
+            self.resend_proposals(out);
+            self.resend_confirm(out);
+            self.retry_membership_change(out);
+            self.check_quorum(out);
         }
         if self.now < self.election.election_at {
             return;
         }
         let stands = matches!(self.role, RoleState::Following)
             && self.eligibility() == Eligibility::Can
-            && self.dares_to_stand();
+            && self.may_campaign();
         match &self.role {
             RoleState::Following if self.election.pre_vote.is_asking() => {
                 self.election.pre_vote.stop();
                 self.start_election_timer();
             }
-            RoleState::Following if stands => self.ask_to_stand(out),
+            RoleState::Following if stands => self.request_pre_votes(out),
             RoleState::Following => {
                 let beat = self.config.heartbeat;
                 self.election.election_at = self.now + self.random.between(beat / 2, beat * 3 / 2);
@@ -528,8 +528,8 @@ impl Executive {
 
     /// Whether `MayLead` permits a campaign. A replica that should leave leadership to others
     /// campaigns only after a long time without a leader.
-    fn dares_to_stand(&mut self) -> bool {
-        let patience = self.config.election_max * PATIENCE;
+    fn may_campaign(&mut self) -> bool {
+        let patience = self.config.election_max * LEADERLESS_TIMEOUTS;
         let since = self.election.evidence.max(self.leads_until);
         if self.may_lead() == MayLead::NotAgain && self.now.since(since) > patience {
             self.leads_until = self.now + patience;
@@ -539,7 +539,7 @@ impl Executive {
     }
 
     /// Makes a leader that may no longer lead step down as soon as it can.
-    pub(super) fn give_way(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn step_down_if_required(&mut self, out: &mut Vec<Output>) {
         let RoleState::Leading(leader) = &self.role else {
             return;
         };
@@ -560,15 +560,15 @@ impl Executive {
 
     /// Makes the leader step down once it has been without a quorum for the maximum election
     /// timeout.
-    fn notice_loneliness(&mut self, out: &mut Vec<Output>) {
+    fn check_quorum(&mut self, out: &mut Vec<Output>) {
         let lonely = self.eligibility() == Eligibility::Cannot;
         let (now, patience) = (self.now, self.election_range().1);
         let RoleState::Leading(leader) = &mut self.role else {
             return;
         };
         if !lonely {
-            leader.lonely_since = None;
-        } else if now.since(*leader.lonely_since.get_or_insert(now)) >= patience {
+            leader.no_quorum_since = None;
+        } else if now.since(*leader.no_quorum_since.get_or_insert(now)) >= patience {
             self.step_down(out);
         }
     }

@@ -54,7 +54,7 @@ pub(super) struct Executing {
 }
 
 /// The decision on how to handle a request.
-enum Turn {
+enum Decision {
     Answer(Bytes),
     Refuse(Refusal),
     /// The request is executing or has been executed, and is answered once it is committed.
@@ -76,7 +76,7 @@ impl Executor {
     }
 
     /// Returns the number of executions by which the service is ahead of the committed log.
-    pub(super) fn unissued(&self) -> usize {
+    pub(super) fn uncommitted(&self) -> usize {
         self.ahead
     }
 
@@ -111,7 +111,7 @@ impl Executor {
     }
 
     /// Records that an execution by an earlier leader is now part of the leader state.
-    pub(super) fn note_unissued(&mut self, id: RequestId) {
+    pub(super) fn note_uncommitted(&mut self, id: RequestId) {
         self.ahead += 1;
         let live = self.live.entry(id.session).or_default();
         *live = (*live).max(id.sequence);
@@ -223,20 +223,22 @@ impl Executive {
         let turn = self.turn(id, request.acknowledged);
         let follows = matches!(self.role, RoleState::Following);
         match turn {
-            Turn::Answer(reply) => out.push(Output::Reply { id, reply }),
-            Turn::Refuse(_) | Turn::Pending | Turn::Early | Turn::Run if follows => {
+            Decision::Answer(reply) => out.push(Output::Reply { id, reply }),
+            Decision::Refuse(_) | Decision::Pending | Decision::Early | Decision::Run
+                if follows =>
+            {
                 let hint = self.leader_hint();
                 let why = Refusal::NotLeader { hint };
                 out.push(Output::Refused { id, why });
             }
-            Turn::Refuse(why) => out.push(Output::Refused { id, why }),
-            Turn::Pending => {}
-            Turn::Early | Turn::Run => self.take_in(request, out),
+            Decision::Refuse(why) => out.push(Output::Refused { id, why }),
+            Decision::Pending => {}
+            Decision::Early | Decision::Run => self.enqueue(request, out),
         }
     }
 
     /// Queues a request, or refuses it if the queue is full.
-    fn take_in(&mut self, request: Request, out: &mut Vec<Output>) {
+    fn enqueue(&mut self, request: Request, out: &mut Vec<Output>) {
         let id = request.id;
         let (count_max, bytes_max) = (self.config.waiting_max, self.config.waiting_bytes_max);
         let bytes = request.call.len();
@@ -263,11 +265,11 @@ impl Executive {
     }
 
     /// Decides how to handle a request, based on the session table and the uncommitted executions.
-    fn turn(&self, id: RequestId, acknowledged: u64) -> Turn {
+    fn turn(&self, id: RequestId, acknowledged: u64) -> Decision {
         let executed = match self.sessions.lookup(id, acknowledged) {
-            Known::Answered(reply) => return Turn::Answer(reply),
-            Known::Trimmed => return Turn::Refuse(Refusal::Trimmed),
-            Known::UnknownSession => return Turn::Refuse(Refusal::UnknownSession),
+            Known::Answered(reply) => return Decision::Answer(reply),
+            Known::Trimmed => return Decision::Refuse(Refusal::Trimmed),
+            Known::UnknownSession => return Decision::Refuse(Refusal::UnknownSession),
             Known::New { executed } => executed,
         };
         let live = self.executor.live.get(&id.session).copied().unwrap_or(0);
@@ -279,14 +281,14 @@ impl Executive {
             RoleState::Following | RoleState::Trying(_) => false,
         };
         if id.sequence <= live || running || open {
-            return Turn::Pending;
+            return Decision::Pending;
         }
         // Do not wait for sequence numbers that the client has given up on.
         let before = executed.max(live).max(acknowledged);
         if id.sequence == before + 1 {
-            Turn::Run
+            Decision::Run
         } else {
-            Turn::Early
+            Decision::Early
         }
     }
 
@@ -359,19 +361,19 @@ impl Executive {
         };
         let (id, acknowledged) = (request.id, request.acknowledged);
         match self.turn(id, acknowledged) {
-            Turn::Early => self.executor.request_queue.skip(),
-            Turn::Pending => {
+            Decision::Early => self.executor.request_queue.skip(),
+            Decision::Pending => {
                 self.executor.request_queue.take();
             }
-            Turn::Answer(reply) => {
+            Decision::Answer(reply) => {
                 self.executor.request_queue.take();
                 out.push(Output::Reply { id, reply });
             }
-            Turn::Refuse(why) => {
+            Decision::Refuse(why) => {
                 self.executor.request_queue.take();
                 out.push(Output::Refused { id, why });
             }
-            Turn::Run => {
+            Decision::Run => {
                 if let Some(request) = self.executor.request_queue.take() {
                     self.execute(request, out);
                 }
@@ -387,7 +389,7 @@ impl Executive {
             self.executor.executing.is_none(),
             "only one execution is in progress at a time",
         );
-        let journaled = self.told(request.id);
+        let journaled = self.journaled_for(request.id);
         let again = leader
             .journal
             .open()

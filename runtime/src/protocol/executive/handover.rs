@@ -20,15 +20,15 @@ use crate::clock::Time;
 use crate::protocol::{MayLead, Output, Reason, ReplicaId};
 
 /// The leader hands over only if its round-trip time exceeds a peer's by this factor.
-const TIMES: u32 = 8;
+const SLOWDOWN_FACTOR: u32 = 8;
 /// The leader hands over only if its round-trip time is at least this long.
-const NOTICEABLE: Duration = Duration::from_millis(20);
+const ROUND_TRIP_MIN: Duration = Duration::from_millis(20);
 /// The leader hands over only if both conditions have held for this long.
-const LASTING: Duration = Duration::from_secs(1);
+const SLOW_PERIOD: Duration = Duration::from_secs(1);
 /// Interval after which a leader retries a handover that did not succeed.
-const AGAIN: Duration = Duration::from_secs(60);
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// Time for which a former leader keeps reporting the round-trip time that it had as leader.
-const REMEMBERED: Duration = Duration::from_secs(600);
+const PENALTY_PERIOD: Duration = Duration::from_secs(600);
 
 /// The state of current and past handovers.
 #[derive(Debug, Clone, Copy, Default)]
@@ -36,7 +36,7 @@ pub(super) struct Handover {
     /// The time since which a peer has been much better connected than this leader.
     slow_since: Option<Time>,
     /// The time of the last handover, and the round-trip time to a quorum at that moment.
-    gave_way: Option<(Time, Duration)>,
+    last_handover: Option<(Time, Duration)>,
     /// The time at which this leader asked a peer to take over because its host is stopping.
     asked: Option<Time>,
 }
@@ -48,8 +48,8 @@ impl Executive {
         if self.may_lead() != MayLead::Yes || self.eligibility() == Eligibility::Cannot {
             return None;
         }
-        let gave_way = self.election.handover.gave_way;
-        let before = gave_way.filter(|(at, _)| self.now.since(*at) < REMEMBERED);
+        let last_handover = self.election.handover.last_handover;
+        let before = last_handover.filter(|(at, _)| self.now.since(*at) < PENALTY_PERIOD);
         let before = before.map_or(Duration::ZERO, |(_, round_trip)| round_trip);
         Some(self.quorum_round_trip()?.max(before))
     }
@@ -65,13 +65,13 @@ impl Executive {
         };
         let since = *handover.slow_since.get_or_insert(now);
         let lasted = now.since(since);
-        if lasted > AGAIN {
+        if lasted > RETRY_INTERVAL {
             handover.slow_since = None;
         }
-        if lasted < LASTING || lasted > LASTING * 2 {
+        if lasted < SLOW_PERIOD || lasted > SLOW_PERIOD * 2 {
             return None;
         }
-        handover.gave_way = Some((now, own));
+        handover.last_handover = Some((now, own));
         Some(replica_id)
     }
 
@@ -83,7 +83,7 @@ impl Executive {
         }
         let own = self.quorum_round_trip()?;
         let (best, replica_id) = self.best_connected()?;
-        (own >= NOTICEABLE && own > best * TIMES).then_some((replica_id, own))
+        (own >= ROUND_TRIP_MIN && own > best * SLOWDOWN_FACTOR).then_some((replica_id, own))
     }
 
     /// Asks a peer to take over because this host is stopping. Returns `false` if there is no
@@ -120,7 +120,7 @@ impl Executive {
         let follows =
             matches!(self.role, RoleState::Following) && self.next_ballot.replica_id == from;
         if follows && self.round_trip_as_leader().is_some() {
-            self.stand(Reason::Handover, out);
+            self.campaign(Reason::Handover, out);
         }
     }
 }

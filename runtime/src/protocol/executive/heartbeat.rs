@@ -105,7 +105,7 @@ impl Executive {
             timing: Timing {
                 sent: self.now,
                 answers: None,
-                writes: self.own_writes(),
+                writes: self.write_latency(),
                 quorum: self.round_trip_as_leader(),
             },
             advice: Advice::None,
@@ -116,7 +116,7 @@ impl Executive {
     /// replica that it knows of.
     pub(super) fn beat(&mut self, out: &mut Vec<Output>) {
         if self.is_member() {
-            self.tell_all(out);
+            self.broadcast_heartbeat(out);
             if matches!(self.role, RoleState::Leading(_)) {
                 // Learners need to know the leader too.
                 for replica_id in self.learners() {
@@ -132,7 +132,7 @@ impl Executive {
 
     /// Sends a heartbeat to all other members. If the leader has chosen a successor, the heartbeat
     /// to that replica asks it to take over.
-    pub(super) fn tell_all(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn broadcast_heartbeat(&mut self, out: &mut Vec<Output>) {
         let successor = self.successor();
         let mut heartbeat = self.heartbeat();
         for (replica_id, link) in self.election.links() {

@@ -18,5 +18,5 @@ pub enum Held {
         log_index: LogIndex,
     },
     /// Resume voting after recovery from stale storage.
-    Remembers,
+    ResumeVoting,
 }

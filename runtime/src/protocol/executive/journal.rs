@@ -26,19 +26,19 @@ use crate::protocol::{Bytes, Journaled, Output, Request, RequestId, Step, Ticket
 
 impl Journal {
     /// Whether `entry` may come next. While a request is open, no other request's execution may.
-    pub(super) fn takes(&self, entry: &Entry) -> bool {
+    pub(super) fn accepts(&self, entry: &Entry) -> bool {
         let open = self.open.as_ref();
         let is_execution = !matches!(entry.what, What::Members(_));
         !is_execution || open.is_none_or(|open| open.request.id == entry.id)
     }
 
     /// Whether `entries` may be entered in this order.
-    pub(super) fn takes_all(&self, entries: &[Entry]) -> bool {
+    pub(super) fn accepts_all(&self, entries: &[Entry]) -> bool {
         let mut journal = self.clone();
         entries.iter().all(|entry| {
-            let takes = journal.takes(entry);
+            let accepts = journal.accepts(entry);
             journal.enter(entry);
-            takes
+            accepts
         })
     }
 
@@ -117,7 +117,7 @@ impl Executive {
     }
 
     /// Returns the journal state to pass to an execution of request `id`.
-    pub(super) fn told(&self, id: RequestId) -> Option<Box<Journaled>> {
+    pub(super) fn journaled_for(&self, id: RequestId) -> Option<Box<Journaled>> {
         let RoleState::Leading(leader) = &self.role else {
             return None;
         };
@@ -128,7 +128,7 @@ impl Executive {
     pub(super) fn journal_committed(&mut self, command: &Command) {
         for entry in &command.entries {
             self.check(
-                self.journal.takes(entry),
+                self.journal.accepts(entry),
                 "an open request finishes before any other execution",
             );
             self.journal.enter(entry);

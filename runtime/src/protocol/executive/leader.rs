@@ -29,7 +29,7 @@ pub(super) struct Leader {
     /// The uncommitted commands of the leader state, in log order.
     proposals: VecDeque<Proposal>,
     /// Approximate total size of `proposals`, in bytes.
-    unissued_bytes: usize,
+    uncommitted_bytes: usize,
     /// Number of `proposals` that have been sent.
     begun: usize,
     /// The replicas that have promised the ballot or voted in it.
@@ -40,7 +40,7 @@ pub(super) struct Leader {
     tail_time: Time,
     pub(super) reads: Box<Reads>,
     /// The time since which the leader has not been connected to a quorum.
-    pub(super) lonely_since: Option<Time>,
+    pub(super) no_quorum_since: Option<Time>,
     /// The journal as of the leader state.
     pub(super) journal: Journal,
 }
@@ -77,7 +77,7 @@ impl Leader {
     pub(super) fn has_room(&self, config: &Config) -> bool {
         let changes = |proposal: &Proposal| proposal.command.members().is_some();
         self.proposals.len() < config.window
-            && self.unissued_bytes < config.window_bytes
+            && self.uncommitted_bytes < config.window_bytes
             && !self.proposals.back().is_some_and(changes)
     }
 
@@ -114,7 +114,7 @@ impl Leader {
     }
 
     /// Returns the number of finished executions in the proposals.
-    fn unissued_entries(&self) -> usize {
+    fn uncommitted_entries(&self) -> usize {
         self.proposals
             .iter()
             .map(|proposal| proposal.command.done().count())
@@ -139,13 +139,13 @@ impl Executive {
         self.role = RoleState::Leading(Leader {
             ballot,
             proposals: VecDeque::new(),
-            unissued_bytes: 0,
+            uncommitted_bytes: 0,
             begun: 0,
             joined,
             tail: self.log.last(),
             tail_time: self.log.last_time(),
             reads: Box::default(),
-            lonely_since: None,
+            no_quorum_since: None,
             journal: self.journal.clone(),
         });
         self.early.clear();
@@ -153,12 +153,12 @@ impl Executive {
         for command in history {
             for (entry, _, delta) in command.done() {
                 self.apply(command.log_index(), delta, out);
-                self.executor.note_unissued(entry.id);
+                self.executor.note_uncommitted(entry.id);
             }
             self.append_proposal(command);
         }
         self.send_window(out);
-        self.tell_all(out);
+        self.broadcast_heartbeat(out);
         self.run_waiting(out);
     }
 
@@ -196,7 +196,7 @@ impl Executive {
             leader.journal.enter(entry);
         }
         leader.tail = command.id;
-        leader.unissued_bytes += command.size();
+        leader.uncommitted_bytes += command.size();
         leader.tail_time = leader.tail_time.max(command.time);
         leader.proposals.push_back(Proposal {
             command,
@@ -235,7 +235,7 @@ impl Executive {
     }
 
     /// Resends proposals to the replicas whose votes are overdue.
-    pub(super) fn begin_again(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn resend_proposals(&mut self, out: &mut Vec<Output>) {
         let (now, frontier) = (self.now, self.log.frontier());
         let RoleState::Leading(leader) = &self.role else {
             return;
@@ -257,7 +257,7 @@ impl Executive {
             let late: Vec<Arc<Command>> = late.map(|late| Arc::clone(&late.command)).collect();
             let ballot = leader.ballot;
             if !late.is_empty() {
-                self.election.repeats(replica_id, now);
+                self.election.note_retransmission(replica_id, now);
             }
             for command in late {
                 let message = Message::BeginBallot {
@@ -357,7 +357,7 @@ impl Executive {
         };
         leader.begun = leader.begun.saturating_sub(1);
         let command = proposal.command;
-        leader.unissued_bytes = leader.unissued_bytes.saturating_sub(command.size());
+        leader.uncommitted_bytes = leader.uncommitted_bytes.saturating_sub(command.size());
         self.check(
             command.precedent == self.log.last(),
             "a command is committed only after its precedent",
@@ -408,12 +408,12 @@ impl Executive {
         let RoleState::Leading(leader) = &self.role else {
             return;
         };
-        let unissued = leader.unissued_entries() + self.executor.unproposed();
+        let uncommitted = leader.uncommitted_entries() + self.executor.unproposed();
         self.check(
-            self.executor.unissued() == unissued,
+            self.executor.uncommitted() == uncommitted,
             "the service is ahead by exactly the uncommitted executions",
         );
-        out.extend(std::iter::repeat_n(Output::Undo, unissued));
+        out.extend(std::iter::repeat_n(Output::Undo, uncommitted));
         let mut refused: Vec<_> = leader
             .proposals
             .iter()
@@ -434,7 +434,7 @@ impl Executive {
         self.refuse_waiting(out);
         self.start_election_timer();
         self.check(
-            self.executor.unissued() == 0,
+            self.executor.uncommitted() == 0,
             "no uncommitted execution remains after stepping down",
         );
     }

@@ -37,7 +37,7 @@ impl CatchUp {
 }
 
 /// Maximum number of times that the interval between catch-up requests is doubled.
-const DOUBLED_MAX: u32 = 5;
+const BACKOFF_EXPONENT_MAX: u32 = 5;
 
 impl Executive {
     /// Step 6: all commands up to `frontier` are committed. Takes them from this replica's own
@@ -154,7 +154,8 @@ impl Executive {
         let beat = self.config.heartbeat;
         let link = self.election.link(replica_id);
         let answers = link.map_or(beat, |link| link.patience(beat));
-        let patience = answers.max(beat * (1 << self.catch_up.questions.min(DOUBLED_MAX)) / 2);
+        let patience =
+            answers.max(beat * (1 << self.catch_up.questions.min(BACKOFF_EXPONENT_MAX)) / 2);
         if self
             .catch_up
             .asked
@@ -205,7 +206,7 @@ impl Executive {
         let before = self.log.last().log_index;
         self.learn_all(commands, out);
         if self.log.last().log_index > before {
-            self.may_ask_again();
+            self.reset_catch_up_backoff();
             self.commit_chosen(out);
         }
         if frontier.log_index > self.log.last().log_index {
@@ -216,13 +217,13 @@ impl Executive {
 
     /// Resets the backoff after progress, so that the next catch-up request may be sent
     /// immediately.
-    pub(super) fn may_ask_again(&mut self) {
+    pub(super) fn reset_catch_up_backoff(&mut self) {
         self.catch_up.asked = None;
         self.catch_up.questions = 0;
     }
 
     /// Records that a request for a snapshot piece is being sent now.
-    pub(super) fn asked_now(&mut self) {
+    pub(super) fn note_catch_up_request(&mut self) {
         self.catch_up.asked = Some(self.now);
         self.catch_up.questions = 0;
     }

@@ -4,7 +4,7 @@
 //! Each heartbeat carries its send time. It also echoes the send time of the receiver's last
 //! heartbeat, together with the time elapsed since that one arrived. Subtracting both from the
 //! current time gives the round-trip time, without comparing the clocks of different hosts. The
-//! configured timeouts are lower bounds, and [`PATIENCE_MAX`] is the upper bound.
+//! configured timeouts are lower bounds, and [`TIMEOUT_MAX`] is the upper bound.
 
 #[cfg(test)]
 mod tests;
@@ -18,7 +18,7 @@ use crate::clock::Time;
 use crate::protocol::ReplicaId;
 
 /// Maximum time to wait for a single response, regardless of the measurements.
-pub(super) const PATIENCE_MAX: Duration = Duration::from_secs(10);
+pub(super) const TIMEOUT_MAX: Duration = Duration::from_secs(10);
 
 /// Maximum amount that a slow disk adds to the retransmission timeout.
 const WRITE_MAX: Duration = Duration::from_secs(1);
@@ -60,7 +60,7 @@ impl Link {
     /// first heartbeat.
     pub(super) fn heard(&mut self, timing: &Timing, since: Time, now: Time) {
         self.latest = Some((timing.sent, now));
-        self.writes = timing.writes.min(PATIENCE_MAX);
+        self.writes = timing.writes.min(TIMEOUT_MAX);
         self.quorum = timing.quorum;
         let Some((sent, held)) = timing.answers else {
             return;
@@ -70,7 +70,7 @@ impl Link {
         if sent < since || sent > now || self.answered.is_some_and(|answered| sent <= answered) {
             return;
         }
-        let took = now.since(sent).saturating_sub(held).min(PATIENCE_MAX);
+        let took = now.since(sent).saturating_sub(held).min(TIMEOUT_MAX);
         self.round_trip = match self.answered {
             None => took,
             Some(_) => self.round_trip - self.round_trip / SMOOTHING + took / SMOOTHING,
@@ -90,7 +90,7 @@ impl Link {
 
     /// Returns the time without messages after which the peer is considered unreachable.
     pub(super) fn silence(&self, least: Duration) -> Duration {
-        least.max(self.round_trip * 2).min(PATIENCE_MAX)
+        least.max(self.round_trip * 2).min(TIMEOUT_MAX)
     }
 
     /// Returns the expected response time for a request that requires a write on the peer. The
@@ -111,7 +111,7 @@ impl Link {
 
     fn patience_if(&self, round_trip: Duration, beat: Duration) -> Duration {
         let answers = round_trip * 2 + self.writes.min(WRITE_MAX);
-        answers.clamp(beat, PATIENCE_MAX.max(beat))
+        answers.clamp(beat, TIMEOUT_MAX.max(beat))
     }
 
     /// Whether an unanswered message that was sent to a member at time `sent` should be resent.
@@ -126,7 +126,7 @@ impl Link {
     }
 
     /// Records a retransmission to the peer.
-    pub(super) fn repeats(&mut self, now: Time) {
+    pub(super) fn note_retransmission(&mut self, now: Time) {
         self.repeated = now;
     }
 }
@@ -180,13 +180,13 @@ impl Executive {
     }
 
     /// Returns the local write latency.
-    pub(super) fn own_writes(&self) -> Duration {
-        self.stable.takes(self.now).min(PATIENCE_MAX)
+    pub(super) fn write_latency(&self) -> Duration {
+        self.stable.takes(self.now).min(TIMEOUT_MAX)
     }
 
     /// Returns the time that a quorum needs to persist a record and acknowledge it.
-    pub(super) fn quorum_writes(&self) -> Duration {
-        let own = self.own_writes();
+    pub(super) fn quorum_write_latency(&self) -> Duration {
+        let own = self.write_latency();
         self.quorum_answers(own, |link| link.answer(own))
             .unwrap_or(own)
     }
@@ -197,22 +197,22 @@ impl Executive {
         let round_trip = self.quorum_round_trip().unwrap_or_default();
         let least = self.config.election_min.max(round_trip);
         let most = self.config.election_max.max(round_trip * 3);
-        (least.min(PATIENCE_MAX), most.min(PATIENCE_MAX))
+        (least.min(TIMEOUT_MAX), most.min(TIMEOUT_MAX))
     }
 
     /// Returns the time for which a new ballot may run without progress. It grows with each failed
     /// ballot.
-    pub(super) fn ballot_patience(&mut self) -> Duration {
+    pub(super) fn ballot_timeout(&mut self) -> Duration {
         let (least, most) = self.election_range();
         let drawn = self.random.between(least, most);
-        let needs = self.own_writes() + self.quorum_writes();
+        let needs = self.write_latency() + self.quorum_write_latency();
         let failures = self.election.failures().min(FAILURES_MAX);
-        (drawn + needs * (1 << failures)).min(PATIENCE_MAX)
+        (drawn + needs * (1 << failures)).min(TIMEOUT_MAX)
     }
 
     /// Returns the time for which a candidate waits for the next response.
-    pub(super) fn answer_patience(&self) -> Duration {
-        let needs = self.quorum_writes() * 2;
-        self.config.election_min.max(needs).min(PATIENCE_MAX)
+    pub(super) fn response_timeout(&self) -> Duration {
+        let needs = self.quorum_write_latency() * 2;
+        self.config.election_min.max(needs).min(TIMEOUT_MAX)
     }
 }

@@ -70,7 +70,7 @@ impl Executive {
         out: &mut Vec<Output>,
     ) {
         self.members.wanted = Configuration::new(replica_ids.into_iter().collect());
-        self.change_again(out);
+        self.retry_membership_change(out);
     }
 
     /// Returns the replicas that a learner contacts: the known members, the target members and the
@@ -98,14 +98,16 @@ impl Executive {
     /// Handles a message from a replica that is not in the local configuration: a new replica, a
     /// removed one, or a member of a later configuration. Committed commands are exchanged with any
     /// replica, but promises and votes only between members.
-    pub(super) fn handle_stranger(
+    pub(super) fn handle_non_member(
         &mut self,
         from: ReplicaId,
         message: Message,
         out: &mut Vec<Output>,
     ) {
         match message {
-            Message::Heartbeat(heartbeat) => self.hear_learner(from, heartbeat.frontier, out),
+            Message::Heartbeat(heartbeat) => {
+                self.handle_learner_heartbeat(from, heartbeat.frontier, out)
+            }
             Message::NextBallot { first, .. } if first <= self.log.last().log_index => {
                 self.send_committed(from, first, out);
             }
@@ -142,7 +144,12 @@ impl Executive {
         }
     }
 
-    fn hear_learner(&mut self, from: ReplicaId, frontier: Frontier, out: &mut Vec<Output>) {
+    fn handle_learner_heartbeat(
+        &mut self,
+        from: ReplicaId,
+        frontier: Frontier,
+        out: &mut Vec<Output>,
+    ) {
         let (now, last) = (self.now, self.log.last().log_index);
         let learner = self.members.learners.entry(from).or_insert(Learner {
             heard: now,
@@ -191,7 +198,7 @@ impl Executive {
 
     /// Re-evaluates a pending change, since its readiness depends on which replicas are reachable.
     /// Resumes execution if the change is not possible now.
-    pub(super) fn change_again(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn retry_membership_change(&mut self, out: &mut Vec<Output>) {
         let wanted = self.members.wanted.as_ref();
         if wanted.is_some_and(|wanted| wanted != self.configuration()) {
             self.run_waiting(out);
@@ -258,7 +265,7 @@ impl Executive {
         if proposed_in <= self.peer_state && self.config.voter && self.is_member() {
             // Recovery from stale storage consulted only the old members, but this replica may also
             // have sent promises or votes to the new ones.
-            self.forgets(out);
+            self.start_stale_recovery(out);
         }
     }
 
@@ -283,7 +290,7 @@ impl Executive {
         leader
             .joined
             .retain(|replica_id| configuration.position(*replica_id).is_some());
-        leader.reads.begin_anew();
+        leader.reads.reset_confirmations();
         let is_own = proposed_in == leader.ballot();
         let goes_on = is_own && leader.joined.len() >= configuration.quorum();
         let is_last = !leader.has_proposals();
@@ -294,7 +301,7 @@ impl Executive {
         if !self.is_member() {
             self.step_down(out);
         } else if !goes_on {
-            self.stand(Reason::NewGroup, out);
+            self.campaign(Reason::NewGroup, out);
         }
     }
 }

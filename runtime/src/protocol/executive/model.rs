@@ -14,7 +14,7 @@ use crate::protocol::{Output, Reason};
 impl Executive {
     /// Starts a ballot immediately, regardless of the clock and of any current leader.
     pub fn stand_now(&mut self, out: &mut Vec<Output>) {
-        self.stand(Reason::Silence, out);
+        self.campaign(Reason::Silence, out);
         self.end_step(false, out);
     }
 
@@ -34,7 +34,7 @@ impl Executive {
         self.election = Election::new(&self.config);
         self.election.saw(highest_seen);
         self.executor.forget_times();
-        self.may_ask_again();
+        self.reset_catch_up_backoff();
         (self.wake, self.garbage) = (Time::NEVER, 0);
         if let RoleState::Leading(leader) = &mut self.role {
             leader.forget_times();

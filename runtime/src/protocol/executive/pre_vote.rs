@@ -44,19 +44,19 @@ impl PreVote {
 impl Executive {
     /// Requests pre-votes from the peers. A replica that is a quorum on its own campaigns
     /// immediately.
-    pub(super) fn ask_to_stand(&mut self, out: &mut Vec<Output>) {
-        if self.is_quorum(self.only_me()) {
-            self.stand(Reason::Silence, out);
+    pub(super) fn request_pre_votes(&mut self, out: &mut Vec<Output>) {
+        if self.is_quorum(self.self_set()) {
+            self.campaign(Reason::Silence, out);
             return;
         }
         let (least, most) = self.election_range();
         let until = self.now + self.random.between(least, most);
         self.election.ask(self.now, until);
-        self.tell_all(out);
+        self.broadcast_heartbeat(out);
     }
 
     /// Handles a peer's pre-vote request.
-    pub(super) fn handle_question(&mut self, from: ReplicaId, out: &mut Vec<Output>) {
+    pub(super) fn handle_pre_vote_request(&mut self, from: ReplicaId, out: &mut Vec<Output>) {
         if !self.pre_votes(from) {
             return;
         }
@@ -67,7 +67,7 @@ impl Executive {
         // Give the peer time to win the election, plus a round trip for its messages to arrive.
         self.start_election_timer();
         let round_trip = self.quorum_round_trip().unwrap_or_default();
-        self.election.put_off(round_trip);
+        self.election.postpone(round_trip);
         self.tell(from, Advice::MayStand, out);
     }
 
@@ -102,7 +102,7 @@ impl Executive {
         let granting = self.election.granted(from);
         if self.is_quorum(granting) {
             let reason = self.election.reason();
-            self.stand(reason, out);
+            self.campaign(reason, out);
         }
     }
 
@@ -114,7 +114,7 @@ impl Executive {
         out: &mut Vec<Output>,
     ) {
         if heartbeat.stands == Stands::Asks && heartbeat.connected {
-            self.handle_question(from, out);
+            self.handle_pre_vote_request(from, out);
         }
         match heartbeat.advice {
             Advice::None => {}

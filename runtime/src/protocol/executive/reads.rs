@@ -122,7 +122,7 @@ impl Reads {
     }
 
     /// Discards the confirmations of the round in progress, because the membership has changed.
-    pub(super) fn begin_anew(&mut self) {
+    pub(super) fn reset_confirmations(&mut self) {
         self.by = ReplicaSet::default();
         self.asked = Time::ZERO;
     }
@@ -279,7 +279,7 @@ impl Executive {
 
     /// Starts the round that reads are waiting for, unless a round is in progress.
     fn begin_round(&mut self, out: &mut Vec<Output>) {
-        let (me, now) = (self.only_me(), self.now);
+        let (me, now) = (self.self_set(), self.now);
         let alone = self.is_quorum(me);
         let RoleState::Leading(leader) = &mut self.role else {
             return;
@@ -302,7 +302,7 @@ impl Executive {
 
     /// Resends `Confirm` to the replicas that have not confirmed the current round within a
     /// heartbeat interval.
-    pub(super) fn confirm_again(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn resend_confirm(&mut self, out: &mut Vec<Output>) {
         let (now, patience) = (self.now, self.config.heartbeat);
         let RoleState::Leading(leader) = &mut self.role else {
             return;

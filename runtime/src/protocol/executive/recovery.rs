@@ -157,7 +157,7 @@ impl Executive {
         if command.log_index() != self.log.next() || command.precedent != self.log.last() {
             return Ok(());
         }
-        if !self.journal.takes_all(&command.entries) {
+        if !self.journal.accepts_all(&command.entries) {
             let what = format!(
                 "command {} executes a request while another is still open",
                 command.id

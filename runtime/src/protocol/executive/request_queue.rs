@@ -55,12 +55,12 @@ impl RequestQueue {
         self.bytes
     }
 
-    fn came(&mut self, request: &Request) {
+    fn count_added(&mut self, request: &Request) {
         self.count += 1;
         self.bytes += request.call.len();
     }
 
-    fn went(&mut self, request: &Request) {
+    fn count_removed(&mut self, request: &Request) {
         self.count -= 1;
         self.bytes -= request.call.len();
     }
@@ -90,7 +90,7 @@ impl RequestQueue {
     /// of such a request must not block the later ones.
     pub fn push(&mut self, request: Request) -> Vec<RequestId> {
         let id = request.id;
-        self.came(&request);
+        self.count_added(&request);
         let Waiting {
             requests,
             acknowledged,
@@ -103,7 +103,7 @@ impl RequestQueue {
             self.waiting.remove(&id.session);
         }
         let gone = replaced.iter().chain(dropped.values());
-        gone.for_each(|request| self.went(request));
+        gone.for_each(|request| self.count_removed(request));
         self.queue.push_back(id.session);
         self.stuck.remove(&id.session);
         dropped.into_values().map(|request| request.id).collect()
@@ -180,7 +180,7 @@ impl RequestQueue {
         if requests.is_empty() {
             self.waiting.remove(&session);
         }
-        self.went(&request);
+        self.count_removed(&request);
         Some(request)
     }
 
@@ -191,7 +191,7 @@ impl RequestQueue {
             "a request cannot be deferred in the second round"
         );
         let session = request.id.session;
-        self.came(&request);
+        self.count_added(&request);
         let waiting = self.waiting.entry(session).or_default();
         waiting.acknowledged = request.acknowledged.max(waiting.acknowledged);
         waiting.requests.insert(request.id.sequence, request);
@@ -214,7 +214,7 @@ impl RequestQueue {
         let stuck: Vec<Request> = waiting
             .flat_map(|waiting| waiting.requests.into_values())
             .collect();
-        stuck.iter().for_each(|request| self.went(request));
+        stuck.iter().for_each(|request| self.count_removed(request));
         stuck.into_iter().map(|request| request.id).collect()
     }
 

@@ -72,7 +72,7 @@ pub(super) struct Snapshots {
     pub(super) incoming: Option<Incoming>,
     /// Whether the local program cannot take a snapshot, so that the log is to be compacted with a
     /// snapshot from the leader.
-    pub(super) borrows: bool,
+    pub(super) uses_leader_snapshot: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -221,7 +221,7 @@ impl Executive {
         if let Some(leader) = leader
             && !self.ask_for_snapshot(out)
         {
-            self.snapshots.borrows = true;
+            self.snapshots.uses_leader_snapshot = true;
             let (log_index, offset, sum) = (self.log.last().log_index, 0, 0);
             self.send(
                 leader,
@@ -238,7 +238,8 @@ impl Executive {
     /// Whether a peer's snapshot at `log_index` is useful, either for catching up or for
     /// compaction.
     pub(super) fn can_use_snapshot(&self, log_index: LogIndex) -> bool {
-        let compacts = self.snapshots.borrows && log_index > self.snapshots.offered.log_index();
+        let compacts =
+            self.snapshots.uses_leader_snapshot && log_index > self.snapshots.offered.log_index();
         log_index > self.log.last().log_index || compacts
     }
 
@@ -299,7 +300,7 @@ impl Executive {
             peer_state: self.peer_state,
         };
         let snapshot = saved.parts();
-        self.snapshots.borrows = false;
+        self.snapshots.uses_leader_snapshot = false;
         self.snapshots.keep(log_index, &snapshot, self.now);
         out.push(Output::SaveSnapshot {
             write_sequence,
@@ -337,7 +338,7 @@ impl Executive {
         self.stable.covered_by_snapshot();
         let write_sequence = self.stable.write_sequence(self.now);
         self.save(shared, Some(write_sequence), out);
-        self.may_ask_again();
+        self.reset_catch_up_backoff();
         self.vote_for_early(out);
     }
 }

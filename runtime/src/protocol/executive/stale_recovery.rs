@@ -116,7 +116,7 @@ impl Executive {
     }
 
     /// While recovering, requests the state of the members that have not responded yet.
-    pub(super) fn request_state_again(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn resend_state_requests(&mut self, out: &mut Vec<Output>) {
         if !self.config.is_recovering {
             return;
         }
@@ -126,7 +126,7 @@ impl Executive {
                 self.send(*replica_id, &Message::StaleRecovery, out);
             }
         }
-        self.remember(out);
+        self.adopt_peer_states(out);
     }
 
     /// Responds to a request for this replica's state. A replica that has lost its storage has
@@ -140,7 +140,7 @@ impl Executive {
             votes: self.prev_vote.values().cloned().collect(),
             frontier: self.log.frontier(),
         };
-        self.send_when_stable(from, &Message::PeerState(peer_state));
+        self.send_when_durable(from, &Message::PeerState(peer_state));
     }
 
     pub(super) fn handle_peer_state(
@@ -151,12 +151,12 @@ impl Executive {
     ) {
         if self.config.is_recovering {
             self.stale_recovery.answers.insert(from, peer_state);
-            self.remember(out);
+            self.adopt_peer_states(out);
         }
     }
 
     /// Adopts the state of the peers, once all have responded and no committed command is missing.
-    fn remember(&mut self, out: &mut Vec<Output>) {
+    fn adopt_peer_states(&mut self, out: &mut Vec<Output>) {
         let (me, group) = (self.config.replica_id, self.config.configuration.clone());
         let is_other =
             |replica_id: &ReplicaId| *replica_id != me && group.position(*replica_id).is_some();
@@ -188,7 +188,7 @@ impl Executive {
         }
         self.peer_state = self.next_ballot;
         self.stable.write(&Record::PeerState(self.peer_state));
-        self.stable.hold(Held::Remembers);
+        self.stable.hold(Held::ResumeVoting);
         self.config.is_recovering = false;
     }
 
@@ -206,7 +206,7 @@ impl Executive {
     }
 
     /// Resumes voting, now that the adopted state is durable.
-    pub(super) fn remembers(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn finish_stale_recovery(&mut self, out: &mut Vec<Output>) {
         self.config.voter = true;
         out.push(Output::Votes { again: true });
         self.start_election_timer();
@@ -232,12 +232,12 @@ impl Executive {
         if !self.config.voter || self.holds().covers(answered) {
             return;
         }
-        self.forgets(out);
+        self.start_stale_recovery(out);
     }
 
     /// Starts recovery, because this replica may have lost promises or votes. It does not vote
     /// until all other members have reported their state.
-    pub(super) fn forgets(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn start_stale_recovery(&mut self, out: &mut Vec<Output>) {
         self.depose(out);
         self.config.voter = false;
         self.config.is_recovering = true;

@@ -1,6 +1,6 @@
 //! Tests of a replica's status, its invariants and its handling of invalid messages.
 
-use super::bench::{Bench, command, frontier, id, read, receivers};
+use super::bench::{Harness, command, frontier, id, read, receivers};
 use super::{Ballot, Executive, Message, Stands, Vote};
 use crate::protocol::{Input, Protocol, ReplicaId, RequestId, Role, Verdict};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 #[test]
 fn undecodable_messages_and_unknown_senders_are_counted_and_ignored() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     let message = Message::MyNextBallot {
         ballot: Ballot {
             round: 9,
@@ -25,7 +25,7 @@ fn undecodable_messages_and_unknown_senders_are_counted_and_ignored() {
         assert_eq!(bench.replica_id.status().garbage, 2 * count - 1);
         // The sender is a non-member, or the replica itself.
         let from = if count == 2 { 0 } else { 7 };
-        assert_eq!(bench.says(from, &message), []);
+        assert_eq!(bench.deliver(from, &message), []);
         assert_eq!(bench.replica_id.status().garbage, 2 * count);
     }
     assert_eq!(bench.replica_id.status().role, Role::Following);
@@ -33,7 +33,7 @@ fn undecodable_messages_and_unknown_senders_are_counted_and_ignored() {
 
 #[test]
 fn reads_that_wait_for_a_quorum_count_as_waiting() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     assert_eq!(bench.replica_id.status().waiting, 0);
     let asked = bench.ask(read(1));
     bench.executed(&asked, "", Verdict::Completed);
@@ -45,7 +45,7 @@ fn reads_that_wait_for_a_quorum_count_as_waiting() {
 /// A different leader counts as a change. The same leader in a higher ballot does not.
 #[test]
 fn leader_changes_are_counted() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     let mut changes = Vec::new();
     for (round, leader) in [(1, 1), (2, 1), (3, 2), (4, 2), (5, 1)] {
         bench.now = bench.now + Duration::from_millis(10);
@@ -59,7 +59,7 @@ fn leader_changes_are_counted() {
         (heartbeat.promised, heartbeat.alive, heartbeat.stands) = (ballot, true, Stands::Leads);
         heartbeat.leader_age = Some(Duration::ZERO);
         heartbeat.frontier = frontier();
-        bench.says(leader, &Message::Heartbeat(heartbeat));
+        bench.deliver(leader, &Message::Heartbeat(heartbeat));
         let status = bench.replica_id.status();
         assert_eq!(status.leader, Some(ReplicaId(leader)));
         changes.push(status.leader_changes);
@@ -68,14 +68,14 @@ fn leader_changes_are_counted() {
 }
 
 /// Whether a step fails an assertion after `damage` has been applied to the replica.
-fn stops(mut bench: Bench, damage: fn(&mut Executive)) -> bool {
+fn stops(mut bench: Harness, damage: fn(&mut Executive)) -> bool {
     damage(&mut bench.replica_id);
     catch_unwind(AssertUnwindSafe(|| bench.step(Input::Tick))).is_err()
 }
 
 #[test]
 fn replica_panics_when_an_invariant_is_violated() {
-    let begin: [fn() -> Bench; 3] = [|| Bench::new(3), || Bench::trying(3), Bench::leading];
+    let begin: [fn() -> Harness; 3] = [|| Harness::new(3), || Harness::trying(3), Harness::leading];
     let following: [fn(&mut Executive); 3] = [
         |replica_id| replica_id.last_tried = replica_id.next_ballot.above(ReplicaId(0)),
         |replica_id| {
@@ -85,7 +85,7 @@ fn replica_panics_when_an_invariant_is_violated() {
                 .prev_vote
                 .insert(replica_id.last_committed(), vote);
         },
-        |replica_id| replica_id.executor.note_unissued(id(1)),
+        |replica_id| replica_id.executor.note_uncommitted(id(1)),
     ];
     let eligibility: [fn(&mut Executive); 2] = [
         |replica_id| replica_id.next_ballot = replica_id.next_ballot.above(ReplicaId(1)),
@@ -106,7 +106,7 @@ fn replica_panics_when_an_invariant_is_violated() {
 /// A proposal is resent after a heartbeat interval, and only to the replicas that have not voted.
 #[test]
 fn leader_resends_proposals_to_replicas_that_have_not_voted() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     bench.now = bench.now + Duration::from_millis(50);
     bench.step(Input::Tick);
     bench.now = bench.now + Duration::from_millis(10);
@@ -128,7 +128,7 @@ fn leader_resends_proposals_to_replicas_that_have_not_voted() {
         panic!("{proposed:?}");
     };
     let (ballot, id) = (*ballot, command.id);
-    bench.says(1, &Message::Voted { ballot, id });
+    bench.deliver(1, &Message::Voted { ballot, id });
     bench.now = bench.now + Duration::from_millis(40);
     assert_eq!(
         receivers(&bench.step(Input::Tick), proposes),

@@ -13,10 +13,10 @@ use crate::protocol::{Bytes, LogIndex, Output, ReplicaId};
 use crate::wire::checksum_from;
 
 /// Number of unanswered requests after which a transfer starts over.
-pub(super) const QUESTIONS_MAX: u32 = 20;
+pub(super) const REQUESTS_MAX: u32 = 20;
 
 /// Number of unanswered requests after which the receiver tries another replica.
-const QUESTIONS_EACH: u32 = 5;
+const REQUESTS_PER_PEER: u32 = 5;
 
 /// A snapshot that is being received.
 #[derive(Debug, Clone)]
@@ -64,13 +64,15 @@ impl Executive {
             return false;
         };
         incoming.questions += 1;
-        if incoming.questions > QUESTIONS_MAX {
+        if incoming.questions > REQUESTS_MAX {
             self.snapshots.incoming = None;
             return false;
         }
         let least = self.config.election_max;
-        let is_gone = self.election.is_gone(incoming.asked, least, self.now);
-        if incoming.questions.is_multiple_of(QUESTIONS_EACH) || is_gone {
+        let is_unreachable = self
+            .election
+            .is_unreachable(incoming.asked, least, self.now);
+        if incoming.questions.is_multiple_of(REQUESTS_PER_PEER) || is_unreachable {
             let later = others
                 .iter()
                 .find(|replica_id| **replica_id > incoming.asked);
@@ -134,7 +136,7 @@ impl Executive {
         incoming.sum = checksum_from(incoming.sum, piece);
         (incoming.from, incoming.asked, incoming.questions) = (from, from, 0);
         if (incoming.bytes.len() as u64) < total && !piece.is_empty() {
-            self.asked_now();
+            self.note_catch_up_request();
             self.ask_for_snapshot(out);
         } else {
             self.receive_snapshot(out);

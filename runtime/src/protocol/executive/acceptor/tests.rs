@@ -1,7 +1,7 @@
 //! Tests of when a replica promises and votes, and when it refuses to.
 
 use super::*;
-use crate::protocol::executive::bench::{self, Bench, command, frontier, messages, up_to};
+use crate::protocol::executive::bench::{self, Harness, command, frontier, messages, up_to};
 use crate::protocol::{Input, Protocol, Role};
 use crate::wire::Wire;
 
@@ -26,8 +26,8 @@ fn proposes(ballot: Ballot, log_index: u64) -> Message {
 }
 
 /// Delivers a message and returns the responses, excluding heartbeats.
-fn said(bench: &mut Bench, from: u16, message: &Message) -> Vec<Message> {
-    let out = bench.says(from, message);
+fn said(bench: &mut Harness, from: u16, message: &Message) -> Vec<Message> {
+    let out = bench.deliver(from, message);
     messages(out, |message| !matches!(message, Message::Heartbeat(_)))
 }
 
@@ -41,18 +41,18 @@ fn votes(said: &[Message]) -> Vec<u64> {
 }
 
 /// Returns a replica that has committed the first two commands.
-fn knowing_two() -> Bench {
-    let mut bench = Bench::new(3);
+fn knowing_two() -> Harness {
+    let mut bench = Harness::new(3);
     let commands = vec![command(1), command(2)];
     let frontier = up_to(2);
-    bench.says(1, &Message::Commands { commands, frontier });
+    bench.deliver(1, &Message::Commands { commands, frontier });
     assert_eq!(bench.replica_id.last_committed(), LogIndex(2));
     bench
 }
 
 #[test]
 fn ballot_not_owned_by_the_sender_is_ignored() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     let (ballot, round) = (ballot(1, 1), 1);
     assert_eq!(said(&mut bench, 2, &asks(ballot)), []);
     assert_eq!(said(&mut bench, 2, &Message::Confirm { ballot, round }), []);
@@ -66,7 +66,7 @@ fn ballot_not_owned_by_the_sender_is_ignored() {
 
 #[test]
 fn non_voter_never_promises_votes_or_confirms() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     bench.replica_id.config.voter = false;
     let (ballot, round) = (ballot(1, 1), 1);
     assert_eq!(said(&mut bench, 1, &asks(ballot)), []);
@@ -74,7 +74,7 @@ fn non_voter_never_promises_votes_or_confirms() {
     assert_eq!(said(&mut bench, 1, &Message::Confirm { ballot, round }), []);
     for _ in 0..20 {
         bench.now = bench.now + bench.replica_id.config.heartbeat;
-        bench.says(1, &bench.heartbeat());
+        bench.deliver(1, &bench.heartbeat());
         bench.step(Input::Tick);
         assert_eq!(bench.replica_id.status().role, Role::Following);
     }
@@ -84,7 +84,7 @@ fn non_voter_never_promises_votes_or_confirms() {
 
 #[test]
 fn lower_ballot_is_rejected_with_the_promised_ballot() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     assert_eq!(said(&mut bench, 1, &asks(ballot(5, 1))).len(), 1);
     let refusal = Message::MyNextBallot {
         ballot: ballot(5, 1),
@@ -112,7 +112,7 @@ fn lower_ballot_is_rejected_with_the_promised_ballot() {
 
 #[test]
 fn vote_waits_for_the_precedent() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     let ballot = ballot(1, 1);
     assert_eq!(said(&mut bench, 1, &proposes(ballot, 3)), []);
     assert_eq!(said(&mut bench, 1, &proposes(ballot, 2)), []);
@@ -126,7 +126,7 @@ fn vote_waits_for_the_precedent() {
 /// A vote for the precedent in a different ballot is not sufficient.
 #[test]
 fn vote_waits_for_the_precedent_in_the_same_ballot() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     assert_eq!(votes(&said(&mut bench, 1, &proposes(ballot(1, 1), 1))), [1]);
     assert_eq!(said(&mut bench, 1, &proposes(ballot(2, 1), 2)), []);
     let out = said(&mut bench, 1, &proposes(ballot(2, 1), 1));
@@ -158,7 +158,7 @@ fn early_proposals_are_bounded_in_bytes() {
 /// An early proposal is dropped once its index is committed or its ballot is superseded.
 #[test]
 fn obsolete_early_proposal_is_dropped() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     let old = ballot(1, 1);
     assert_eq!(said(&mut bench, 1, &proposes(old, 2)), []);
     let higher = ballot(2, 2);
@@ -214,7 +214,7 @@ fn promise_reports_committed_commands_and_votes() {
 /// A candidate abandons its ballot when it votes for an early proposal of a higher ballot.
 #[test]
 fn candidate_that_votes_for_early_proposal_becomes_follower() {
-    let mut bench = Bench::trying(3);
+    let mut bench = Harness::trying(3);
     let higher = bench.ballot().above(ReplicaId(2));
     assert_eq!(said(&mut bench, 2, &proposes(higher, 2)), []);
     assert_eq!(bench.replica_id.status().role, Role::Trying);

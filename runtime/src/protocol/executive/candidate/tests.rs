@@ -1,13 +1,13 @@
 //! Tests of when a candidate becomes leader, resends its request or gives up.
 
 use super::*;
-use crate::protocol::executive::bench::{Bench, command, frontier, receivers, up_to};
+use crate::protocol::executive::bench::{Harness, command, frontier, receivers, up_to};
 use crate::protocol::{Input, Protocol, Role};
 use std::time::Duration;
 
 /// Advances the clock one millisecond at a time until `is_so` holds. Returns the elapsed
 /// milliseconds.
-fn until(bench: &mut Bench, is_so: impl Fn(&Bench) -> bool) -> u64 {
+fn until(bench: &mut Harness, is_so: impl Fn(&Harness) -> bool) -> u64 {
     let before = bench.now;
     while !is_so(bench) {
         bench.now = bench.now + Duration::from_millis(1);
@@ -19,7 +19,7 @@ fn until(bench: &mut Bench, is_so: impl Fn(&Bench) -> bool) -> u64 {
 
 #[test]
 fn candidate_resends_to_replicas_that_have_not_promised() {
-    let mut bench = Bench::trying(5);
+    let mut bench = Harness::trying(5);
     bench.promises(3, frontier());
     bench.now = bench.now + Duration::from_millis(50);
     let again = bench.step(Input::Tick);
@@ -33,21 +33,21 @@ fn candidate_resends_to_replicas_that_have_not_promised() {
 /// last progress.
 #[test]
 fn a_candidate_without_a_quorum_gives_up() {
-    let is_following = |bench: &Bench| bench.replica_id.status().role == Role::Following;
-    let mut bench = Bench::trying(5);
+    let is_following = |bench: &Harness| bench.replica_id.status().role == Role::Following;
+    let mut bench = Harness::trying(5);
     let took = until(&mut bench, is_following);
     assert!((150..=300).contains(&took), "{took} ms");
-    let mut bench = Bench::trying(5);
+    let mut bench = Harness::trying(5);
     bench.now = bench.now + Duration::from_millis(145);
     bench.promises(1, frontier());
     let took = until(&mut bench, is_following);
     assert!((150..=155).contains(&took), "{took} ms");
-    let mut bench = Bench::trying(5);
+    let mut bench = Harness::trying(5);
     bench.promises(1, up_to(2));
     bench.promises(2, up_to(2));
     bench.now = bench.now + Duration::from_millis(145);
     let (commands, frontier) = (vec![command(1)], up_to(2));
-    bench.says(1, &Message::Commands { commands, frontier });
+    bench.deliver(1, &Message::Commands { commands, frontier });
     let took = until(&mut bench, is_following);
     assert!((150..=155).contains(&took), "{took} ms");
 }
@@ -58,24 +58,24 @@ fn is_question(message: &Message) -> bool {
 
 #[test]
 fn candidate_leads_once_it_has_caught_up_with_its_quorum() {
-    let mut bench = Bench::trying(5);
+    let mut bench = Harness::trying(5);
     assert_eq!(bench.promises(1, up_to(2)), []);
     let out = bench.promises(3, up_to(3));
     assert_eq!(receivers(&out, is_question), [3]);
     let commands = vec![command(1), command(2)];
     let frontier = up_to(3);
-    let out = bench.says(3, &Message::Commands { commands, frontier });
+    let out = bench.deliver(3, &Message::Commands { commands, frontier });
     assert_eq!(receivers(&out, is_question), [3]);
     assert_eq!(bench.replica_id.status().role, Role::Trying);
     let commands = vec![command(3)];
-    bench.says(3, &Message::Commands { commands, frontier });
+    bench.deliver(3, &Message::Commands { commands, frontier });
     assert_eq!(bench.replica_id.status().role, Role::Leading);
     assert_eq!(bench.replica_id.last_committed(), command(3).log_index());
 }
 
 #[test]
 fn promises_of_other_ballots_do_not_count() {
-    let mut bench = Bench::trying(3);
+    let mut bench = Harness::trying(3);
     let ballot = bench.ballot();
     for other in [Ballot::ZERO.above(ReplicaId(1)), ballot.above(ReplicaId(0))] {
         let promise = Message::BallotInfo {
@@ -84,7 +84,7 @@ fn promises_of_other_ballots_do_not_count() {
             votes: Vec::new(),
             frontier: frontier(),
         };
-        bench.says(1, &promise);
+        bench.deliver(1, &promise);
         assert_eq!(bench.replica_id.status().role, Role::Trying);
     }
     bench.promises(1, frontier());
@@ -95,9 +95,9 @@ fn promises_of_other_ballots_do_not_count() {
 #[test]
 fn promising_replica_receives_the_commands_it_lacks() {
     let tells = |message: &Message| matches!(message, Message::Commands { .. });
-    let mut bench = Bench::trying(5);
+    let mut bench = Harness::trying(5);
     let (commands, frontier) = (vec![command(1), command(2)], up_to(2));
-    bench.says(3, &Message::Commands { commands, frontier });
+    bench.deliver(3, &Message::Commands { commands, frontier });
     let out = bench.promises(1, up_to(2));
     assert_eq!(receivers(&out, tells), [] as [u16; 0]);
     let out = bench.promises(2, up_to(1));
@@ -110,11 +110,11 @@ fn promising_replica_receives_the_commands_it_lacks() {
 /// owner is inactive.
 #[test]
 fn higher_ballot_deposes_candidate_and_leader() {
-    for begin in [|| Bench::trying(3), Bench::leading as fn() -> Bench] {
+    for begin in [|| Harness::trying(3), Harness::leading as fn() -> Harness] {
         let mut bench = begin();
         let own = bench.ballot();
         let mut told = |ballot, alive| {
-            bench.says(1, &Message::MyNextBallot { ballot, alive });
+            bench.deliver(1, &Message::MyNextBallot { ballot, alive });
             (bench.replica_id.status().role, bench.ballot())
         };
         let role = told(own, true).0;
@@ -125,21 +125,21 @@ fn higher_ballot_deposes_candidate_and_leader() {
         assert_eq!(told(higher, false), (Role::Following, own));
         let mut bench = begin();
         let (ballot, alive) = (higher, false);
-        bench.says(1, &Message::MyNextBallot { ballot, alive });
+        bench.deliver(1, &Message::MyNextBallot { ballot, alive });
         assert_eq!(bench.replica_id.status().role, Role::Trying);
         assert_eq!(bench.ballot(), higher.above(ReplicaId(0)));
     }
     // Without a quorum, a higher ballot would be pointless.
-    let mut bench = Bench::trying(5);
+    let mut bench = Harness::trying(5);
     bench.now = bench.now + bench.replica_id.config.election_min;
     let (ballot, alive) = (bench.ballot().above(ReplicaId(2)), false);
-    bench.says(1, &Message::MyNextBallot { ballot, alive });
+    bench.deliver(1, &Message::MyNextBallot { ballot, alive });
     assert_eq!(bench.replica_id.status().role, Role::Following);
 }
 
 #[test]
 fn new_leader_announces_itself_immediately() {
-    let mut bench = Bench::trying(3);
+    let mut bench = Harness::trying(3);
     let out = bench.promises(1, frontier());
     let leads = |message: &Message| {
         let stands = crate::protocol::executive::Stands::Leads;

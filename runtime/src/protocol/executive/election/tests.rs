@@ -1,7 +1,7 @@
 //! Tests of connectivity, leader detection and election timeouts.
 
 use super::*;
-use crate::protocol::executive::bench::{Bench, frontier};
+use crate::protocol::executive::bench::{Harness, frontier};
 use crate::protocol::executive::{Advice, Message, Timing};
 use crate::protocol::{Input, Protocol, Role};
 
@@ -29,34 +29,34 @@ fn leader() -> Ballot {
 }
 
 /// Makes the heartbeat grant any pre-vote requested up to now.
-fn granting(bench: &Bench, mut word: Heartbeat) -> Message {
+fn granting(bench: &Harness, mut word: Heartbeat) -> Message {
     word.timing.answers = Some((bench.now, Duration::ZERO));
     word.advice = Advice::MayStand;
     Message::Heartbeat(word)
 }
 
-fn pass(bench: &mut Bench, millis: u64) {
+fn pass(bench: &mut Harness, millis: u64) {
     bench.now = bench.now + Duration::from_millis(millis);
 }
 
-fn reachable(bench: &mut Bench, replica_ids: &[u16]) {
+fn reachable(bench: &mut Harness, replica_ids: &[u16]) {
     let replica_ids = replica_ids.iter().copied().map(ReplicaId).collect();
     bench.step(Input::Reachable { replica_ids });
 }
 
 /// Returns a follower that has just received heartbeats from replica 2 and from the leader, replica
 /// 1.
-fn led() -> Bench {
-    let mut bench = Bench::new(3);
+fn led() -> Harness {
+    let mut bench = Harness::new(3);
     pass(&mut bench, 1000);
-    bench.says(2, &Message::Heartbeat(heartbeat(Stands::No, None)));
-    bench.says(1, &Message::Heartbeat(heartbeat(Stands::Leads, Some(0))));
+    bench.deliver(2, &Message::Heartbeat(heartbeat(Stands::No, None)));
+    bench.deliver(1, &Message::Heartbeat(heartbeat(Stands::Leads, Some(0))));
     bench
 }
 
 /// Returns the milliseconds until the replica campaigns, while replica 2 reports no recent leader
 /// and grants pre-votes.
-fn stands_after(bench: &mut Bench) -> u64 {
+fn stands_after(bench: &mut Harness) -> u64 {
     let before = bench.now;
     while bench.replica_id.status().role == Role::Following {
         pass(bench, 1);
@@ -64,19 +64,19 @@ fn stands_after(bench: &mut Bench) -> u64 {
         assert!(passed < Duration::from_secs(1));
         bench.step(Input::Tick);
         let word = granting(bench, heartbeat(Stands::No, Some(5_000)));
-        bench.says(2, &word);
+        bench.deliver(2, &word);
     }
     bench.now.since(before).as_millis() as u64
 }
 
 #[test]
 fn silent_peer_or_one_way_link_is_not_connected() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     pass(&mut bench, 1000);
     let mut deaf = heartbeat(Stands::No, None);
     deaf.hears = 0b110;
-    bench.says(2, &Message::Heartbeat(deaf));
-    bench.says(1, &Message::Heartbeat(heartbeat(Stands::No, None)));
+    bench.deliver(2, &Message::Heartbeat(deaf));
+    bench.deliver(1, &Message::Heartbeat(heartbeat(Stands::No, None)));
     let config = bench.replica_id.config.clone();
     let (hears, connected) = (config.election_min, config.election_min);
     let at = |time: Time| {
@@ -106,11 +106,11 @@ fn leader_hint_expires_without_contact() {
 
 #[test]
 fn indirectly_reachable_leader_is_neither_hinted_nor_deposed() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     pass(&mut bench, 1000);
     let before = bench.now;
     while bench.now.since(before) < Duration::from_secs(2) {
-        bench.says(2, &Message::Heartbeat(heartbeat(Stands::No, Some(0))));
+        bench.deliver(2, &Message::Heartbeat(heartbeat(Stands::No, Some(0))));
         bench.step(Input::Tick);
         assert_eq!(bench.replica_id.status().role, Role::Following);
         assert_eq!(bench.replica_id.leader_hint(), None);
@@ -122,7 +122,7 @@ fn indirectly_reachable_leader_is_neither_hinted_nor_deposed() {
 #[test]
 fn connected_candidate_is_not_disrupted() {
     for (connected, undisturbed) in [(true, true), (false, false)] {
-        let mut bench = Bench::new(3);
+        let mut bench = Harness::new(3);
         pass(&mut bench, 1000);
         let before = bench.now;
         let mut word = heartbeat(Stands::Tries, None);
@@ -130,7 +130,7 @@ fn connected_candidate_is_not_disrupted() {
         let mut followed = true;
         while bench.now.since(before) < Duration::from_secs(1) {
             let word = granting(&bench, word.clone());
-            bench.says(1, &word);
+            bench.deliver(1, &word);
             bench.step(Input::Tick);
             followed &= bench.replica_id.status().role == Role::Following;
             pass(&mut bench, 50);
@@ -144,7 +144,7 @@ fn ballot_owner_counts_as_alive_until_the_timeout() {
     let mut bench = led();
     let first = crate::protocol::LogIndex(1);
     let ballot = leader();
-    bench.says(1, &Message::NextBallot { ballot, first });
+    bench.deliver(1, &Message::NextBallot { ballot, first });
     let heard = bench.now;
     let silence = bench.replica_id.config.election_min;
     assert!(bench.replica_id.owner_is_alive());
@@ -195,7 +195,7 @@ fn peer_contact_with_suspected_leader_delays_the_election() {
         let mut bench = led();
         reachable(&mut bench, &[0, 2]);
         let word = heartbeat(Stands::No, Some(age));
-        bench.says(2, &Message::Heartbeat(word));
+        bench.deliver(2, &Message::Heartbeat(word));
         let took = stands_after(&mut bench);
         assert!((50..=100).contains(&took), "{took} ms");
     }
@@ -203,7 +203,7 @@ fn peer_contact_with_suspected_leader_delays_the_election() {
     reachable(&mut bench, &[0, 2]);
     pass(&mut bench, 10);
     let word = heartbeat(Stands::No, Some(9));
-    bench.says(2, &Message::Heartbeat(word));
+    bench.deliver(2, &Message::Heartbeat(word));
     let took = stands_after(&mut bench);
     assert!((140..=300).contains(&took), "{took} ms");
 }
@@ -212,12 +212,12 @@ fn peer_contact_with_suspected_leader_delays_the_election() {
 /// remains.
 #[test]
 fn leader_with_a_quorum_keeps_its_ballot() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let ballot = bench.ballot();
     reachable(&mut bench, &[0, 1]);
     for _ in 0..20 {
         pass(&mut bench, 50);
-        bench.says(1, &bench.heartbeat());
+        bench.deliver(1, &bench.heartbeat());
         bench.step(Input::Tick);
         assert_eq!(bench.replica_id.status().role, Role::Leading);
     }
@@ -228,7 +228,7 @@ fn leader_with_a_quorum_keeps_its_ballot() {
 /// quorum first.
 #[test]
 fn leader_without_a_quorum_steps_down() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let before = bench.now;
     let silence = Duration::from_millis(150);
     let patience = bench.replica_id.config.election_max;
@@ -242,23 +242,23 @@ fn leader_without_a_quorum_steps_down() {
     let beat = bench.replica_id.config.heartbeat;
     let expected = silence + patience..=silence + patience + beat;
     assert!(expected.contains(&passed), "{passed:?}");
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     for _ in 0..10 {
         for _ in 0..6 {
             pass(&mut bench, 50);
             bench.step(Input::Tick);
             assert_eq!(bench.replica_id.status().role, Role::Leading);
         }
-        bench.says(1, &bench.heartbeat());
+        bench.deliver(1, &bench.heartbeat());
     }
 }
 
 #[test]
 fn new_ballot_exceeds_all_promises_of_peers() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     let mut word = heartbeat(Stands::No, None);
     word.promised.round = 7;
-    bench.says(2, &Message::Heartbeat(word));
+    bench.deliver(2, &Message::Heartbeat(word));
     stands_after(&mut bench);
     assert_eq!(bench.ballot().round, 8);
 }

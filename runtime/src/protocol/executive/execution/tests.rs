@@ -2,14 +2,14 @@
 
 use super::*;
 use crate::protocol::executive::bench::{
-    self, Bench, bytes, command, id, proposals, read, refused, reply, ticket, up_to,
+    self, Harness, bytes, command, id, proposals, read, refused, reply, ticket, up_to,
 };
 use crate::protocol::executive::{Command, CommandId, Message};
 use crate::protocol::{Input, LogIndex, Protocol, ReplicaId};
 use std::sync::Arc;
 use std::time::Duration;
 
-fn asks(bench: &mut Bench, id: RequestId, call: &str) -> Vec<Output> {
+fn asks(bench: &mut Harness, id: RequestId, call: &str) -> Vec<Output> {
     let call = bytes(call);
     bench.step(Input::Request(Request {
         id,
@@ -18,7 +18,7 @@ fn asks(bench: &mut Bench, id: RequestId, call: &str) -> Vec<Output> {
     }))
 }
 
-fn executed(bench: &mut Bench, asked: &[Output], delta: usize, reply: usize) -> Vec<Output> {
+fn executed(bench: &mut Harness, asked: &[Output], delta: usize, reply: usize) -> Vec<Output> {
     let execution = Execution {
         delta: Bytes::from(vec![1; delta]),
         reply: Bytes::from(vec![2; reply]),
@@ -44,7 +44,7 @@ fn executes(out: &[Output]) -> Vec<u64> {
 }
 
 /// Delivers an event and returns the requested wake-up time.
-fn wake(bench: &mut Bench, input: Input<'_>) -> Time {
+fn wake(bench: &mut Harness, input: Input<'_>) -> Time {
     let mut out = Vec::new();
     bench.replica_id.step(input, bench.now, &mut out);
     let mut wakes = out.iter().filter_map(|output| match output {
@@ -56,7 +56,7 @@ fn wake(bench: &mut Bench, input: Input<'_>) -> Time {
 
 #[test]
 fn oversized_call_or_result_is_refused() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     bench.replica_id.config.command_bytes_max = 10;
     let why = Refusal::TooLarge;
     for id in [id(1), read(1)] {
@@ -79,7 +79,7 @@ fn oversized_call_or_result_is_refused() {
 
 #[test]
 fn queue_length_is_limited() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     bench.replica_id.config.waiting_max = 2;
     let busy = Refusal::Busy;
     for sequence in 1..=3 {
@@ -96,7 +96,7 @@ fn queue_length_is_limited() {
 #[test]
 fn queue_size_in_bytes_is_limited() {
     for ask in [id as fn(u64) -> RequestId, read] {
-        let mut bench = Bench::leading();
+        let mut bench = Harness::leading();
         bench.replica_id.config.waiting_bytes_max = 10;
         let mut is_refused = |sequence, call| {
             let busy = refused(ask(sequence), Refusal::Busy);
@@ -112,7 +112,7 @@ fn queue_size_in_bytes_is_limited() {
 
 #[test]
 fn full_queue_evicts_stuck_requests() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     bench.replica_id.config.waiting_max = 2;
     for sequence in [3, 4] {
         assert_eq!(bench.ask(id(sequence)), []);
@@ -125,7 +125,7 @@ fn full_queue_evicts_stuck_requests() {
 
 #[test]
 fn queue_limit_also_applies_to_reads() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     bench.replica_id.config.waiting_max = 2;
     for number in 1..=2 {
         bench.ask(read(number));
@@ -137,7 +137,7 @@ fn queue_limit_also_applies_to_reads() {
 /// A retry waits for the original request, and an early request waits for its predecessors.
 #[test]
 fn each_request_is_executed_once_and_in_order() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let first = bench.ask(id(1));
     assert_eq!(bench.ask(id(1)), []);
     assert_eq!(bench.ask(id(3)), []);
@@ -155,7 +155,7 @@ fn each_request_is_executed_once_and_in_order() {
 
 #[test]
 fn committed_step_resumes_only_a_waiting_execution() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     bench.ask(id(1));
     for sequence in 1..=2 {
         assert_eq!(
@@ -168,7 +168,7 @@ fn committed_step_resumes_only_a_waiting_execution() {
 /// A follower answers from its session table and redirects all other requests.
 #[test]
 fn follower_executes_nothing() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     let nobody = Refusal::NotLeader { hint: None };
     for sequence in [1, 2] {
         assert_eq!(bench.ask(id(sequence)), [refused(id(sequence), nobody)]);
@@ -184,7 +184,7 @@ fn follower_executes_nothing() {
         },
     });
     let (commands, frontier) = (vec![Arc::new(command)], up_to(1));
-    bench.says(1, &Message::Commands { commands, frontier });
+    bench.deliver(1, &Message::Commands { commands, frontier });
     assert_eq!(bench.ask(id(1)), [reply(id(1), "answer")]);
     assert_eq!(bench.ask(id(2)), [refused(id(2), nobody)]);
 }
@@ -193,7 +193,7 @@ fn follower_executes_nothing() {
 /// clients are redirected.
 #[test]
 fn deposed_leader_cancels_and_rolls_back() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     bench.replica_id.config.window = 1;
     let asked = bench.ask(id(1));
     bench.executed(&asked, "change", Verdict::Completed);
@@ -202,7 +202,7 @@ fn deposed_leader_cancels_and_rolls_back() {
     bench.ask(id(3));
     let ballot = bench.ballot().above(ReplicaId(2));
     let first = LogIndex(1);
-    let out = bench.says(2, &Message::NextBallot { ballot, first });
+    let out = bench.deliver(2, &Message::NextBallot { ballot, first });
     assert!(out.contains(&Output::Cancel { ticket }));
     let undone = out.iter().filter(|output| **output == Output::Undo);
     assert_eq!(undone.count(), 2);
@@ -216,7 +216,7 @@ fn deposed_leader_cancels_and_rolls_back() {
 /// Finished executions wait at most `batch_delay` for the one in progress.
 #[test]
 fn slow_execution_does_not_delay_finished_ones() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let asked = bench.ask(id(1));
     for sequence in 2..=4 {
         bench.ask(id(sequence));
@@ -242,7 +242,7 @@ fn slow_execution_does_not_delay_finished_ones() {
 /// Other requests have `group_delay` in which to satisfy a failed precondition.
 #[test]
 fn failed_precondition_is_final_after_group_delay() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let asked = bench.ask(id(1));
     let failed = Verdict::PreconditionFailed;
     assert_eq!(bench.executed(&asked, "", failed), [Output::Undo]);
@@ -260,7 +260,7 @@ fn failed_precondition_is_final_after_group_delay() {
 /// Work that is blocked by a read resumes when the read finishes, not before.
 #[test]
 fn executing_read_suspends_deadlines() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let asked = bench.ask(id(1));
     bench.executed(&asked, "", Verdict::PreconditionFailed);
     let due = bench.now + bench.replica_id.config.group_delay;
@@ -286,7 +286,7 @@ fn batch_is_closed_at_count_or_size_limit() {
         ),
     ];
     for (limit, expected) in limits {
-        let mut bench = Bench::leading();
+        let mut bench = Harness::leading();
         limit(&mut bench.replica_id.config);
         let mut asked = bench.ask(id(1));
         for sequence in 2..=5 {
@@ -305,7 +305,7 @@ fn batch_is_closed_at_count_or_size_limit() {
 #[test]
 fn full_window_blocks_execution() {
     for by_bytes in [false, true] {
-        let mut bench = Bench::leading();
+        let mut bench = Harness::leading();
         if by_bytes {
             // A command counts as 64 bytes plus its execution.
             bench.replica_id.config.window_bytes = 2 * (64 + 64 + 12);
@@ -325,14 +325,14 @@ fn full_window_blocks_execution() {
                 log_index: LogIndex(1),
             },
         };
-        assert_eq!(executes(&bench.says(1, &first)), [3]);
+        assert_eq!(executes(&bench.deliver(1, &first)), [3]);
     }
 }
 
 #[test]
 #[should_panic(expected = "there is an execution to roll back")]
 fn rollback_without_an_execution_panics() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let asked = bench.ask(id(1));
     bench.replica_id.executor.ahead = 0;
     bench.executed(&asked, "", Verdict::PreconditionFailed);

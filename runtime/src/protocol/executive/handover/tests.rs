@@ -1,7 +1,7 @@
 //! Tests of leadership transfer.
 
 use super::*;
-use crate::protocol::executive::bench::{Bench, receivers};
+use crate::protocol::executive::bench::{Harness, receivers};
 use crate::protocol::executive::{Advice, Message, Stands};
 use crate::protocol::{Input, Protocol, Role};
 
@@ -15,7 +15,7 @@ fn asks_to_lead(message: &Message) -> bool {
 
 /// Runs the leader for ten seconds with round-trip time `own`, while replica 2 reports `other` and
 /// replica 1 twice that. Returns the recipient and the elapsed time of each handover request.
-fn successors(bench: &mut Bench, own: Duration, other: Duration) -> Vec<(u16, Duration)> {
+fn successors(bench: &mut Harness, own: Duration, other: Duration) -> Vec<(u16, Duration)> {
     let before = bench.now;
     let mut named = Vec::new();
     while bench.now.since(before) < ms(10_000) {
@@ -23,9 +23,9 @@ fn successors(bench: &mut Bench, own: Duration, other: Duration) -> Vec<(u16, Du
         let mut word = bench.beat();
         word.timing.answers = Some((bench.now - own, Duration::ZERO));
         word.timing.quorum = Some(other * 2);
-        bench.says(1, &Message::Heartbeat(word.clone()));
+        bench.deliver(1, &Message::Heartbeat(word.clone()));
         word.timing.quorum = Some(other);
-        bench.says(2, &Message::Heartbeat(word));
+        bench.deliver(2, &Message::Heartbeat(word));
         let out = bench.step(Input::Tick);
         let passed = bench.now.since(before);
         named.extend(
@@ -39,14 +39,14 @@ fn successors(bench: &mut Bench, own: Duration, other: Duration) -> Vec<(u16, Du
 
 #[test]
 fn slow_leader_hands_over_to_best_connected_peer() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let named = successors(&mut bench, ms(80), ms(1));
     let (replica_id, after) = named[0];
     assert!(named.iter().all(|(named, _)| *named == replica_id));
     assert_eq!(replica_id, 2);
-    assert!((LASTING..LASTING * 2).contains(&after), "{after:?}");
+    assert!((SLOW_PERIOD..SLOW_PERIOD * 2).contains(&after), "{after:?}");
     // If the successor does not take over, the leader stops asking.
-    assert!(named.last().unwrap().1 < LASTING * 4);
+    assert!(named.last().unwrap().1 < SLOW_PERIOD * 4);
     // The replica keeps reporting its round-trip time as leader, however fast its idle links are.
     assert!(bench.replica_id.round_trip_as_leader() > Some(ms(70)));
     successors(&mut bench, ms(1), ms(1));
@@ -56,33 +56,33 @@ fn slow_leader_hands_over_to_best_connected_peer() {
 #[test]
 fn slightly_slower_leader_does_not_hand_over() {
     for (own, other) in [(ms(80), ms(20)), (ms(5), Duration::from_micros(100))] {
-        assert_eq!(successors(&mut Bench::leading(), own, other), []);
+        assert_eq!(successors(&mut Harness::leading(), own, other), []);
     }
 }
 
 #[test]
 fn handover_request_is_accepted_only_from_the_leader() {
     for (from, role) in [(1, Role::Trying), (2, Role::Following)] {
-        let mut bench = Bench::new(3);
+        let mut bench = Harness::new(3);
         bench.now = bench.now + ms(1_000);
         let mut word = bench.beat();
         word.advice = Advice::None;
         bench.step(Input::Tick);
-        bench.says(2, &Message::Heartbeat(word.clone()));
+        bench.deliver(2, &Message::Heartbeat(word.clone()));
         word.promised = word.promised.above(ReplicaId(1));
         word.stands = Stands::Leads;
-        bench.says(1, &Message::Heartbeat(word.clone()));
+        bench.deliver(1, &Message::Heartbeat(word.clone()));
         let (ballot, first) = (word.promised, crate::protocol::LogIndex(1));
-        bench.says(1, &Message::NextBallot { ballot, first });
+        bench.deliver(1, &Message::NextBallot { ballot, first });
         word.advice = Advice::Lead;
-        bench.says(from, &Message::Heartbeat(word));
+        bench.deliver(from, &Message::Heartbeat(word));
         assert_eq!(bench.replica_id.status().role, role);
     }
 }
 
 #[test]
 fn stopping_leader_hands_over_immediately_and_times_out() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     successors(&mut bench, ms(1), ms(1));
     let out = bench.step(Input::MayLead(MayLead::HandOver));
     assert_eq!(receivers(&out, asks_to_lead), [2]);

@@ -2,7 +2,9 @@
 //! are sent.
 
 use super::*;
-use crate::protocol::executive::bench::{Bench, bytes, executes, id, messages, proposals, ticket};
+use crate::protocol::executive::bench::{
+    Harness, bytes, executes, id, messages, proposals, ticket,
+};
 use crate::protocol::executive::{CommandId, Message};
 use crate::protocol::{Execution, Input, LogIndex, Protocol, Verdict};
 use crate::wire::Wire;
@@ -44,13 +46,13 @@ fn ends(sequence: u64) -> Entry {
 #[test]
 fn open_request_excludes_other_executions() {
     let mut journal = Journal::default();
-    assert!(journal.takes(&ends(1)));
+    assert!(journal.accepts(&ends(1)));
     let opens = journals(1, step(7, &[(2, 1)], "first"));
-    assert!(journal.takes_all(&[ends(3), opens.clone(), opens.clone(), ends(1), ends(2)]));
-    assert!(!journal.takes_all(&[opens.clone(), ends(2), ends(1)]));
+    assert!(journal.accepts_all(&[ends(3), opens.clone(), opens.clone(), ends(1), ends(2)]));
+    assert!(!journal.accepts_all(&[opens.clone(), ends(2), ends(1)]));
     journal.enter(&opens);
     assert_eq!(journal.open().map(|open| open.id), Some(id(1)));
-    assert!(journal.takes(&ends(1)) && !journal.takes(&ends(2)));
+    assert!(journal.accepts(&ends(1)) && !journal.accepts(&ends(2)));
     journal.enter(&ends(2));
     assert!(journal.open().is_some());
     journal.enter(&ends(1));
@@ -89,13 +91,13 @@ fn bytes_min_matches_empty_journal() {
 }
 
 /// Delivers a peer's vote for the command at `log_index`.
-fn voted(bench: &mut Bench, log_index: u64) -> Vec<Output> {
+fn voted(bench: &mut Harness, log_index: u64) -> Vec<Output> {
     let ballot = bench.ballot();
     let id = CommandId {
         ballot,
         log_index: LogIndex(log_index),
     };
-    bench.says(1, &Message::Voted { ballot, id })
+    bench.deliver(1, &Message::Voted { ballot, id })
 }
 
 fn goes_on(out: &[Output]) -> bool {
@@ -105,7 +107,7 @@ fn goes_on(out: &[Output]) -> bool {
 
 #[test]
 fn calls_are_sent_once_their_step_and_earlier_executions_commit() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let asked = bench.ask(id(1));
     for sequence in 2..=3 {
         bench.ask(id(sequence));
@@ -148,7 +150,7 @@ fn calls_are_sent_once_their_step_and_earlier_executions_commit() {
 
 #[test]
 fn step_of_finished_execution_is_cancelled() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let asked = bench.ask(id(1));
     let ticket = ticket(&asked);
     bench.executed(&asked, "change", Verdict::Completed);
@@ -160,7 +162,7 @@ fn step_of_finished_execution_is_cancelled() {
 /// While the window is full, a step waits, and so do its calls.
 #[test]
 fn step_waits_for_room_in_the_window() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     bench.replica_id.config.window = 1;
     let first = bench.ask(id(1));
     bench.ask(id(2));
@@ -181,7 +183,7 @@ fn step_waits_for_room_in_the_window() {
 /// recorded values.
 #[test]
 fn an_open_request_is_executed_before_all_others() {
-    let mut bench = Bench::trying(3);
+    let mut bench = Harness::trying(3);
     let mut command = Command::clone(&crate::protocol::executive::bench::command(1));
     command.entries = vec![journals(1, step(7, &[(2, 1)], "first"))];
     let log_index = command.log_index();
@@ -191,7 +193,7 @@ fn an_open_request_is_executed_before_all_others() {
         command: Arc::new(command.clone()),
     };
     let ballot = bench.ballot();
-    bench.says(
+    bench.deliver(
         1,
         &Message::BallotInfo {
             ballot,
@@ -203,7 +205,7 @@ fn an_open_request_is_executed_before_all_others() {
     assert_eq!(bench.ask(id(2)), []);
     assert_eq!(bench.ask(id(1)), []);
     let id_ = command.id;
-    let out = bench.says(1, &Message::Voted { ballot, id: id_ });
+    let out = bench.deliver(1, &Message::Voted { ballot, id: id_ });
     assert_eq!(bench.replica_id.last_committed(), log_index);
     assert_eq!(executes(&out), [id(1)]);
     let told = out.iter().find_map(|output| match output {

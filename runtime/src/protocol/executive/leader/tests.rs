@@ -2,24 +2,24 @@
 
 use super::*;
 use crate::protocol::Verdict;
-use crate::protocol::executive::bench::{Bench, id, messages};
+use crate::protocol::executive::bench::{Harness, id, messages};
 
 /// Returns a leader with one committed command and three proposals.
-fn proposing() -> Bench {
-    let mut bench = Bench::leading();
+fn proposing() -> Harness {
+    let mut bench = Harness::leading();
     for sequence in 1..=4 {
         let asked = bench.ask(id(sequence));
         bench.executed(&asked, "change", Verdict::Completed);
     }
     let first = leader(&bench).proposals[0].command.id;
     let ballot = bench.ballot();
-    bench.says(1, &Message::Voted { ballot, id: first });
+    bench.deliver(1, &Message::Voted { ballot, id: first });
     assert_eq!(bench.replica_id.last_committed(), LogIndex(1));
     assert_eq!(leader(&bench).proposals.len(), 3);
     bench
 }
 
-fn leader(bench: &Bench) -> &Leader {
+fn leader(bench: &Harness) -> &Leader {
     match &bench.replica_id.role {
         RoleState::Leading(leader) => leader,
         RoleState::Following | RoleState::Trying(_) => panic!("expected the replica to be leader"),
@@ -70,9 +70,9 @@ fn votes_for_other_commands_or_ballots_do_not_count() {
         (ballot, other),
         (ballot.above(ReplicaId(0)), next),
     ] {
-        assert_eq!(bench.says(1, &Message::Voted { ballot, id }), []);
+        assert_eq!(bench.deliver(1, &Message::Voted { ballot, id }), []);
     }
-    let answers = bench.says(1, &Message::Voted { ballot, id: next });
+    let answers = bench.deliver(1, &Message::Voted { ballot, id: next });
     assert!(
         answers
             .iter()
@@ -90,7 +90,7 @@ fn success_from_peer_commits_only_matching_proposals() {
         log_index: second.log_index,
         id: second,
     };
-    bench.says(1, &Message::Success { frontier });
+    bench.deliver(1, &Message::Success { frontier });
     assert_eq!(bench.replica_id.last_committed(), second.log_index);
     assert_eq!(leader(&bench).proposals.len(), 1);
     let third = leader(&bench).proposals[0].command.id;
@@ -102,7 +102,7 @@ fn success_from_peer_commits_only_matching_proposals() {
         log_index: id.log_index,
         id,
     };
-    let asked = bench.says(1, &Message::Success { frontier });
+    let asked = bench.deliver(1, &Message::Success { frontier });
     assert!(matches!(bench.replica_id.role, RoleState::Following));
     let first = third.log_index;
     let asked = messages(asked, |message| matches!(message, Message::CatchUp { .. }));
@@ -129,7 +129,7 @@ fn commit_is_announced_as_configured() {
         let ballot = bench.ballot();
         let command = Arc::clone(&leader(&bench).proposals[0].command);
         let id = command.id;
-        let out = bench.says(1, &Message::Voted { ballot, id });
+        let out = bench.deliver(1, &Message::Voted { ballot, id });
         let told = messages(out, |message| matches!(message, Message::Commands { .. }));
         let expected = match announce {
             Announce::Piggybacked => 0,

@@ -1,7 +1,7 @@
 //! Tests of how a replica learns committed commands and requests missing ones.
 
 use super::*;
-use crate::protocol::executive::bench::{Bench, command, frontier, messages, up_to};
+use crate::protocol::executive::bench::{Harness, command, frontier, messages, up_to};
 use crate::protocol::executive::{Ballot, CommandId};
 use std::time::Duration;
 
@@ -26,8 +26,8 @@ fn tells(numbers: &[u64], last: u64) -> Message {
 }
 
 /// Returns a replica that has voted for the first three commands.
-fn voted() -> Bench {
-    let mut bench = Bench::new(3);
+fn voted() -> Harness {
+    let mut bench = Harness::new(3);
     let ballot = Ballot::ZERO.above(ReplicaId(1));
     for log_index in 1..=3 {
         let proposal = Message::BeginBallot {
@@ -35,7 +35,7 @@ fn voted() -> Bench {
             command: command(log_index),
             frontier: frontier(),
         };
-        bench.says(1, &proposal);
+        bench.deliver(1, &proposal);
     }
     assert_eq!(bench.replica_id.prev_vote.len(), 3);
     bench
@@ -45,12 +45,12 @@ fn voted() -> Bench {
 fn voted_commands_are_committed_without_catch_up() {
     let mut bench = voted();
     let frontier = up_to(2);
-    let out = bench.says(2, &Message::Success { frontier });
+    let out = bench.deliver(2, &Message::Success { frontier });
     assert_eq!(asks(out), [] as [u64; 0]);
     assert_eq!(bench.replica_id.last_committed(), LogIndex(2));
     let left: Vec<LogIndex> = bench.replica_id.prev_vote.keys().copied().collect();
     assert_eq!(left, [LogIndex(3)]);
-    let out = bench.says(2, &Message::Success { frontier: up_to(3) });
+    let out = bench.deliver(2, &Message::Success { frontier: up_to(3) });
     assert_eq!(asks(out), [] as [u64; 0]);
     assert_eq!(bench.replica_id.last_committed(), LogIndex(3));
 }
@@ -60,7 +60,7 @@ fn votes_for_other_commands_are_not_committed() {
     let mut other = up_to(2);
     other.id.ballot = other.id.ballot.above(ReplicaId(2));
     let mut bench = voted();
-    let out = bench.says(2, &Message::Success { frontier: other });
+    let out = bench.deliver(2, &Message::Success { frontier: other });
     assert_eq!(asks(out), [1]);
     // The first committed command differs from the one voted for, and so do its successors.
     let mut bench = voted();
@@ -70,10 +70,10 @@ fn votes_for_other_commands_are_not_committed() {
         commands: vec![Arc::new(first)],
         frontier: frontier(),
     };
-    bench.says(2, &learnt);
+    bench.deliver(2, &learnt);
     assert_eq!(bench.replica_id.last_committed(), LogIndex(1));
     let frontier = up_to(2);
-    let out = bench.says(2, &Message::Success { frontier });
+    let out = bench.deliver(2, &Message::Success { frontier });
     assert_eq!(asks(out), [2]);
     assert_eq!(bench.replica_id.last_committed(), LogIndex(1));
 }
@@ -84,30 +84,30 @@ fn follower_writes_each_command_only_once() {
     let written = voted().writes(2, &Message::Success { frontier });
     let ids: [CommandId; 2] = [1, 2].map(|log_index| command(log_index).id);
     assert_eq!(written, ids.map(Record::Committed));
-    let written = Bench::new(3).writes(2, &tells(&[1], 1));
+    let written = Harness::new(3).writes(2, &tells(&[1], 1));
     assert_eq!(written, [Record::Learnt(command(1))]);
 }
 
 #[test]
 fn catch_up_continues_while_responses_make_progress() {
-    let mut bench = Bench::new(3);
-    assert_eq!(asks(bench.says(1, &tells(&[], 3))), [1]);
+    let mut bench = Harness::new(3);
+    assert_eq!(asks(bench.deliver(1, &tells(&[], 3))), [1]);
     // A response without new commands triggers no extra request.
-    assert_eq!(asks(bench.says(1, &tells(&[], 3))), [] as [u64; 0]);
-    assert_eq!(asks(bench.says(1, &tells(&[1], 3))), [2]);
-    assert_eq!(asks(bench.says(1, &tells(&[2, 3], 3))), [] as [u64; 0]);
+    assert_eq!(asks(bench.deliver(1, &tells(&[], 3))), [] as [u64; 0]);
+    assert_eq!(asks(bench.deliver(1, &tells(&[1], 3))), [2]);
+    assert_eq!(asks(bench.deliver(1, &tells(&[2, 3], 3))), [] as [u64; 0]);
     assert_eq!(bench.replica_id.last_committed(), LogIndex(3));
-    assert_eq!(asks(bench.says(2, &tells(&[1], 2))), [] as [u64; 0]);
+    assert_eq!(asks(bench.deliver(2, &tells(&[1], 2))), [] as [u64; 0]);
 }
 
 /// The peer has one heartbeat interval to respond.
 #[test]
 fn catch_up_request_is_resent_after_a_timeout() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     let frontier = up_to(1);
-    let asked = |bench: &mut Bench, after: Duration| {
+    let asked = |bench: &mut Harness, after: Duration| {
         bench.now = bench.now + after;
-        let out = bench.says(1, &Message::Success { frontier });
+        let out = bench.deliver(1, &Message::Success { frontier });
         messages(out, |message| matches!(message, Message::CatchUp { .. })).len()
     };
     let beat = bench.replica_id.config.heartbeat;

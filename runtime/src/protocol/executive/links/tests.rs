@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::protocol::executive::Message;
-use crate::protocol::executive::bench::{Bench, id, receivers};
+use crate::protocol::executive::bench::{Harness, id, receivers};
 use crate::protocol::{Input, Verdict};
 
 const fn ms(milliseconds: u64) -> Duration {
@@ -10,14 +10,14 @@ const fn ms(milliseconds: u64) -> Duration {
 }
 
 /// Makes both peers echo heartbeats with the given round-trip time, after holding each for 20 ms.
-fn answer_late(bench: &mut Bench, round_trip: Duration) {
+fn answer_late(bench: &mut Harness, round_trip: Duration) {
     let held = ms(20);
     for _ in 0..100 {
         bench.now = bench.now + ms(50);
         let mut word = bench.beat();
         word.timing.answers = Some((bench.now - round_trip - held, held));
         for other in [1, 2] {
-            bench.says(other, &Message::Heartbeat(word.clone()));
+            bench.deliver(other, &Message::Heartbeat(word.clone()));
         }
         bench.step(Input::Tick);
     }
@@ -25,7 +25,7 @@ fn answer_late(bench: &mut Bench, round_trip: Duration) {
 
 #[test]
 fn round_trip_excludes_time_held_by_the_peer() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     bench.step(Input::Tick);
     bench.now = bench.now + ms(1_000);
     answer_late(&mut bench, ms(100));
@@ -36,7 +36,7 @@ fn round_trip_excludes_time_held_by_the_peer() {
 #[test]
 fn distant_peer_gets_a_longer_timeout() {
     for (round_trip, silence) in [(ms(5), ms(150)), (ms(300), ms(600))] {
-        let mut bench = Bench::leading();
+        let mut bench = Harness::leading();
         answer_late(&mut bench, round_trip);
         let connected = |time: Time| {
             let config = &bench.replica_id.config;
@@ -51,7 +51,7 @@ fn distant_peer_gets_a_longer_timeout() {
 #[test]
 fn proposal_in_flight_is_not_resent() {
     let proposes = |message: &Message| matches!(message, Message::BeginBallot { .. });
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     answer_late(&mut bench, ms(300));
     let asked = bench.ask(id(1));
     let out = bench.executed(&asked, "change", Verdict::Completed);
@@ -62,8 +62,8 @@ fn proposal_in_flight_is_not_resent() {
         bench.now = bench.now + ms(50);
         let mut word = bench.beat();
         word.timing.answers = Some((bench.now - ms(300), Duration::ZERO));
-        bench.says(1, &Message::Heartbeat(word.clone()));
-        bench.says(2, &Message::Heartbeat(word));
+        bench.deliver(1, &Message::Heartbeat(word.clone()));
+        bench.deliver(2, &Message::Heartbeat(word));
         again = receivers(&bench.step(Input::Tick), proposes);
     }
     let took = bench.now.since(begun);

@@ -1,7 +1,7 @@
 //! Tests of when the leader proposes a membership change, and of its role afterwards.
 
 use super::*;
-use crate::protocol::executive::bench::{Bench, command, frontier, proposals, receivers, up_to};
+use crate::protocol::executive::bench::{Harness, command, frontier, proposals, receivers, up_to};
 use crate::protocol::executive::{Advice, Heartbeat, Stands, Timing, Vote};
 use crate::protocol::{Input, Protocol, Role};
 use std::time::Duration;
@@ -11,7 +11,7 @@ fn group(replica_ids: &[u16]) -> Configuration {
 }
 
 /// Sets the target membership.
-fn wants(bench: &mut Bench, replica_ids: &[u16]) -> Vec<Output> {
+fn wants(bench: &mut Harness, replica_ids: &[u16]) -> Vec<Output> {
     let replica_ids = replica_ids.iter().copied().map(ReplicaId).collect();
     bench.step(Input::Members { replica_ids })
 }
@@ -33,7 +33,7 @@ fn heartbeat(frontier: Frontier) -> Message {
     })
 }
 
-fn role(bench: &Bench) -> Role {
+fn role(bench: &Harness) -> Role {
     bench.replica_id.status().role
 }
 
@@ -45,20 +45,20 @@ fn changes(out: &[Output]) -> Vec<Configuration> {
 }
 
 /// Delivers the vote of peer `from` for the first proposal in `out`.
-fn voted(bench: &mut Bench, from: u16, out: &[Output]) -> Vec<Output> {
+fn voted(bench: &mut Harness, from: u16, out: &[Output]) -> Vec<Output> {
     let (id, ballot) = (proposals(out)[0].id, bench.ballot());
-    bench.says(from, &Message::Voted { ballot, id })
+    bench.deliver(from, &Message::Voted { ballot, id })
 }
 
 #[test]
 fn caught_up_replica_joins_and_leader_keeps_its_ballot() {
-    let mut bench = Bench::leading();
-    bench.says(1, &heartbeat(frontier()));
+    let mut bench = Harness::leading();
+    bench.deliver(1, &heartbeat(frontier()));
     assert_eq!(changes(&wants(&mut bench, &[0, 1, 3])), []);
     let proposed = {
-        bench.says(3, &heartbeat(frontier()));
+        bench.deliver(3, &heartbeat(frontier()));
         bench.now = bench.now + Duration::from_millis(50);
-        bench.says(1, &heartbeat(frontier()));
+        bench.deliver(1, &heartbeat(frontier()));
         bench.step(Input::Tick)
     };
     assert_eq!(changes(&proposed), [group(&[0, 1, 3])]);
@@ -72,10 +72,10 @@ fn caught_up_replica_joins_and_leader_keeps_its_ballot() {
 
 #[test]
 fn leader_without_quorum_of_new_members_starts_new_ballot() {
-    let mut bench = Bench::leading();
-    bench.says(1, &heartbeat(frontier()));
-    bench.says(3, &heartbeat(frontier()));
-    bench.says(4, &heartbeat(frontier()));
+    let mut bench = Harness::leading();
+    bench.deliver(1, &heartbeat(frontier()));
+    bench.deliver(3, &heartbeat(frontier()));
+    bench.deliver(4, &heartbeat(frontier()));
     let proposed = wants(&mut bench, &[0, 3, 4]);
     assert_eq!(changes(&proposed), [group(&[0, 3, 4])]);
     voted(&mut bench, 1, &proposed);
@@ -84,9 +84,9 @@ fn leader_without_quorum_of_new_members_starts_new_ballot() {
 
 #[test]
 fn removed_leader_steps_down() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     for other in 1..=3 {
-        bench.says(other, &heartbeat(frontier()));
+        bench.deliver(other, &heartbeat(frontier()));
     }
     let proposed = wants(&mut bench, &[1, 2, 3]);
     voted(&mut bench, 1, &proposed);
@@ -96,7 +96,7 @@ fn removed_leader_steps_down() {
 
 #[test]
 fn inherited_change_is_not_followed_by_proposals_before_new_ballot() {
-    let mut bench = Bench::trying(3);
+    let mut bench = Harness::trying(3);
     let mut change = (*command(1)).clone();
     change.entries = vec![Entry::members(group(&[0, 3, 4]))];
     let behind = command(2);
@@ -108,7 +108,7 @@ fn inherited_change_is_not_followed_by_proposals_before_new_ballot() {
         votes: votes.to_vec(),
         frontier: frontier(),
     };
-    let proposed = bench.says(1, &promise);
+    let proposed = bench.deliver(1, &promise);
     assert_eq!(changes(&proposed), [group(&[0, 3, 4])]);
     assert_eq!(proposals(&proposed).len(), 1);
     voted(&mut bench, 1, &proposed);
@@ -117,18 +117,18 @@ fn inherited_change_is_not_followed_by_proposals_before_new_ballot() {
 
 #[test]
 fn non_members_get_committed_commands_but_no_promise() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     let commands = vec![command(1), command(2)];
     let frontier = up_to(2);
-    bench.says(1, &Message::Commands { commands, frontier });
-    let told = bench.says(7, &heartbeat(up_to(1)));
+    bench.deliver(1, &Message::Commands { commands, frontier });
+    let told = bench.deliver(7, &heartbeat(up_to(1)));
     assert_eq!(
         receivers(&told, |message| matches!(message, Message::Success { .. })),
         [7]
     );
     let ballot = Ballot::ZERO.above(ReplicaId(7));
     let first = LogIndex(1);
-    let told = bench.says(7, &Message::NextBallot { ballot, first });
+    let told = bench.deliver(7, &Message::NextBallot { ballot, first });
     assert_eq!(
         receivers(&told, |message| matches!(message, Message::Commands { .. })),
         [7]

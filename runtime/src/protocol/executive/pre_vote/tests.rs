@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use super::*;
 use crate::protocol::executive::Message;
-use crate::protocol::executive::bench::{Bench, receivers};
+use crate::protocol::executive::bench::{Harness, receivers};
 use crate::protocol::{Input, Protocol, Role};
 
-fn pass(bench: &mut Bench, millis: u64) {
+fn pass(bench: &mut Harness, millis: u64) {
     bench.now = bench.now + Duration::from_millis(millis);
 }
 
 /// Whether the replica grants a pre-vote request from replica `to`.
-fn pre_votes(bench: &mut Bench, to: u16) -> bool {
+fn pre_votes(bench: &mut Harness, to: u16) -> bool {
     let mut question = bench.beat();
     (question.stands, question.advice) = (Stands::Asks, Advice::None);
-    let out = bench.says(to, &Message::Heartbeat(question));
+    let out = bench.deliver(to, &Message::Heartbeat(question));
     let pre_vote = |message: &Message| matches!(message, Message::Heartbeat(heartbeat) if heartbeat.advice == Advice::MayStand);
     let told = receivers(&out, pre_vote);
     assert!(told.is_empty() || told == [to]);
@@ -24,12 +24,12 @@ fn pre_votes(bench: &mut Bench, to: u16) -> bool {
 
 #[test]
 fn replica_with_active_leader_refuses_pre_vote() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     pass(&mut bench, 1_000);
     let mut leads = bench.beat();
     leads.promised = leads.promised.above(ReplicaId(1));
     leads.stands = Stands::Leads;
-    bench.says(1, &Message::Heartbeat(leads));
+    bench.deliver(1, &Message::Heartbeat(leads));
     assert!(!pre_votes(&mut bench, 2));
     pass(&mut bench, 149);
     assert!(!pre_votes(&mut bench, 2));
@@ -39,13 +39,13 @@ fn replica_with_active_leader_refuses_pre_vote() {
 
 #[test]
 fn leader_and_candidate_refuse_pre_vote() {
-    assert!(!pre_votes(&mut Bench::leading(), 2));
-    assert!(!pre_votes(&mut Bench::trying(3), 2));
+    assert!(!pre_votes(&mut Harness::leading(), 2));
+    assert!(!pre_votes(&mut Harness::trying(3), 2));
 }
 
 #[test]
 fn pre_vote_is_granted_to_one_replica_at_a_time() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     pass(&mut bench, 1_000);
     assert!(pre_votes(&mut bench, 2));
     assert!(!pre_votes(&mut bench, 1));
@@ -58,17 +58,17 @@ fn pre_vote_is_granted_to_one_replica_at_a_time() {
 /// A replica that has no leader and is granted no pre-vote promises nothing and writes nothing.
 #[test]
 fn no_ballot_starts_without_pre_votes() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     let mut asked = 0;
     for _ in 0..100 {
         pass(&mut bench, 50);
         let mut word = bench.beat();
         word.advice = Advice::None;
-        bench.says(1, &Message::Heartbeat(word.clone()));
+        bench.deliver(1, &Message::Heartbeat(word.clone()));
         // A grant for an earlier request does not count.
         word.advice = Advice::MayStand;
         word.timing.answers = Some((Time::ZERO, Duration::ZERO));
-        bench.says(2, &Message::Heartbeat(word));
+        bench.deliver(2, &Message::Heartbeat(word));
         let asks = |message: &Message| matches!(message, Message::Heartbeat(heartbeat) if heartbeat.stands == Stands::Asks);
         asked += receivers(&bench.step(Input::Tick), asks).len();
         let status = bench.replica_id.status();

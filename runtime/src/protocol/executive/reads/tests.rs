@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::protocol::executive::bench::{
-    Bench, executes, id, messages, proposals, read, refused, reply, ticket,
+    Harness, executes, id, messages, proposals, read, refused, reply, ticket,
 };
 use crate::protocol::{Input, Protocol, Step};
 use crate::wire::Wire;
@@ -21,7 +21,7 @@ fn rounds(out: Vec<Output>) -> Vec<u64> {
 
 #[test]
 fn read_is_rolled_back_and_answered_when_a_quorum_confirms() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let asked = bench.ask(read(1));
     assert!(asked.ends_with(&[Output::Undo]));
     let done = bench.executed(&asked, "", Verdict::Completed);
@@ -34,7 +34,7 @@ fn read_is_rolled_back_and_answered_when_a_quorum_confirms() {
 
 #[test]
 fn round_confirms_only_reads_that_arrived_before_it() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let first = bench.ask(read(1));
     bench.executed(&first, "", Verdict::Completed);
     let mut later = Vec::new();
@@ -62,7 +62,7 @@ fn round_confirms_only_reads_that_arrived_before_it() {
 
 #[test]
 fn unanswered_round_is_resent() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     bench.ask(read(1));
     bench.now = bench.now + Duration::from_millis(50);
     let again = bench.step(Input::Tick);
@@ -71,7 +71,7 @@ fn unanswered_round_is_resent() {
 
 #[test]
 fn read_waits_until_the_state_it_saw_is_committed() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let asked = bench.ask(id(1));
     let proposed = bench.executed(&asked, "change", Verdict::Completed);
     let asked = bench.ask(read(1));
@@ -81,7 +81,7 @@ fn read_waits_until_the_state_it_saw_is_committed() {
         panic!("expected exactly one proposal");
     };
     let (ballot, id_) = (bench.ballot(), command.id);
-    let committed = bench.says(1, &Message::Voted { ballot, id: id_ });
+    let committed = bench.deliver(1, &Message::Voted { ballot, id: id_ });
     let answers: Vec<_> = committed
         .into_iter()
         .filter(|output| matches!(output, Output::Reply { .. }))
@@ -91,7 +91,7 @@ fn read_waits_until_the_state_it_saw_is_committed() {
 
 #[test]
 fn read_that_needs_a_command_is_refused() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let asked = bench.ask(read(1));
     let changed = bench.executed(&asked, "change", Verdict::Completed);
     assert_eq!(changed, [refused(read(1), Refusal::NeedsCommand)]);
@@ -115,14 +115,14 @@ fn read_that_needs_a_command_is_refused() {
 
 #[test]
 fn follower_refuses_reads() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     let nobody = Refusal::NotLeader { hint: None };
     assert_eq!(bench.ask(read(1)), [refused(read(1), nobody)]);
 }
 
 #[test]
 fn deposed_leader_refuses_waiting_reads() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let asked = bench.ask(read(1));
     bench.executed(&asked, "", Verdict::Completed);
     let executing = bench.ask(read(2));
@@ -132,7 +132,7 @@ fn deposed_leader_refuses_waiting_reads() {
         ballot: higher,
         first: LogIndex(1),
     };
-    let out = bench.says(2, &next);
+    let out = bench.deliver(2, &next);
     let refusals = out.iter().filter_map(|output| match output {
         Output::Refused { id, .. } => Some(*id),
         _ => None,
@@ -146,7 +146,7 @@ fn deposed_leader_refuses_waiting_reads() {
 
 #[test]
 fn replica_with_higher_promise_does_not_confirm() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let (own, round) = (bench.ballot(), 7);
     let higher = own.above(ReplicaId(2));
     let lower = Ballot {
@@ -159,23 +159,23 @@ fn replica_with_higher_promise_does_not_confirm() {
         alive: true,
     };
     let ballot = lower;
-    let out = bench.says(1, &Message::Confirm { ballot, round });
+    let out = bench.deliver(1, &Message::Confirm { ballot, round });
     assert_eq!(kinds(out), [refusal]);
     let ballot = higher;
-    bench.says(
+    bench.deliver(
         2,
         &Message::NextBallot {
             ballot,
             first: LogIndex(1),
         },
     );
-    let out = bench.says(2, &Message::Confirm { ballot, round });
+    let out = bench.deliver(2, &Message::Confirm { ballot, round });
     assert_eq!(kinds(out), [Message::Confirmed { ballot, round }]);
 }
 
 #[test]
 fn single_replica_needs_no_confirmation() {
-    let mut bench = Bench::new(1);
+    let mut bench = Harness::new(1);
     bench.step(Input::Tick);
     let asked = bench.ask(read(1));
     let done = bench.executed(&asked, "", Verdict::Completed);
@@ -184,7 +184,7 @@ fn single_replica_needs_no_confirmation() {
 
 #[test]
 fn reads_and_writes_take_turns() {
-    let mut bench = Bench::new(1);
+    let mut bench = Harness::new(1);
     bench.replica_id.config.batch_max = 2;
     bench.step(Input::Tick);
     let mut asked = bench.ask(read(1));
@@ -218,7 +218,7 @@ fn confirm_messages_round_trip() {
 
 #[test]
 fn all_reads_that_wait_are_counted() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let asked = bench.ask(read(1));
     bench.executed(&asked, "", Verdict::Completed);
     for number in 2..=4 {
@@ -230,7 +230,7 @@ fn all_reads_that_wait_are_counted() {
 /// Once the held replies reach the size limit, no read is executed until some have been sent.
 #[test]
 fn held_replies_are_limited_in_size() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     bench.replica_id.config.window_bytes = 2 * "answer".len();
     for number in 1..=2 {
         let asked = bench.ask(read(number));
@@ -244,19 +244,19 @@ fn held_replies_are_limited_in_size() {
 
 #[test]
 fn confirmation_for_another_ballot_does_not_count() {
-    let mut bench = Bench::leading();
+    let mut bench = Harness::leading();
     let asked = bench.ask(read(1));
     bench.executed(&asked, "", Verdict::Completed);
     let (ballot, round) = (bench.ballot().above(ReplicaId(0)), 1);
-    assert_eq!(bench.says(1, &Message::Confirmed { ballot, round }), []);
+    assert_eq!(bench.deliver(1, &Message::Confirmed { ballot, round }), []);
     assert_eq!(bench.confirmed(1, 1), [reply(read(1), "answer")]);
 }
 
 /// `Confirm` is not resent if it was sent recently, or if no round is in progress.
 #[test]
 fn round_is_resent_only_after_a_heartbeat_interval() {
-    let mut bench = Bench::leading();
-    let asked_after = |bench: &mut Bench, millis| {
+    let mut bench = Harness::leading();
+    let asked_after = |bench: &mut Harness, millis| {
         bench.now = bench.now + Duration::from_millis(millis);
         rounds(bench.step(Input::Tick))
     };

@@ -3,7 +3,7 @@
 use super::*;
 use crate::protocol::Bytes;
 use crate::protocol::executive::Configuration;
-use crate::protocol::executive::bench::{Bench, command};
+use crate::protocol::executive::bench::{Harness, command};
 use crate::protocol::journal::Journal;
 use crate::protocol::sessions::Sessions;
 use crate::protocol::{Input, LogIndex, Protocol, ReplicaId, Role};
@@ -162,11 +162,11 @@ fn restarted_replica_does_not_campaign_immediately() {
     ] {
         let replica_id = replica_id.unwrap();
         let now = Time::ZERO;
-        let mut bench = Bench { replica_id, now };
+        let mut bench = Harness { replica_id, now };
         while bench.replica_id.status().role == Role::Following {
             bench.now = bench.now + Duration::from_millis(10);
             assert!(bench.now.since(now) < Duration::from_secs(1));
-            bench.says(1, &bench.heartbeat());
+            bench.deliver(1, &bench.heartbeat());
             bench.step(Input::Tick);
         }
         assert!(bench.now.since(now) >= Duration::from_millis(150));

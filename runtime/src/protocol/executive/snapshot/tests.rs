@@ -1,9 +1,9 @@
 //! Tests of taking snapshots and of transferring them in pieces.
 
 use super::*;
-use crate::protocol::executive::bench::{Bench, bytes, command, id, messages, reply, up_to};
+use crate::protocol::executive::bench::{Harness, bytes, command, id, messages, reply, up_to};
 
-use crate::protocol::executive::transfer::QUESTIONS_MAX;
+use crate::protocol::executive::transfer::REQUESTS_MAX;
 use crate::protocol::executive::{Entry, What};
 use crate::protocol::offered::SNAPSHOT_BYTES_MAX;
 use crate::protocol::{Bytes, Input, ReplicaId};
@@ -63,17 +63,17 @@ fn installs(out: &[Output]) -> bool {
 
 /// Returns a replica that has received the first ten bytes of the snapshot at index 5 from replica
 /// 1.
-fn receiving() -> Bench {
-    let mut bench = Bench::new(3);
-    assert_eq!(asked(bench.says(1, &piece(5, 0, 10))), [(5, 10)]);
+fn receiving() -> Harness {
+    let mut bench = Harness::new(3);
+    assert_eq!(asked(bench.deliver(1, &piece(5, 0, 10))), [(5, 10)]);
     bench
 }
 
 #[test]
 fn pieces_are_assembled_in_order() {
     let mut bench = receiving();
-    assert_eq!(asked(bench.says(1, &piece(5, 10, 20))), [(5, 20)]);
-    let out = bench.says(1, &piece(5, 20, usize::MAX));
+    assert_eq!(asked(bench.deliver(1, &piece(5, 10, 20))), [(5, 20)]);
+    let out = bench.deliver(1, &piece(5, 20, usize::MAX));
     let installed = Output::Install {
         log_index: LogIndex(5),
         state: b"the state".to_vec().into(),
@@ -81,7 +81,7 @@ fn pieces_are_assembled_in_order() {
     assert!(out.contains(&installed), "{out:?}");
     assert_eq!(bench.replica_id.last_committed(), LogIndex(5));
     // Receiving the whole snapshot again has no effect.
-    assert_eq!(bench.says(1, &piece(5, 0, usize::MAX)), []);
+    assert_eq!(bench.deliver(1, &piece(5, 0, usize::MAX)), []);
 }
 
 /// A piece that is a duplicate, comes from another sender or belongs to another snapshot is
@@ -107,9 +107,9 @@ fn out_of_sequence_piece_is_ignored() {
     ];
     for (from, stranger) in strangers {
         let mut bench = receiving();
-        assert_eq!(bench.says(from, &stranger), [], "{stranger:?}");
-        assert_eq!(asked(bench.says(1, &piece(5, 10, 20))), [(5, 20)]);
-        assert!(installs(&bench.says(1, &piece(5, 20, usize::MAX))));
+        assert_eq!(bench.deliver(from, &stranger), [], "{stranger:?}");
+        assert_eq!(asked(bench.deliver(1, &piece(5, 10, 20))), [(5, 20)]);
+        assert!(installs(&bench.deliver(1, &piece(5, 20, usize::MAX))));
     }
 }
 
@@ -119,11 +119,11 @@ fn different_snapshot_restarts_the_transfer() {
     for (from, log_index) in [(1, 6), (2, 6), (1, 4)] {
         let mut bench = receiving();
         assert_eq!(
-            asked(bench.says(from, &piece(log_index, 0, 12))),
+            asked(bench.deliver(from, &piece(log_index, 0, 12))),
             [(log_index, 12)]
         );
         assert!(installs(
-            &bench.says(from, &piece(log_index, 12, usize::MAX))
+            &bench.deliver(from, &piece(log_index, 12, usize::MAX))
         ));
         assert_eq!(bench.replica_id.last_committed(), LogIndex(log_index));
     }
@@ -139,7 +139,7 @@ fn obsolete_or_oversized_snapshot_aborts_the_transfer() {
     };
     for end in [piece(0, 0, 10), too_large] {
         let mut bench = receiving();
-        assert_eq!(bench.says(1, &end), []);
+        assert_eq!(bench.deliver(1, &end), []);
         assert!(bench.replica_id.snapshots.incoming.is_none());
     }
     let largest = Message::Snapshot {
@@ -148,8 +148,8 @@ fn obsolete_or_oversized_snapshot_aborts_the_transfer() {
         total: SNAPSHOT_BYTES_MAX,
         piece: bytes("piece"),
     };
-    let mut bench = Bench::new(3);
-    assert_eq!(asked(bench.says(1, &largest)), [(6, 5)]);
+    let mut bench = Harness::new(3);
+    assert_eq!(asked(bench.deliver(1, &largest)), [(6, 5)]);
 }
 
 /// A replica that has just requested a piece sends no second request. Once the snapshot is
@@ -158,9 +158,9 @@ fn obsolete_or_oversized_snapshot_aborts_the_transfer() {
 fn catch_up_resumes_after_the_snapshot_is_installed() {
     let mut bench = receiving();
     let frontier = up_to(9);
-    assert_eq!(bench.says(2, &Message::Success { frontier }), []);
-    assert!(installs(&bench.says(1, &piece(5, 10, usize::MAX))));
-    let out = bench.says(2, &Message::Success { frontier });
+    assert_eq!(bench.deliver(2, &Message::Success { frontier }), []);
+    assert!(installs(&bench.deliver(1, &piece(5, 10, usize::MAX))));
+    let out = bench.deliver(2, &Message::Success { frontier });
     let first = LogIndex(6);
     assert_eq!(messages(out, |_| true), [Message::CatchUp { first }]);
 }
@@ -169,10 +169,10 @@ fn catch_up_resumes_after_the_snapshot_is_installed() {
 #[test]
 fn undecodable_snapshot_is_dropped() {
     let mut bench = receiving();
-    assert_eq!(bench.says(1, &piece(5, 10, 10)), []);
+    assert_eq!(bench.deliver(1, &piece(5, 10, 10)), []);
     assert!(bench.replica_id.snapshots.incoming.is_none());
     assert_eq!(bench.replica_id.garbage, 1);
-    let out = bench.says(1, &piece(5, 0, usize::MAX));
+    let out = bench.deliver(1, &piece(5, 0, usize::MAX));
     assert!(installs(&out));
 }
 
@@ -184,7 +184,7 @@ fn unanswered_transfer_starts_over() {
     let mut questions = 1;
     loop {
         bench.now = bench.now + Duration::from_millis(50);
-        let out = bench.says(2, &Message::Success { frontier });
+        let out = bench.deliver(2, &Message::Success { frontier });
         let catch_up = messages(out.clone(), |message| {
             matches!(message, Message::CatchUp { .. })
         });
@@ -195,27 +195,27 @@ fn unanswered_transfer_starts_over() {
         }
         questions += asked(out).len() as u32;
     }
-    assert_eq!(questions, QUESTIONS_MAX);
+    assert_eq!(questions, REQUESTS_MAX);
 }
 
 /// The replica that is asked for the rest may have an older snapshot, and the original sender may
 /// never return.
 #[test]
 fn transfer_can_switch_to_an_older_snapshot_of_another_replica() {
-    let mut bench = Bench::new(3);
-    assert_eq!(asked(bench.says(1, &piece(6, 0, 10))), [(6, 10)]);
+    let mut bench = Harness::new(3);
+    assert_eq!(asked(bench.deliver(1, &piece(6, 0, 10))), [(6, 10)]);
     // Replica 2 has not been asked yet.
-    assert_eq!(asked(bench.says(2, &piece(5, 0, 10))), []);
+    assert_eq!(asked(bench.deliver(2, &piece(5, 0, 10))), []);
     let frontier = up_to(9);
     let mut begun = Vec::new();
     while begun.is_empty() {
         bench.now = bench.now + Duration::from_millis(50);
         assert!(bench.now.since(Time::ZERO) < Duration::from_secs(5));
-        let question = bench.says(1, &Message::Success { frontier });
+        let question = bench.deliver(1, &Message::Success { frontier });
         let is_asked =
             |output: &Output| matches!(output, Output::Send { to, .. } if *to == ReplicaId(2));
         if question.iter().any(is_asked) {
-            begun = asked(bench.says(2, &piece(5, 0, 10)));
+            begun = asked(bench.deliver(2, &piece(5, 0, 10)));
             assert_eq!(begun, [(5, 10)]);
         }
     }
@@ -235,7 +235,7 @@ fn another_replica_resumes_the_transfer() {
     };
     loop {
         bench.now = bench.now + Duration::from_millis(50);
-        let out = bench.says(1, &Message::Success { frontier });
+        let out = bench.deliver(1, &Message::Success { frontier });
         let Some((to, more)) = question(out) else {
             continue;
         };
@@ -253,13 +253,13 @@ fn another_replica_resumes_the_transfer() {
         }
     }
     assert!(bench.now.since(before) < Duration::from_secs(1));
-    assert!(installs(&bench.says(2, &piece(5, 10, usize::MAX))));
+    assert!(installs(&bench.deliver(2, &piece(5, 10, usize::MAX))));
 }
 
 /// The receiver's prefix is useless if the sender encoded the snapshot differently.
 #[test]
 fn checksum_mismatch_restarts_the_transfer() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     bench.replica_id.config.piece_bytes = 10;
     let now = bench.now;
     let parts = shared(5).parts();
@@ -269,16 +269,19 @@ fn checksum_mismatch_restarts_the_transfer() {
         offset: 10,
         sum: 1,
     };
-    assert_eq!(messages(bench.says(1, &more), |_| true), [piece(5, 0, 10)]);
+    assert_eq!(
+        messages(bench.deliver(1, &more), |_| true),
+        [piece(5, 0, 10)]
+    );
 }
 
 /// A newer snapshot does not evict one that a peer is still copying.
 #[test]
 fn a_snapshot_is_kept_while_it_is_copied() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     bench.replica_id.config.piece_bytes = 10;
     let now = bench.now;
-    let snapshots = |bench: &mut Bench, log_index| {
+    let snapshots = |bench: &mut Harness, log_index| {
         let (now, parts) = (bench.now, shared(log_index).parts());
         bench
             .replica_id
@@ -292,20 +295,23 @@ fn a_snapshot_is_kept_while_it_is_copied() {
         sum: checksum(&[&encoded(&shared(5))[..10]]),
     };
     for (log_index, expected) in [(6, 5), (7, 5)] {
-        let told = messages(bench.says(1, &more), |_| true);
+        let told = messages(bench.deliver(1, &more), |_| true);
         assert_eq!(told, [piece(5, 10, 20)]);
         snapshots(&mut bench, log_index);
-        let told = messages(bench.says(1, &more), |_| true);
+        let told = messages(bench.deliver(1, &more), |_| true);
         assert_eq!(told, [piece(expected, 10, 20)]);
     }
     bench.now = now + Duration::from_secs(60);
     snapshots(&mut bench, 8);
-    assert_eq!(messages(bench.says(1, &more), |_| true), [piece(8, 0, 10)]);
+    assert_eq!(
+        messages(bench.deliver(1, &more), |_| true),
+        [piece(8, 0, 10)]
+    );
 }
 
 #[test]
 fn piece_starts_at_the_requested_offset() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     bench.replica_id.config.piece_bytes = 10;
     let all = encoded(&shared(5));
     let total = all.len();
@@ -321,7 +327,7 @@ fn piece_starts_at_the_requested_offset() {
             offset,
             sum: checksum(&[&all[..before]]),
         };
-        messages(bench.says(1, &more), |_| true)
+        messages(bench.deliver(1, &more), |_| true)
     };
     let last = total / 10 * 10;
     for (log_index, offset, begin, end) in [
@@ -353,14 +359,14 @@ fn snapshots(out: &[Output]) -> (Vec<u64>, Vec<u64>) {
 /// and the size of that snapshot. Only one is taken at a time.
 #[test]
 fn a_snapshot_is_taken_when_enough_was_committed() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     bench.replica_id.config.log_keep = 0;
     bench.replica_id.config.snapshot_bytes = 2 * command(1).size();
-    let committed = |bench: &mut Bench, log_index| {
+    let committed = |bench: &mut Harness, log_index| {
         let (commands, frontier) = (vec![command(log_index)], up_to(log_index));
-        snapshots(&bench.says(1, &Message::Commands { commands, frontier }))
+        snapshots(&bench.deliver(1, &Message::Commands { commands, frontier }))
     };
-    let taken = |bench: &mut Bench, log_index, bytes| {
+    let taken = |bench: &mut Harness, log_index, bytes| {
         let (log_index, state) = (LogIndex(log_index), vec![0; bytes].into());
         snapshots(&bench.step(Input::SnapshotTaken { log_index, state }))
     };
@@ -392,7 +398,7 @@ fn snapshot_includes_the_session_table() {
             delta: bytes("change"),
         },
     };
-    let limits = Bench::new(1).replica_id.config.sessions;
+    let limits = Harness::new(1).replica_id.config.sessions;
     shared.sessions.committed(LogIndex(5), &entry, limits);
     let all = Bytes::from(encoded(&shared));
     let whole = Message::Snapshot {
@@ -401,25 +407,25 @@ fn snapshot_includes_the_session_table() {
         total: all.len() as u64,
         piece: all,
     };
-    let mut bench = Bench::new(3);
-    assert!(installs(&bench.says(1, &whole)));
+    let mut bench = Harness::new(3);
+    assert!(installs(&bench.deliver(1, &whole)));
     assert_eq!(bench.ask(id(1)), [reply(id(1), "answer")]);
 }
 
 #[test]
 fn replica_that_cannot_take_a_snapshot_compacts_with_the_leaders() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     bench.replica_id.config.log_keep = 0;
     let (commands, frontier) = ((1..=3).map(command).collect(), up_to(3));
-    bench.says(1, &Message::Commands { commands, frontier });
+    bench.deliver(1, &Message::Commands { commands, frontier });
     let ballot = Ballot::ZERO.above(ReplicaId(1));
-    bench.says(1, &Message::Confirm { ballot, round: 1 });
+    bench.deliver(1, &Message::Confirm { ballot, round: 1 });
     assert_eq!(
-        snapshots(&bench.says(1, &piece(2, 0, usize::MAX))),
+        snapshots(&bench.deliver(1, &piece(2, 0, usize::MAX))),
         (vec![], vec![])
     );
     assert_eq!(asked(bench.step(Input::SnapshotSkipped)), [(3, 0)]);
-    let out = bench.says(1, &piece(2, 0, usize::MAX));
+    let out = bench.deliver(1, &piece(2, 0, usize::MAX));
     assert_eq!(
         (snapshots(&out), installs(&out)),
         ((vec![], vec![2]), false)

@@ -1,7 +1,7 @@
 //! Tests of recovery from stale storage.
 
 use super::*;
-use crate::protocol::executive::bench::{Bench, command, frontier, messages, up_to};
+use crate::protocol::executive::bench::{Harness, command, frontier, messages, up_to};
 
 fn ballot(round: u64, replica_id: u16) -> Ballot {
     Ballot {
@@ -11,8 +11,8 @@ fn ballot(round: u64, replica_id: u16) -> Ballot {
 }
 
 /// Returns the first of three replicas, with storage that is stale (if `is_recovering`) or lost.
-fn without_vote(is_recovering: bool) -> Bench {
-    let mut bench = Bench::new(3);
+fn without_vote(is_recovering: bool) -> Harness {
+    let mut bench = Harness::new(3);
     (
         bench.replica_id.config.voter,
         bench.replica_id.config.is_recovering,
@@ -41,10 +41,10 @@ fn next_ballot() -> Message {
 #[test]
 fn replica_votes_again_once_all_peers_have_reported() {
     let mut bench = without_vote(true);
-    assert_eq!(bench.says(1, &next_ballot()), []);
-    assert_eq!(bench.says(1, &peer_state(5, 1, 1)), []);
-    assert_eq!(bench.says(1, &peer_state(5, 1, 1)), []);
-    let out = bench.says(2, &peer_state(3, 2, 2));
+    assert_eq!(bench.deliver(1, &next_ballot()), []);
+    assert_eq!(bench.deliver(1, &peer_state(5, 1, 1)), []);
+    assert_eq!(bench.deliver(1, &peer_state(5, 1, 1)), []);
+    let out = bench.deliver(2, &peer_state(3, 2, 2));
     assert_eq!(out, [Output::Votes { again: true }]);
     // The replica adopts the highest promise, and the vote with the highest ballot.
     assert_eq!(bench.replica_id.holds().ballot, ballot(5, 1));
@@ -52,7 +52,7 @@ fn replica_votes_again_once_all_peers_have_reported() {
         bench.replica_id.prev_vote[&LogIndex(1)].ballot,
         ballot(2, 2)
     );
-    assert!(!bench.says(1, &next_ballot()).is_empty());
+    assert!(!bench.deliver(1, &next_ballot()).is_empty());
 }
 
 #[test]
@@ -63,17 +63,17 @@ fn replica_catches_up_before_voting_again() {
         votes: Vec::new(),
         frontier: up_to(1),
     });
-    bench.says(1, &ahead);
+    bench.deliver(1, &ahead);
     let asks = |message: &Message| matches!(message, Message::CatchUp { .. });
-    let out = bench.says(2, &peer_state(1, 1, 1));
+    let out = bench.deliver(2, &peer_state(1, 1, 1));
     assert_eq!(messages(out, asks).len(), 1);
     let commands = Message::Commands {
         commands: vec![command(1)],
         frontier: up_to(1),
     };
-    bench.says(1, &commands);
+    bench.deliver(1, &commands);
     let mut votes = Vec::new();
-    bench.replica_id.request_state_again(&mut votes);
+    bench.replica_id.resend_state_requests(&mut votes);
     bench.replica_id.end_step(false, &mut votes);
     assert!(bench.replica_id.prev_vote.is_empty());
     assert!(!bench.replica_id.config.is_recovering);
@@ -81,25 +81,28 @@ fn replica_catches_up_before_voting_again() {
 
 #[test]
 fn replica_that_lost_its_storage_reports_no_state() {
-    assert_eq!(without_vote(false).says(1, &Message::StaleRecovery), []);
-    assert_eq!(without_vote(true).says(1, &Message::StaleRecovery).len(), 1);
-    assert_eq!(Bench::new(3).says(1, &Message::StaleRecovery).len(), 1);
+    assert_eq!(without_vote(false).deliver(1, &Message::StaleRecovery), []);
+    assert_eq!(
+        without_vote(true).deliver(1, &Message::StaleRecovery).len(),
+        1
+    );
+    assert_eq!(Harness::new(3).deliver(1, &Message::StaleRecovery).len(), 1);
 }
 
 #[test]
 fn evidence_of_a_lost_vote_starts_recovery() {
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     let answered = |log_index| {
         Message::Answered(Answered {
             ballot: ballot(9, 1),
             log_index: LogIndex(log_index),
         })
     };
-    bench.says(1, &next_ballot());
-    assert_eq!(bench.says(1, &answered(0)), []);
-    let out = bench.says(1, &answered(1));
+    bench.deliver(1, &next_ballot());
+    assert_eq!(bench.deliver(1, &answered(0)), []);
+    let out = bench.deliver(1, &answered(1));
     assert_eq!(out, [Output::Votes { again: false }]);
-    assert_eq!(bench.says(1, &answered(1)), []);
+    assert_eq!(bench.deliver(1, &answered(1)), []);
 }
 
 /// Only promises and votes that were durable when sent count as evidence. Heartbeats report
@@ -107,22 +110,22 @@ fn evidence_of_a_lost_vote_starts_recovery() {
 #[test]
 fn heartbeat_behind_an_earlier_vote_triggers_a_notice() {
     let reminds = |message: &Message| matches!(message, Message::Answered(_));
-    let mut bench = Bench::new(3);
+    let mut bench = Harness::new(3);
     let heartbeat = bench.heartbeat();
-    assert_eq!(messages(bench.says(1, &heartbeat), reminds), []);
+    assert_eq!(messages(bench.deliver(1, &heartbeat), reminds), []);
     let id = command(1).id;
-    bench.says(
+    bench.deliver(
         1,
         &Message::Voted {
             ballot: id.ballot,
             id,
         },
     );
-    let out = bench.says(1, &heartbeat);
+    let out = bench.deliver(1, &heartbeat);
     let answered = Answered {
         ballot: id.ballot,
         log_index: id.log_index,
     };
     assert_eq!(messages(out, reminds), [Message::Answered(answered)]);
-    assert_eq!(messages(bench.says(2, &heartbeat), reminds), []);
+    assert_eq!(messages(bench.deliver(2, &heartbeat), reminds), []);
 }
