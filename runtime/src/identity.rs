@@ -9,7 +9,7 @@ mod known;
 mod session;
 
 pub use key_file::read_key_file;
-pub use keys::{NoKey, NoRandomness, PublicKey, Secret};
+pub use keys::{InvalidKey, NoRandomness, PublicKey, Secret};
 pub use known::{FORMAT, Facts, Known};
 
 pub use session::{Caller, generation_of, random_bits_of};

@@ -16,7 +16,7 @@ thread_local! {
     /// Whether the runtime depends on this thread.
     static IS_OURS: Cell<bool> = const { Cell::new(false) };
     /// Whether this thread does low-priority background work.
-    static IS_AT_LEISURE: Cell<bool> = const { Cell::new(false) };
+    static IS_LOW_PRIORITY: Cell<bool> = const { Cell::new(false) };
     /// A guard that this thread drops before it blocks on other threads or servers.
     static TURN: RefCell<Option<Box<dyn Any>>> = const { RefCell::new(None) };
     /// The host that this thread belongs to.
@@ -30,7 +30,7 @@ pub trait Owner: Send + Sync {
 }
 
 /// Sets the owner of the current thread and of the threads that it [spawns](spawn).
-pub fn work_for(owner: Arc<dyn Owner>) {
+pub fn set_owner(owner: Arc<dyn Owner>) {
     OWNER.set(Some(owner));
 }
 
@@ -58,7 +58,7 @@ pub fn waits() {
 }
 
 /// Marks the current thread as one that the runtime cannot continue without.
-pub fn is_needed() {
+pub fn mark_essential() {
     IS_OURS.set(true);
 }
 
@@ -78,7 +78,7 @@ pub fn spawn<T: Send + 'static>(
 ) -> io::Result<JoinHandle<T>> {
     let owner = OWNER.with_borrow(Clone::clone);
     spawn_for_others(name, || {
-        is_needed();
+        mark_essential();
         OWNER.set(owner);
         let _guard = PanicGuard;
         run()
@@ -100,7 +100,7 @@ pub fn spawn_for_others<T: Send + 'static>(
 }
 
 /// Nice value of background threads. They get about a tenth of the CPU share of other threads.
-const LESS: i32 = 10;
+const BACKGROUND_NICE: i32 = 10;
 
 /// Like [`spawn`], but returns the closure if the thread cannot be created.
 fn try_spawn<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
@@ -131,12 +131,12 @@ pub fn spawn_or_run(name: &str, run: impl FnOnce() + Send + 'static) {
 /// Does background work on a thread of low priority, and waits for it. The calling thread keeps its
 /// priority, so it can take a lock afterwards. If the system has no more threads, the calling
 /// thread does the work.
-pub fn at_leisure<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
+pub fn at_low_priority<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
     let lower_priority = || {
         // On Linux, process id 0 means the calling thread. If the call fails, the thread keeps its
         // priority.
-        let _ = setpriority_process(None, LESS);
-        IS_AT_LEISURE.set(true);
+        let _ = setpriority_process(None, BACKGROUND_NICE);
+        IS_LOW_PRIORITY.set(true);
     };
     match try_spawn("leisure", lower_priority, run) {
         Ok(thread) => thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
@@ -147,8 +147,8 @@ pub fn at_leisure<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -
 /// Yields the CPU if this is a [background thread](at_leisure). Call it about every 0.1 ms: Linux
 /// lets a thread finish its time slice of several milliseconds even when a thread with a higher
 /// priority wakes up.
-pub fn let_others_go_first() {
-    if IS_AT_LEISURE.get() {
+pub fn yield_if_low_priority() {
+    if IS_LOW_PRIORITY.get() {
         std::thread::yield_now();
     }
 }

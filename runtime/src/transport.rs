@@ -45,7 +45,7 @@ pub use carrier::Carrier;
 pub use handshake::Introduction;
 pub use handshake::{FIRST_FRAME_BYTES_MAX, Identity, KIND_MIN, Role};
 #[cfg(feature = "host")]
-pub(crate) use introduce::Met;
+pub(crate) use introduce::Established;
 #[cfg(feature = "host")]
 pub(crate) use stream::{Stream, dial};
 pub(crate) use stream::{Talk, find_key};

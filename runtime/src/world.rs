@@ -85,26 +85,26 @@ impl Clock {
 /// Returns a parker for the current thread.
 pub(crate) fn parker() -> Arc<dyn Parker> {
     here().map_or_else(
-        || Arc::new(Door::default()) as Arc<dyn Parker>,
+        || Arc::new(ThreadParker::default()) as Arc<dyn Parker>,
         |world| world.parker(),
     )
 }
 
 /// The parker for threads outside a simulation.
 #[derive(Default)]
-struct Door {
+struct ThreadParker {
     is_open: Mutex<bool>,
     opened: Condvar,
 }
 
-impl Door {
+impl ThreadParker {
     fn is_open(&self) -> MutexGuard<'_, bool> {
         // No code that can panic runs under the lock.
         self.is_open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Parker for Door {
+impl Parker for ThreadParker {
     fn park(&self) {
         let closed = |is_open: &mut bool| !*is_open;
         let waited = self.opened.wait_while(self.is_open(), closed);

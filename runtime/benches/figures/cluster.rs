@@ -26,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The storage mode of a cluster's server.
 #[derive(Clone, Copy)]
-pub enum Keeping<'a> {
+pub enum StorageMode<'a> {
     /// In memory. The kernels keep their own data in this folder.
     Volatile(&'a Path),
     /// On disk, in this folder.
@@ -62,7 +62,7 @@ pub struct Cluster {
 
 impl Cluster {
     /// Starts three kernels and creates the server on them.
-    pub fn start(keeping: Keeping<'_>) -> Result<Self, String> {
+    pub fn start(keeping: StorageMode<'_>) -> Result<Self, String> {
         let mut peers = Vec::new();
         let mut addresses = Vec::new();
         for name in NAMES {
@@ -82,7 +82,7 @@ impl Cluster {
             ];
             let peers = peers.join(",");
             words.extend(["--peers", &peers]);
-            let (Keeping::Volatile(folder) | Keeping::Durable(folder)) = keeping;
+            let (StorageMode::Volatile(folder) | StorageMode::Durable(folder)) = keeping;
             let data = folder.join(name).display().to_string();
             words.extend(["--data", &data]);
             kernels.push((words.iter().map(|&word| word.to_owned()).collect(), None));
@@ -99,13 +99,13 @@ impl Cluster {
         for kernel in 0..NAMES.len() {
             cluster.start_kernel(kernel)?;
         }
-        cluster.create(matches!(keeping, Keeping::Durable(_)))?;
+        cluster.create(matches!(keeping, StorageMode::Durable(_)))?;
         Ok(cluster)
     }
 
     /// Starts three kernels that clients reach as if from another machine, with or without
     /// encryption.
-    pub fn start_beyond(folder: &Path, encrypted: bool) -> Result<Self, String> {
+    pub fn start_remote(folder: &Path, encrypted: bool) -> Result<Self, String> {
         fs::create_dir_all(folder).map_err(text)?;
         let at = |name: &str| folder.join(name).display().to_string();
         let ports = NAMES.map(|_| free_port());
@@ -169,7 +169,7 @@ impl Cluster {
             ..ServerSpec::default()
         };
         client.create(&spec).map_err(text)?;
-        self.wait_until_whole()
+        self.wait_until_caught_up()
     }
 
     fn start_kernel(&mut self, kernel: usize) -> Result<(), String> {
@@ -218,7 +218,7 @@ impl Cluster {
     }
 
     /// Waits until the server has a leader and all replicas are present and caught up.
-    fn wait_until_whole(&self) -> Result<(), String> {
+    fn wait_until_caught_up(&self) -> Result<(), String> {
         wait("the replicas did not all catch up", || {
             let server = self.view().ok()?;
             let level = server
@@ -258,7 +258,7 @@ impl Cluster {
         caller.call(Called::Change.method())?;
         let interruption = start.elapsed();
         self.start_kernel(leader)?;
-        self.wait_until_whole()?;
+        self.wait_until_caught_up()?;
         Ok(interruption)
     }
 }

@@ -2,19 +2,19 @@
 
 use std::path::Path;
 
-use crate::cluster::{Called, Cluster, Keeping};
+use crate::cluster::{Called, Cluster, StorageMode};
 use crate::etcd::{self, EtcdCluster};
 use crate::load::Load;
 use crate::options::Options;
 use crate::raw;
-use crate::report::{Bar, Report, median};
+use crate::report::{Report, Target, median};
 
 const CLIENTS: usize = 64;
 const FAIL_OVERS: usize = 10;
 
 /// Compares the latency of a replicated in-memory call with a raw round trip.
 pub fn latency(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
-    let cluster = Cluster::start(Keeping::Volatile(&folder.join("latency")))?;
+    let cluster = Cluster::start(StorageMode::Volatile(&folder.join("latency")))?;
     let (mut calls, mut trips) = (Vec::new(), Vec::new());
     for _ in 0..options.rounds {
         trips.push(raw::round_trip()?);
@@ -28,15 +28,15 @@ pub fn latency(options: &Options, folder: &Path, report: &mut Report) -> Result<
         ));
     }
     let ratio = median(&calls) / median(&trips);
-    report.figure("replicated_over_rtt", ratio, Bar::AtMost(4.0));
+    report.figure("replicated_over_rtt", ratio, Target::AtMost(4.0));
     Ok(())
 }
 
 /// Compares the latency of a replicated call with and without encryption. The client connects over
 /// TCP, as if from another machine.
 pub fn encryption(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
-    let plain = Cluster::start_beyond(&folder.join("plain"), false)?;
-    let encrypted = Cluster::start_beyond(&folder.join("encrypted"), true)?;
+    let plain = Cluster::start_remote(&folder.join("plain"), false)?;
+    let encrypted = Cluster::start_remote(&folder.join("encrypted"), true)?;
     let (mut without, mut with) = (Vec::new(), Vec::new());
     for _ in 0..options.rounds {
         for (cluster, times) in [(&plain, &mut without), (&encrypted, &mut with)] {
@@ -50,13 +50,13 @@ pub fn encryption(options: &Options, folder: &Path, report: &mut Report) -> Resu
         ));
     }
     let ratio = median(&with) / median(&without);
-    report.figure("encrypted_over_plain", ratio, Bar::AtMost(1.2));
+    report.figure("encrypted_over_plain", ratio, Target::AtMost(1.2));
     Ok(())
 }
 
 /// Compares the throughput of durable replicated calls from many clients with etcd's puts.
 pub fn durable(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
-    let cluster = Cluster::start(Keeping::Durable(&folder.join("cmsl")))?;
+    let cluster = Cluster::start(StorageMode::Durable(&folder.join("cmsl")))?;
     let peer = match etcd::installed() {
         Some(program) => Some(EtcdCluster::start(&program, &folder.join("etcd"))?),
         None => {
@@ -88,16 +88,20 @@ pub fn durable(options: &Options, folder: &Path, report: &mut Report) -> Result<
     }
     if !puts.is_empty() {
         let ratio = median(&calls) / median(&puts);
-        report.figure("durable_over_etcd_64", ratio, Bar::AtLeast(1.0));
+        report.figure("durable_over_etcd_64", ratio, Target::AtLeast(1.0));
     }
-    report.figure("commands_per_fsync_64", median(&shares), Bar::AtLeast(2.0));
+    report.figure(
+        "commands_per_fsync_64",
+        median(&shares),
+        Target::AtLeast(2.0),
+    );
     Ok(())
 }
 
 /// Compares reads with durable writes on the same server: latency for one client, and throughput
 /// for many.
 pub fn reads(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
-    let cluster = Cluster::start(Keeping::Durable(&folder.join("reads")))?;
+    let cluster = Cluster::start(StorageMode::Durable(&folder.join("reads")))?;
     for (clients, name) in [(1, "read_over_change"), (CLIENTS, "reads_over_changes_64")] {
         let (mut reads, mut changes) = (Vec::new(), Vec::new());
         for _ in 0..options.rounds {
@@ -120,9 +124,9 @@ pub fn reads(options: &Options, folder: &Path, report: &mut Report) -> Result<()
             median(&loads.iter().map(what).collect::<Vec<_>>())
         };
         let (what, bar): (fn(&Load) -> f64, _) = if clients == 1 {
-            (|load| load.median_microseconds, Bar::AtMost(1.0))
+            (|load| load.median_microseconds, Target::AtMost(1.0))
         } else {
-            (|load| load.calls_a_second, Bar::AtLeast(1.0))
+            (|load| load.calls_a_second, Target::AtLeast(1.0))
         };
         report.figure(name, of(&reads, what) / of(&changes, what), bar);
     }
@@ -131,7 +135,7 @@ pub fn reads(options: &Options, folder: &Path, report: &mut Report) -> Result<()
 
 /// Measures the longest interruption after the leader's kernel is killed.
 pub fn fail_over(folder: &Path, report: &mut Report) -> Result<(), String> {
-    let mut cluster = Cluster::start(Keeping::Durable(&folder.join("failover")))?;
+    let mut cluster = Cluster::start(StorageMode::Durable(&folder.join("failover")))?;
     let mut worst: f64 = 0.0;
     for _ in 0..FAIL_OVERS {
         let seconds = cluster.fail_over()?.as_secs_f64();
@@ -140,6 +144,6 @@ pub fn fail_over(folder: &Path, report: &mut Report) -> Result<(), String> {
         ));
         worst = worst.max(seconds);
     }
-    report.figure("failover_worst_s", worst, Bar::AtMost(2.0));
+    report.figure("failover_worst_s", worst, Target::AtMost(2.0));
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use crate::options::Options;
-use crate::report::{Bar, Report, median};
+use crate::report::{Report, Target, median};
 
 /// A program whose names end in `_0`. The corpus consists of copies with other suffixes.
 const PIECE: &str = include_str!("corpus.cmsl");
@@ -37,7 +37,7 @@ pub fn measure(options: &Options, report: &mut Report) -> Result<(), String> {
     report.figure(
         "front_end_lines_per_s",
         median(&rates),
-        Bar::AtLeast(50_000.0),
+        Target::AtLeast(50_000.0),
     );
     Ok(())
 }

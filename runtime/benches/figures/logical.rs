@@ -16,7 +16,7 @@ use cmsl_runtime::transport::Carrier::{Multicast, Tcp, Udp};
 use crate::cluster::text;
 use crate::options::Options;
 use crate::process::{Cpus, Running};
-use crate::report::Bar::{self, AtLeast, AtMost};
+use crate::report::Target::{self, AtLeast, AtMost};
 use crate::report::{Report, median};
 use calls::{LARGE, SINGLE, SMALL};
 use hosts::Hosts;
@@ -53,7 +53,7 @@ use Measured::*;
 type Round = BTreeMap<Measured, f64>;
 
 /// The name, numerator, denominator and target of each result.
-const FIGURES: [(&str, Measured, Measured, Bar); 10] = [
+const FIGURES: [(&str, Measured, Measured, Target); 10] = [
     (
         "logical_latency",
         TimeOfLogical,

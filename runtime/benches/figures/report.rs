@@ -29,10 +29,10 @@ impl Report {
     }
 
     /// Records a result, and prints whether it meets its target.
-    pub fn figure(&mut self, name: &'static str, value: f64, bar: Bar) {
+    pub fn figure(&mut self, name: &'static str, value: f64, bar: Target) {
         let (holds, text) = match bar {
-            Bar::AtMost(limit) => (value <= limit, format!("at most {limit}")),
-            Bar::AtLeast(limit) => (value >= limit, format!("at least {limit}")),
+            Target::AtMost(limit) => (value <= limit, format!("at most {limit}")),
+            Target::AtLeast(limit) => (value >= limit, format!("at least {limit}")),
         };
         let verdict = if holds { "holds" } else { "MISSED" };
         self.line(&format!("{name} = {value:.3} ({text}: {verdict})"));
@@ -60,7 +60,7 @@ impl Report {
 
 /// The target for a result.
 #[derive(Clone, Copy)]
-pub enum Bar {
+pub enum Target {
     /// Smaller is better.
     AtMost(f64),
     /// Larger is better.

@@ -10,7 +10,7 @@ use cmsl_runtime::storage::{Completed, GroupCommit, Log, Owner, StoreId};
 
 use crate::options::Options;
 use crate::raw::sync_rate;
-use crate::report::{Bar, Report, median};
+use crate::report::{Report, Target, median};
 
 /// Size of the record that each replica writes per round.
 const RECORD_BYTES: usize = 300;
@@ -39,7 +39,7 @@ pub fn measure(options: &Options, folder: &Path, report: &mut Report) -> Result<
             median(&shared),
             median(&own)
         ));
-        report.figure(name, median(&ratios), Bar::AtMost(at_most));
+        report.figure(name, median(&ratios), Target::AtMost(at_most));
     }
     Ok(())
 }

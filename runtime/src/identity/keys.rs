@@ -87,28 +87,28 @@ impl Wire for PublicKey {
 
 /// Error for a string that is not a valid key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NoKey;
+pub struct InvalidKey;
 
 impl FromStr for PublicKey {
-    type Err = NoKey;
+    type Err = InvalidKey;
 
-    fn from_str(text: &str) -> Result<Self, NoKey> {
+    fn from_str(text: &str) -> Result<Self, InvalidKey> {
         let mut bytes = [0; BYTES];
         if text.len() != 2 * BYTES || !text.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-            return Err(NoKey);
+            return Err(InvalidKey);
         }
         for (place, byte) in bytes.iter_mut().enumerate() {
-            let digits = text.get(2 * place..2 * place + 2).ok_or(NoKey)?;
-            *byte = u8::from_str_radix(digits, 16).map_err(|_| NoKey)?;
+            let digits = text.get(2 * place..2 * place + 2).ok_or(InvalidKey)?;
+            *byte = u8::from_str_radix(digits, 16).map_err(|_| InvalidKey)?;
         }
         Ok(Self(bytes))
     }
 }
 
 impl FromStr for Secret {
-    type Err = NoKey;
+    type Err = InvalidKey;
 
-    fn from_str(text: &str) -> Result<Self, NoKey> {
+    fn from_str(text: &str) -> Result<Self, InvalidKey> {
         text.parse().map(|PublicKey(bytes)| Self(bytes))
     }
 }
@@ -143,7 +143,7 @@ mod tests {
             &"+f".repeat(32),
             &"é".repeat(32),
         ] {
-            assert_eq!(text.parse::<PublicKey>(), Err(NoKey), "{text}");
+            assert_eq!(text.parse::<PublicKey>(), Err(InvalidKey), "{text}");
         }
     }
 

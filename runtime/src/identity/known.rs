@@ -64,7 +64,7 @@ impl<'a> Facts<'a> {
     ///
     /// # Errors
     /// Fails if the value is not a valid key.
-    pub fn secret(self, name: &'static str) -> Result<Option<Secret>, super::NoKey> {
+    pub fn secret(self, name: &'static str) -> Result<Option<Secret>, super::InvalidKey> {
         self.one(name).map(str::parse).transpose()
     }
 

@@ -27,7 +27,7 @@ fn hash(bytes: &[u8]) -> [u8; 32] {
     let mut hasher = blake3::Hasher::new();
     for piece in bytes.chunks(HASHED_BYTES) {
         hasher.update(piece);
-        thread::let_others_go_first();
+        thread::yield_if_low_priority();
     }
     hasher.finalize().into()
 }
@@ -108,7 +108,7 @@ impl Committed {
             |handle| {
                 count.set(count.get().wrapping_add(1));
                 if count.get().is_multiple_of(OBJECTS_PER_YIELD) {
-                    thread::let_others_go_first();
+                    thread::yield_if_low_priority();
                 }
                 self.object(handle)
             },

@@ -135,7 +135,7 @@ pub fn run(
     steps: Option<Steps>,
 ) -> Report {
     let mut simulation = Simulation::new(program, options, tell, steps);
-    let played = AssertUnwindSafe(|| simulation.begin().and_then(|()| simulation.go_on()));
+    let played = AssertUnwindSafe(|| simulation.begin().and_then(|()| simulation.run_to_end()));
     let broken = || Err("an assertion in the runtime failed".to_owned());
     let violation = catch_unwind(played).unwrap_or_else(|_| broken()).err();
     simulation.report(violation)
@@ -235,12 +235,12 @@ impl Simulation {
             })
             .map_err(|error| format!("cannot start a thread for main: {error}"))?;
         self.begin_fault();
-        self.begin_to_look();
+        self.schedule_progress_check();
         Ok(())
     }
 
     /// Processes events until `main` has exited and the replicas have had time to converge.
-    fn go_on(&mut self) -> Result<(), String> {
+    fn run_to_end(&mut self) -> Result<(), String> {
         let end = BEGIN + self.options.at_most;
         let mut settled = None;
         loop {
@@ -332,7 +332,7 @@ impl Simulation {
         }
         let resumes = self.shared.inner().resumes(actor, wait);
         if resumes {
-            self.shared.scheduler.let_run(actor);
+            self.shared.scheduler.run_actor(actor);
         }
     }
 

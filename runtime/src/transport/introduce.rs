@@ -1,4 +1,4 @@
-//! Runs the handshake. `Introducing` is a state machine without I/O. `introduce` drives it on a
+//! Runs the handshake. `HandshakeState` is a state machine without I/O. `introduce` drives it on a
 //! blocking stream, for programs, tools and the local socket.
 
 use std::io::{self, Read, Write};
@@ -18,7 +18,7 @@ pub(super) const READ_BYTES: usize = 4 << 10;
 
 /// The result of a successful handshake.
 #[derive(Debug)]
-pub(crate) struct Met {
+pub(crate) struct Established {
     pub(crate) peer: Peer,
     /// Holds any bytes that the peer sent right after the handshake.
     pub(crate) decoder: FrameDecoder,
@@ -30,7 +30,7 @@ pub(crate) struct Met {
 
 /// The kind of socket that connects the two ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Way {
+pub(super) enum SocketKind {
     /// TCP, possibly to this machine.
     Network,
     /// The local socket. If the host has a key, the program runs as the same user or as root.
@@ -38,22 +38,22 @@ pub(super) enum Way {
 }
 
 /// One end's handshake state. It takes received bytes and returns the bytes to send.
-pub(super) struct Introducing<'a> {
+pub(super) struct HandshakeState<'a> {
     own: &'a Identity,
     access: &'a Access,
     origin: Origin,
-    way: Way,
+    way: SocketKind,
     address: String,
     decoder: FrameDecoder,
     tls: Option<Tls>,
     has_begun: bool,
 }
 
-impl<'a> Introducing<'a> {
+impl<'a> HandshakeState<'a> {
     /// Starts a handshake, and returns it with the first bytes to send.
     pub(super) fn begin(
         (own, access): (&'a Identity, &'a Access),
-        (origin, way): (Origin, Way),
+        (origin, way): (Origin, SocketKind),
         address: &str,
     ) -> Result<(Self, Vec<u8>), Closed> {
         let mut new = Self {
@@ -69,7 +69,7 @@ impl<'a> Introducing<'a> {
         if origin == Origin::Accepted {
             return Ok((new, Vec::new()));
         }
-        if way == Way::Network {
+        if way == SocketKind::Network {
             new.tls = access.dial(address)?;
         }
         // TLS holds the invitation back until the peer has presented an authorized key.
@@ -88,7 +88,7 @@ impl<'a> Introducing<'a> {
 
     /// Processes received bytes. Returns the bytes to send, and the outcome if the handshake has
     /// finished.
-    pub(super) fn take(&mut self, came: &[u8]) -> (Vec<u8>, Option<Result<Met, Closed>>) {
+    pub(super) fn take(&mut self, came: &[u8]) -> (Vec<u8>, Option<Result<Established, Closed>>) {
         match self.try_take(came) {
             Ok(None) => (self.seal(&[]), None),
             Ok(Some(met)) => {
@@ -103,7 +103,7 @@ impl<'a> Introducing<'a> {
                 (answer, Some(Ok(met)))
             }
             Err(why) => {
-                let is_plain = self.way == Way::Network && self.tls.is_none();
+                let is_plain = self.way == SocketKind::Network && self.tls.is_none();
                 if self.origin == Origin::Dialed && is_plain {
                     self.access.was_refused(&self.address);
                 }
@@ -119,7 +119,7 @@ impl<'a> Introducing<'a> {
 
     /// Returns the key that a local program of the same user needs to reach the other hosts.
     fn given(&self) -> Option<Secret> {
-        self.access.own().filter(|_| self.way == Way::Local)
+        self.access.own().filter(|_| self.way == SocketKind::Local)
     }
 
     /// Returns the error for an unencrypted response to a TLS handshake. The response is used only
@@ -135,7 +135,7 @@ impl<'a> Introducing<'a> {
         }
     }
 
-    fn try_take(&mut self, came: &[u8]) -> Result<Option<Met>, Closed> {
+    fn try_take(&mut self, came: &[u8]) -> Result<Option<Established>, Closed> {
         let is_first = !std::mem::replace(&mut self.has_begun, true);
         if is_first && self.origin == Origin::Accepted && came.first() == Some(&FIRST_BYTE) {
             self.tls = Some(self.access.accept()?);
@@ -144,7 +144,7 @@ impl<'a> Introducing<'a> {
         if is_first && self.origin == Origin::Dialed && self.tls.is_some() && !is_encrypted {
             return Err(self.refused_plainly(came));
         }
-        let is_stranger = self.tls.is_none() && self.way == Way::Network;
+        let is_stranger = self.tls.is_none() && self.way == SocketKind::Network;
         if self.origin == Origin::Accepted && is_stranger {
             // Check before revealing anything about this cluster.
             self.access.admit_plain()?;
@@ -164,21 +164,21 @@ impl<'a> Introducing<'a> {
         let Hello { identity, secret } = handshake::meet(self.own, &first)?;
         let key = self.tls.as_ref().and_then(Tls::peer);
         let rights = match (self.origin, self.way) {
-            (Origin::Accepted, Way::Network) => {
+            (Origin::Accepted, SocketKind::Network) => {
                 self.access.admit(&identity, key, secret.as_ref())?
             }
-            (Origin::Dialed, _) | (_, Way::Local) => Rights::All,
+            (Origin::Dialed, _) | (_, SocketKind::Local) => Rights::All,
         };
         let mut decoder =
             std::mem::replace(&mut self.decoder, FrameDecoder::new(FIRST_FRAME_BYTES_MAX));
         decoder.limit(FRAME_BYTES_MAX);
-        Ok(Some(Met {
+        Ok(Some(Established {
             peer: Peer {
                 identity,
                 address: std::mem::take(&mut self.address),
                 origin: self.origin,
                 key,
-                is_near: self.way == Way::Local,
+                is_near: self.way == SocketKind::Local,
                 rights,
             },
             decoder,
@@ -190,14 +190,14 @@ impl<'a> Introducing<'a> {
 
 /// A stream that supports read timeouts.
 pub(crate) trait Timed {
-    const WAY: Way;
+    const WAY: SocketKind;
 
     /// See [`TcpStream::set_read_timeout`].
     fn set_read_timeout(&self, timeout: Option<Duration>) -> io::Result<()>;
 }
 
 impl Timed for TcpStream {
-    const WAY: Way = Way::Network;
+    const WAY: SocketKind = SocketKind::Network;
 
     fn set_read_timeout(&self, timeout: Option<Duration>) -> io::Result<()> {
         self.set_read_timeout(timeout)
@@ -205,7 +205,7 @@ impl Timed for TcpStream {
 }
 
 impl Timed for UnixStream {
-    const WAY: Way = Way::Local;
+    const WAY: SocketKind = SocketKind::Local;
 
     fn set_read_timeout(&self, timeout: Option<Duration>) -> io::Result<()> {
         self.set_read_timeout(timeout)
@@ -218,14 +218,14 @@ pub(crate) fn introduce<S: Timed>(
     origin: Origin,
     own: (&Identity, &Access),
     address: &str,
-) -> Result<Met, Closed>
+) -> Result<Established, Closed>
 where
     for<'a> &'a S: Read + Write,
 {
     let network = |error: io::Error| Closed::Network(error.to_string());
     let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
     let late = || Closed::Garbage("the handshake timed out".to_owned());
-    let (mut introducing, first) = Introducing::begin(own, (origin, S::WAY), address)?;
+    let (mut introducing, first) = HandshakeState::begin(own, (origin, S::WAY), address)?;
     let (mut reader, mut writer) = (stream, stream);
     writer.write_all(&first).map_err(network)?;
     let mut buffer = [0; READ_BYTES];

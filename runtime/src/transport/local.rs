@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use super::introduce::introduce;
 #[cfg(target_os = "linux")]
-use super::stream::name_here;
-use super::stream::{connect_here, is_trusted};
-use super::tcp::Driven;
+use super::stream::local_socket_name;
+use super::stream::{connect_local, is_trusted};
+use super::tcp::ThreadedConnection;
 use super::{Access, Closed, Guard, Handler, Introduction, Origin};
 use crate::thread::spawn;
 
@@ -24,11 +24,11 @@ use crate::thread::spawn;
 pub const LOCAL_CONNECTIONS_MAX: usize = 16;
 /// The limit if the host has a key. It is higher because a program needs the key for TCP, and
 /// receives it over the local socket.
-const GIVEN_KEYS_MAX: usize = 4096;
+const KEYED_LOCAL_CONNECTIONS_MAX: usize = 4096;
 
 #[cfg(target_os = "linux")]
 fn bind(address: &str) -> io::Result<UnixListener> {
-    UnixListener::bind_addr(&name_here(address)?)
+    UnixListener::bind_addr(&local_socket_name(address)?)
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -55,7 +55,7 @@ pub(super) fn listen(
     Ok(Guard(Box::new(move || {
         stopped.store(true, Ordering::Release);
         // Wakes the accepting thread. A failure means that the thread has already exited.
-        let _ = connect_here(&address);
+        let _ = connect_local(&address);
     })))
 }
 
@@ -75,7 +75,7 @@ fn accept(
             std::thread::sleep(Duration::from_millis(50));
             continue;
         };
-        let Some(place) = Place::take(&connections, &identity.access) else {
+        let Some(place) = ConnectionSlot::take(&connections, &identity.access) else {
             continue;
         };
         let (access, handler) = (Arc::clone(&identity.access), Arc::clone(handler));
@@ -91,7 +91,7 @@ fn accept(
                 introduce(&stream, Origin::Accepted, own, "this host")
             };
             let why = match met {
-                Ok(met) => Driven::new(stream, met).run(handler.as_ref()),
+                Ok(met) => ThreadedConnection::new(stream, met).run(handler.as_ref()),
                 Err(why) => why,
             };
             drop(place);
@@ -105,12 +105,12 @@ fn accept(
 }
 
 /// A slot under the connection limit, released on drop.
-struct Place(Arc<AtomicUsize>);
+struct ConnectionSlot(Arc<AtomicUsize>);
 
-impl Place {
+impl ConnectionSlot {
     fn take(taken: &Arc<AtomicUsize>, access: &Access) -> Option<Self> {
         let places = match access.is_encrypted() {
-            true => GIVEN_KEYS_MAX,
+            true => KEYED_LOCAL_CONNECTIONS_MAX,
             false => LOCAL_CONNECTIONS_MAX,
         };
         let before = taken.fetch_add(1, Ordering::AcqRel);
@@ -119,7 +119,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::AcqRel);
     }

@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Uid, geteuid};
 
-use super::introduce::{Met, introduce};
+use super::introduce::{Established, introduce};
 use super::tls::{Tls, feed, sealed};
 use super::{Access, Closed, Identity, Origin, Peer};
 use crate::wire::{Frame, FrameDecoder};
 
 const READ_BYTES: usize = 64 << 10;
 /// Lowest user id of regular users. Lower ids are system accounts.
-const PEOPLE: u32 = 1000;
+const REGULAR_UID_MIN: u32 = 1000;
 
 pub(crate) enum Stream {
     Tcp(TcpStream),
@@ -67,12 +67,12 @@ pub(crate) fn dial(
     own: &Identity,
     access: &Access,
     timeout: Duration,
-) -> Result<(Stream, Met), Closed> {
+) -> Result<(Stream, Established), Closed> {
     let name = address.to_string();
     // The local attempt fails if the kernel has no free slot or belongs to another user. A process
     // with a key also checks who owns the socket, because any user could have bound that name.
-    if let Ok(stream) = connect_here(&name)
-        && (!access.is_encrypted() || serves(&stream))
+    if let Ok(stream) = connect_local(&name)
+        && (!access.is_encrypted() || is_trusted_listener(&stream))
         && let Ok(mut met) = introduce(&stream, Origin::Dialed, (own, access), &name)
     {
         if let Some(key) = met.key.take() {
@@ -95,7 +95,7 @@ pub(crate) fn find_key(addresses: &[SocketAddr], own: &Identity, access: &Access
     }
     let met = addresses.iter().find_map(|address| {
         let name = address.to_string();
-        let stream = connect_here(&name).ok().filter(serves)?;
+        let stream = connect_local(&name).ok().filter(is_trusted_listener)?;
         introduce(&stream, Origin::Dialed, (own, access), &name).ok()
     });
     if let Some(key) = met.and_then(|met| met.key) {
@@ -152,7 +152,7 @@ impl Talk {
             let count = match self.stream.read(&mut buffer) {
                 Ok(0) => return Err(Closed::Peer),
                 Ok(count) => count,
-                Err(error) if is_pause(&error) => 0,
+                Err(error) if is_no_data_yet(&error) => 0,
                 Err(error) => return Err(network(error)),
             };
             let came = buffer.get(..count).unwrap_or_default();
@@ -171,15 +171,15 @@ fn network(error: io::Error) -> Closed {
 }
 
 /// Whether the error only means that no data has arrived yet.
-fn is_pause(error: &io::Error) -> bool {
+fn is_no_data_yet(error: &io::Error) -> bool {
     use io::ErrorKind::{Interrupted, TimedOut, WouldBlock};
     matches!(error.kind(), Interrupted | TimedOut | WouldBlock)
 }
 
 /// Whether a program may trust the listener to be a host. Root also trusts system accounts, because
 /// a service often runs under its own user.
-fn serves(stream: &UnixStream) -> bool {
-    let is_service = |user: Uid| geteuid().is_root() && user.as_raw() < PEOPLE;
+fn is_trusted_listener(stream: &UnixStream) -> bool {
+    let is_service = |user: Uid| geteuid().is_root() && user.as_raw() < REGULAR_UID_MIN;
     is_trusted(stream) || user_of(stream).is_ok_and(is_service)
 }
 
@@ -200,7 +200,7 @@ fn user_of(_stream: &UnixStream) -> io::Result<Uid> {
 
 /// Returns the name of the local socket that belongs to a TCP address.
 #[cfg(target_os = "linux")]
-pub(super) fn name_here(address: &str) -> io::Result<std::os::unix::net::SocketAddr> {
+pub(super) fn local_socket_name(address: &str) -> io::Result<std::os::unix::net::SocketAddr> {
     use std::os::linux::net::SocketAddrExt;
     std::os::unix::net::SocketAddr::from_abstract_name(format!("cmsl-kernel-{address}"))
 }
@@ -208,11 +208,11 @@ pub(super) fn name_here(address: &str) -> io::Result<std::os::unix::net::SocketA
 /// Connects to the local socket of the kernel at this TCP address. Fails unless that kernel is on
 /// this machine.
 #[cfg(target_os = "linux")]
-pub(super) fn connect_here(address: &str) -> io::Result<UnixStream> {
-    UnixStream::connect_addr(&name_here(address)?)
+pub(super) fn connect_local(address: &str) -> io::Result<UnixStream> {
+    UnixStream::connect_addr(&local_socket_name(address)?)
 }
 
 #[cfg(not(target_os = "linux"))]
-pub(super) fn connect_here(_address: &str) -> io::Result<UnixStream> {
+pub(super) fn connect_local(_address: &str) -> io::Result<UnixStream> {
     Err(io::ErrorKind::Unsupported.into())
 }

@@ -10,7 +10,7 @@ mod link;
 mod listen;
 mod thread;
 
-pub(crate) use thread::{DO_NOT_WAIT, Driven};
+pub(crate) use thread::{DO_NOT_WAIT, ThreadedConnection};
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ impl Tcp {
 impl Tcp {
     /// Opens a local socket under an additional address of a listener, for programs on this
     /// machine. Returns `None` if the system has no such sockets or the name is taken.
-    pub fn listen_here(
+    pub fn listen_local(
         &self,
         address: &str,
         identity: Introduction,

@@ -369,7 +369,7 @@ mod on_this_host {
     use super::*;
     use crate::transport::introduce::introduce;
     use crate::transport::local::LOCAL_CONNECTIONS_MAX;
-    use crate::transport::stream::connect_here;
+    use crate::transport::stream::connect_local;
     use crate::transport::{Access, Listening, Origin};
     use crate::wire::FrameDecoder;
     use std::os::unix::net::UnixStream;
@@ -381,8 +381,8 @@ mod on_this_host {
         }
     }
 
-    fn short_way(listening: &Listening) -> Result<(UnixStream, FrameDecoder), Closed> {
-        let stream = connect_here(listening.address()).unwrap();
+    fn connect_locally(listening: &Listening) -> Result<(UnixStream, FrameDecoder), Closed> {
+        let stream = connect_local(listening.address()).unwrap();
         let own = (&client(), &Access::default());
         let met = introduce(&stream, Origin::Dialed, own, "b")?;
         assert_eq!(met.peer.identity, identity(7, "b"));
@@ -395,7 +395,7 @@ mod on_this_host {
         let tcp = Tcp::new(runtime.handle().clone());
         let (server, _events) = Recorder::new(true);
         let listening = tcp.listen("127.0.0.1:0", identity(7, "b"), server).unwrap();
-        let (mut stream, mut decoder) = short_way(&listening).unwrap();
+        let (mut stream, mut decoder) = connect_locally(&listening).unwrap();
         let count = 400_u32;
         let mut writer = stream.try_clone().unwrap();
         let sender = std::thread::spawn(move || {
@@ -426,14 +426,17 @@ mod on_this_host {
         let (server, events) = Recorder::new(false);
         let listening = tcp.listen("127.0.0.1:0", identity(7, "b"), server).unwrap();
         let mut taken: Vec<_> = (0..LOCAL_CONNECTIONS_MAX)
-            .map(|_| short_way(&listening).unwrap())
+            .map(|_| connect_locally(&listening).unwrap())
             .collect();
-        assert!(short_way(&listening).is_err(), "the limit was exceeded");
+        assert!(
+            connect_locally(&listening).is_err(),
+            "the limit was exceeded"
+        );
         taken.pop();
         wait(&events, closed);
         // The slot is released shortly after the close is reported.
         let since = std::time::Instant::now();
-        while short_way(&listening).is_err() {
+        while connect_locally(&listening).is_err() {
             assert!(since.elapsed() < TIMEOUT, "the slot was not released");
         }
     }
@@ -444,7 +447,7 @@ mod on_this_host {
         let tcp = Tcp::new(runtime.handle().clone());
         let (server, events) = Recorder::new(false);
         let listening = tcp.listen("127.0.0.1:0", identity(7, "b"), server).unwrap();
-        let mut stream = connect_here(listening.address()).unwrap();
+        let mut stream = connect_local(listening.address()).unwrap();
         stream.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
         let line = wait(&events, note);
         assert!(
@@ -456,7 +459,7 @@ mod on_this_host {
         let _ = stream.read_to_end(&mut answer);
         let address = listening.address().to_owned();
         drop(listening);
-        let attempts = std::iter::repeat_with(|| connect_here(&address)).take(1_000_000);
+        let attempts = std::iter::repeat_with(|| connect_local(&address)).take(1_000_000);
         assert!(attempts.into_iter().any(|attempt| attempt.is_err()));
     }
 }

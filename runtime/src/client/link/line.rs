@@ -3,7 +3,7 @@
 use super::watch::Watch;
 use crate::message::{TO_CLIENT, ToClient};
 use crate::transport::tcp::DO_NOT_WAIT;
-use crate::transport::{Closed, Met, QUEUE_BYTES_MAX, Stream, Tls, feed, sealed};
+use crate::transport::{Closed, Established, QUEUE_BYTES_MAX, Stream, Tls, feed, sealed};
 use crate::wire::{FrameDecoder, Wire};
 use socket2::SockRef;
 use std::io;
@@ -35,7 +35,7 @@ impl AsFd for Connection {
 }
 
 impl Connection {
-    pub(super) fn new(stream: Stream, met: Met) -> Self {
+    pub(super) fn new(stream: Stream, met: Established) -> Self {
         Self {
             watch: Watch::default(),
             stream,

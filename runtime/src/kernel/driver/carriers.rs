@@ -101,7 +101,12 @@ impl Core {
 
     /// Starts a probing round: resends the key, and sends a probe over each carrier.
     fn probe(&mut self) {
-        if self.carriers.sealer.as_ref().is_none_or(Sealer::is_worn) {
+        if self
+            .carriers
+            .sealer
+            .as_ref()
+            .is_none_or(Sealer::needs_new_key)
+        {
             self.renew_key();
         } else {
             self.tell_key();

@@ -206,7 +206,7 @@ impl Driver {
         let driver = Arc::clone(self);
         self.in_background(move || {
             let done = if background.can_wait() {
-                thread::at_leisure(move || background.run())
+                thread::at_low_priority(move || background.run())
             } else {
                 background.run()
             };

@@ -49,7 +49,7 @@ impl Embedded {
         started: impl FnOnce(Result<Self, String>),
     ) {
         let ending = Arc::new(Ending::supervised_here());
-        thread::work_for(Arc::clone(&ending) as _);
+        thread::set_owner(Arc::clone(&ending) as _);
         let (runtime, running) = match launch(program, options, Arc::clone(&ending), limits) {
             Ok(launched) => launched,
             Err(error) => return started(Err(error.to_string())),

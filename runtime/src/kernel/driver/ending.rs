@@ -70,7 +70,7 @@ mod tests {
     #[test]
     fn panic_stops_only_the_kernel_that_owns_the_thread() {
         let ending = Arc::new(Ending::supervised_here());
-        thread::work_for(Arc::clone(&ending) as _);
+        thread::set_owner(Arc::clone(&ending) as _);
         let foreign = thread::spawn_for_others("extern", || panic!("on purpose"));
         assert!(foreign.unwrap().join().is_err() && !ending.is_over());
         let own = thread::spawn("commit", || panic!("on purpose"));

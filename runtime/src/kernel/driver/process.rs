@@ -24,7 +24,7 @@ pub const FAILED: i32 = 125;
 /// # Errors
 /// Fails if the kernel cannot start. Nothing has changed on disk or on the network in that case.
 pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), StartError> {
-    thread::is_needed();
+    thread::mark_essential();
     end_at_panic();
     raise_open_files();
     let ending = Arc::new(Ending::of_process());

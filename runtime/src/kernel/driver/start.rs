@@ -110,8 +110,8 @@ pub(super) fn launch(
         .max_blocking_threads(BLOCKING_THREADS_MAX)
         .thread_stack_size(thread::STACK_BYTES)
         .on_thread_start(move || {
-            thread::is_needed();
-            thread::work_for(Arc::clone(&owner) as _);
+            thread::mark_essential();
+            thread::set_owner(Arc::clone(&owner) as _);
         })
         .enable_all()
         .build()
@@ -176,7 +176,7 @@ fn listen_locally(
         loop {
             let at = at.clone();
             if let Ok(Ok(found)) = tokio::task::spawn_blocking(move || address(&at)).await {
-                let _listening = tcp.listen_here(&found.to_string(), identity, late);
+                let _listening = tcp.listen_local(&found.to_string(), identity, late);
                 // Keep the listener for as long as the kernel runs.
                 return std::future::pending::<()>().await;
             }

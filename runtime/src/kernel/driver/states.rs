@@ -18,7 +18,7 @@ const PATIENCE: Duration = Duration::from_millis(500);
 impl Driver {
     pub(super) fn hash(self: &Arc<Self>, job: HashJob) {
         let driver = Arc::clone(self);
-        self.in_background(move || driver.is_hashed(thread::at_leisure(|| job.run())));
+        self.in_background(move || driver.is_hashed(thread::at_low_priority(|| job.run())));
     }
 
     fn is_hashed(self: &Arc<Self>, hashed: Hashed) {
@@ -37,7 +37,7 @@ impl Driver {
         let (sender, hashes) = channel();
         let hashing = Arc::clone(self);
         self.in_background(move || {
-            thread::at_leisure(move || {
+            thread::at_low_priority(move || {
                 for job in jobs {
                     let hashed = job.run();
                     // The receiver may have timed out.

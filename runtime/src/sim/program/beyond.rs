@@ -36,7 +36,7 @@ impl Progress {
 
 impl Simulation {
     /// Schedules the next progress check.
-    pub(super) fn begin_to_look(&mut self) {
+    pub(super) fn schedule_progress_check(&mut self) {
         if self.options.beyond {
             let mut inner = self.shared.inner();
             let next = inner.now + LOOK;
@@ -58,7 +58,7 @@ impl Simulation {
             };
         }
         self.has_stopped = self.is_beyond_repair() && now.since(self.progress.since) > TIMEOUT;
-        self.begin_to_look();
+        self.schedule_progress_check();
     }
 
     /// Whether some server has permanently lost more hosts than it tolerates. The directory is one

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 /// End time of the faults that a test injects. No run reaches it, so they last until they are
 /// repaired.
-pub(super) const UNTIL_MENDED: Time = Time::from_nanos(i64::MAX / 2);
+pub(super) const UNTIL_REPAIRED: Time = Time::from_nanos(i64::MAX / 2);
 
 type Order = Box<dyn FnOnce(&mut Simulation) + Send>;
 
@@ -100,7 +100,7 @@ impl Directed {
         self.order(move |simulation| {
             simulation.check_agreement(false)?;
             let now = simulation.shared.inner().now;
-            let (since, lasts) = (now.since(BEGIN), UNTIL_MENDED.since(now));
+            let (since, lasts) = (now.since(BEGIN), UNTIL_REPAIRED.since(now));
             let fault = Fault { host, kind, lasts };
             simulation.fail(ScheduledFault { since, fault });
             Ok(())
@@ -174,7 +174,7 @@ impl Simulation {
         let lasts = |number: &usize| {
             let injected = self.injected.get(*number);
             injected.is_some_and(|injected| {
-                BEGIN + injected.until >= UNTIL_MENDED && is_such(injected.strike.fault)
+                BEGIN + injected.until >= UNTIL_REPAIRED && is_such(injected.strike.fault)
             })
         };
         self.failing.iter().copied().filter(lasts).collect()
@@ -201,9 +201,9 @@ impl Simulation {
         self.mend_all(|fault| !fault.restarts());
         let mut inner = self.shared.inner();
         let now = inner.now;
-        inner.network.heal(UNTIL_MENDED, now);
-        for (time, event) in inner.take_events_from(UNTIL_MENDED) {
-            inner.at(now + time.since(UNTIL_MENDED), event);
+        inner.network.heal(UNTIL_REPAIRED, now);
+        for (time, event) in inner.take_events_from(UNTIL_REPAIRED) {
+            inner.at(now + time.since(UNTIL_REPAIRED), event);
         }
     }
 }

@@ -51,7 +51,7 @@ impl ForKernel {
     /// Returns the message's number in the record, or 0 if the event is not a message.
     pub(super) fn sent(&self) -> u64 {
         match self {
-            Self::Message { sent, .. } | Self::ClientSays { sent, .. } => *sent,
+            Self::Message { sent, .. } | Self::ClientMessage { sent, .. } => *sent,
             _ => 0,
         }
     }
@@ -75,7 +75,7 @@ pub(super) enum ForKernel {
         session: Option<u128>,
     },
     /// A message from a client.
-    ClientSays {
+    ClientMessage {
         client: ClientId,
         message: Vec<u8>,
         /// The message's number in the record.

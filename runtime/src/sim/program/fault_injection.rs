@@ -1,11 +1,11 @@
 //! Injects and repairs faults. A random or scheduled fault is injected only if the tolerances of
 //! all servers allow it, unless the run may exceed them.
 
-use super::directed::UNTIL_MENDED;
+use super::directed::UNTIL_REPAIRED;
 use super::events::{Event, ForKernel};
 use super::faults::{BUSY, Fault, Kind, QUIET, ScheduledFault};
 use super::kernel::Stop;
-use super::network::Ways;
+use super::network::CutLinks;
 use super::shared::Skew;
 use super::{BEGIN, Faults, Simulation};
 use crate::identity::{HostId, Replication};
@@ -94,10 +94,10 @@ impl Simulation {
         }
         if self.options.beyond {
             if self.disk_loss.chance.one_in(DISK_LOSS_ONE_IN) {
-                fault = fault.loses_disks(&mut self.disk_loss.chance);
+                fault = fault.with_permanent_kind(&mut self.disk_loss.chance);
             }
         } else if self.disk_loss.after == Some(0) {
-            fault = fault.loses_disks(&mut self.disk_loss.chance);
+            fault = fault.with_permanent_kind(&mut self.disk_loss.chance);
             if self.is_allowed(fault) {
                 self.disk_loss.after = None;
             }
@@ -123,11 +123,11 @@ impl Simulation {
     fn is_allowed(&mut self, fault: Fault) -> bool {
         let fails = self.failing().any(|other| other.host == fault.host);
         let is_gone = self.gone().any(|gone| gone == fault.host);
-        !fails && !is_gone && (self.options.beyond || self.is_promised(fault))
+        !fails && !is_gone && (self.options.beyond || self.is_tolerated(fault))
     }
 
     /// Whether this fault, together with the active ones, is within every server's tolerance.
-    fn is_promised(&mut self, fault: Fault) -> bool {
+    fn is_tolerated(&mut self, fault: Fault) -> bool {
         let failing: Vec<Fault> = self.failing().collect();
         let failing = failing.iter().chain([&fault]);
         let failing = failing.filter(|fault| fault.disables());
@@ -137,7 +137,7 @@ impl Simulation {
         let hosts = self.hosts.iter().zip((0..).map(HostId));
         away.extend(
             hosts
-                .filter(|(host, _)| host.lost_disks.is_some())
+                .filter(|(host, _)| host.damaged_by_fault.is_some())
                 .map(|(_, id)| id),
         );
         let statuses = self.statuses();
@@ -175,7 +175,7 @@ impl Simulation {
         let over = now + fault.lasts;
         let number = self.injected.len();
         // A fault injected by a test lasts until the test repairs it.
-        if over < UNTIL_MENDED {
+        if over < UNTIL_REPAIRED {
             self.shared.inner().at(over, Event::Mend(number));
         }
         self.failing.push(number);
@@ -195,12 +195,12 @@ impl Simulation {
             Kind::Flip | Kind::Zeroed | Kind::Corrupt | Kind::Misdirected | Kind::LostDisk => {
                 return self.disk_loss(fault, number);
             }
-            Kind::Cut => return cut(Ways::All(me)),
-            Kind::Deaf => return cut(Ways::To(me)),
-            Kind::Mute => return cut(Ways::From(me)),
-            Kind::Apart(other) => return cut(Ways::Between(me, other)),
-            Kind::Lossy => return self.shared.inner().network.spoil(me, over, number),
-            Kind::Reset => cut(Ways::All(me)),
+            Kind::Cut => return cut(CutLinks::All(me)),
+            Kind::Deaf => return cut(CutLinks::To(me)),
+            Kind::Mute => return cut(CutLinks::From(me)),
+            Kind::Apart(other) => return cut(CutLinks::Between(me, other)),
+            Kind::Lossy => return self.shared.inner().network.make_lossy(me, over, number),
+            Kind::Reset => cut(CutLinks::All(me)),
             Kind::Pause | Kind::Slow | Kind::SlowDisk | Kind::BadDisk | Kind::FullDisk => {}
         }
         let shared = Arc::clone(&self.shared);
@@ -242,10 +242,10 @@ impl Simulation {
 
     /// Handles a kernel that has stopped. This is a violation unless a disk fault explains it.
     pub(super) fn stopped(&mut self, me: HostId, why: Stop) -> Result<(), String> {
-        let lost_disks = self.host(me).and_then(|host| host.lost_disks);
+        let damaged_by_fault = self.host(me).and_then(|host| host.damaged_by_fault);
         let disk = |fault: &Fault| matches!(fault.kind, Kind::BadDisk | Kind::FullDisk);
         let expected = self.failing().any(|fault| fault.host == me && disk(&fault));
-        match (why, lost_disks) {
+        match (why, damaged_by_fault) {
             // The kernel has detected corrupt data. The host is never restarted.
             (Stop::Disk(error), Some(number)) if !expected => {
                 (self.tell)(&format!("-- host{} is permanently lost: {error}", me.0 + 1));
@@ -285,7 +285,7 @@ impl Simulation {
             // The fault has had an effect only once the kernel detects the damage.
             host.injected = 0;
         }
-        host.lost_disks = Some(number);
+        host.damaged_by_fault = Some(number);
     }
 
     fn end_kernel(&mut self, me: HostId, power: bool) {

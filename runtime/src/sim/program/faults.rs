@@ -115,7 +115,7 @@ const KINDS: [(Kind, &str); 19] = [
 
 /// Number of transient kinds, which come first in `KINDS`. The others may cause the permanent loss
 /// of a host.
-const PASSING: usize = 14;
+const TRANSIENT_KINDS: usize = 14;
 
 impl Fault {
     /// Generates a random transient fault.
@@ -123,7 +123,7 @@ impl Fault {
         let mut any = |below: u16| u16::try_from(random.below(u64::from(below))).unwrap_or(0);
         let host = any(hosts);
         let other = (host + 1 + any((hosts - 1).max(1))) % hosts;
-        let kinds = u16::try_from(PASSING).unwrap_or(1);
+        let kinds = u16::try_from(TRANSIENT_KINDS).unwrap_or(1);
         let kind = match KINDS.get(usize::from(any(kinds))) {
             // A single host can be partitioned only from `main`.
             Some((Kind::Apart(_), _)) if hosts < 2 => Kind::Cut,
@@ -141,8 +141,8 @@ impl Fault {
 
     /// Returns a fault with the same host and duration, but of a random kind that may cause the
     /// permanent loss of the host.
-    pub(super) fn loses_disks(self, random: &mut Random) -> Fault {
-        let kinds = KINDS.get(PASSING..).unwrap_or(&[]);
+    pub(super) fn with_permanent_kind(self, random: &mut Random) -> Fault {
+        let kinds = KINDS.get(TRANSIENT_KINDS..).unwrap_or(&[]);
         let place = random.below((kinds.len() as u64).max(1));
         let drawn = usize::try_from(place)
             .ok()
@@ -327,7 +327,7 @@ mod tests {
             let disk_losses = |fault: Fault| fault.kind == Kind::LostDisk || fault.kind.damages();
             assert!(!disk_losses(fault));
             if random.one_in(3) {
-                fault = fault.loses_disks(&mut random);
+                fault = fault.with_permanent_kind(&mut random);
                 assert!(disk_losses(fault));
             }
             kinds.insert(fault.kind.name());

@@ -70,7 +70,7 @@ pub(super) struct SimulatedHost {
     /// Number of operations that the host's current fault has affected.
     pub injected: u64,
     /// Index of the fault that damaged or destroyed this host's disk.
-    pub lost_disks: Option<usize>,
+    pub damaged_by_fault: Option<usize>,
     /// Whether the host is permanently lost.
     pub is_gone: bool,
 }
@@ -90,7 +90,7 @@ impl SimulatedHost {
             slow_until: Time::ZERO,
             busy_until: Time::ZERO,
             injected: 0,
-            lost_disks: None,
+            damaged_by_fault: None,
             is_gone: false,
         }
     }
@@ -187,7 +187,7 @@ impl SimulatedHost {
         if let ForKernel::Run(job) = what {
             return self.run(*job, shared);
         }
-        let effects = self.hand_in(what, now, shared)?;
+        let effects = self.deliver_event(what, now, shared)?;
         self.record(&effects, now, shared);
         for effect in effects {
             self.perform(effect, shared)?;
@@ -197,7 +197,7 @@ impl SimulatedHost {
     }
 
     /// Passes an event to the kernel, and returns its effects.
-    fn hand_in(
+    fn deliver_event(
         &mut self,
         what: ForKernel,
         now: Time,
@@ -217,8 +217,10 @@ impl SimulatedHost {
             ForKernel::Message { .. }
             | ForKernel::PeerLost { .. }
             | ForKernel::ClientJoined { .. }
-            | ForKernel::ClientSays { .. }
-            | ForKernel::ClientLeft(_) => self.hear(what, clock, &mut effects, shared),
+            | ForKernel::ClientMessage { .. }
+            | ForKernel::ClientLeft(_) => {
+                self.deliver_network_event(what, clock, &mut effects, shared)
+            }
             ForKernel::Tick => {
                 self.scheduled = Time::NEVER;
                 tell(core, KernelEvent::Tick);
@@ -272,7 +274,7 @@ impl SimulatedHost {
 
     /// Passes a network event to the kernel. Messages on connections that have since closed are
     /// dropped.
-    fn hear(
+    fn deliver_network_event(
         &mut self,
         what: ForKernel,
         clock: Time,
@@ -309,7 +311,7 @@ impl SimulatedHost {
                     rights,
                 });
             }
-            ForKernel::ClientSays {
+            ForKernel::ClientMessage {
                 client,
                 message,
                 sent,
@@ -360,7 +362,7 @@ impl SimulatedHost {
         let Some(core) = &self.core else { return };
         let place = (self.me, self.incarnation);
         let mut inner = shared.inner();
-        let wake = inner.skew(Some(place)).everywhere(core.wake());
+        let wake = inner.skew(Some(place)).true_time(core.wake());
         if wake < self.scheduled {
             self.scheduled = wake;
             inner.for_kernel(wake, place, ForKernel::Tick);

@@ -188,7 +188,7 @@ impl Links for Simulated {
             let content = |names: &_| record::of_client(message, names);
             let sent = inner.record.sent((from, to), now, injected, content);
             let message = message.to_bytes();
-            let what = ForKernel::ClientSays {
+            let what = ForKernel::ClientMessage {
                 client,
                 message,
                 sent,
@@ -220,7 +220,7 @@ impl Links for Simulated {
             let inner = self.shared.inner();
             let place = inner.ends.get(&self.ends).and_then(|ends| ends.place);
             let (clock, least) = (inner.skew(place), inner.now + LOOK);
-            deadline.map(|at| clock.everywhere(at).max(least))
+            deadline.map(|at| clock.true_time(at).max(least))
         };
         loop {
             {

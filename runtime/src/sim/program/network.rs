@@ -12,7 +12,7 @@ pub(super) type End = Option<HostId>;
 
 /// The links that a partition blocks.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Ways {
+pub(super) enum CutLinks {
     /// To and from a host.
     All(HostId),
     /// To a host.
@@ -23,13 +23,13 @@ pub(super) enum Ways {
     Between(HostId, HostId),
 }
 
-impl Ways {
+impl CutLinks {
     fn concern(self, from: End, to: End) -> bool {
         match self {
-            Ways::All(host) => from == Some(host) || to == Some(host),
-            Ways::To(host) => to == Some(host),
-            Ways::From(host) => from == Some(host),
-            Ways::Between(one, other) => [(one, other), (other, one)]
+            CutLinks::All(host) => from == Some(host) || to == Some(host),
+            CutLinks::To(host) => to == Some(host),
+            CutLinks::From(host) => from == Some(host),
+            CutLinks::Between(one, other) => [(one, other), (other, one)]
                 .iter()
                 .any(|(a, b)| from == Some(*a) && to == Some(*b)),
         }
@@ -38,7 +38,7 @@ impl Ways {
 
 /// A network partition.
 struct Cut {
-    ways: Ways,
+    ways: CutLinks,
     until: Time,
     /// Index of the fault within the run.
     injection: usize,
@@ -172,7 +172,7 @@ impl Network {
     }
 
     /// Blocks these links until the given time.
-    pub(super) fn cut(&mut self, ways: Ways, until: Time, injection: usize, now: Time) {
+    pub(super) fn cut(&mut self, ways: CutLinks, until: Time, injection: usize, now: Time) {
         self.cuts.retain(|cut| cut.until > now);
         self.cuts.push(Cut {
             ways,
@@ -190,7 +190,7 @@ impl Network {
     }
 
     /// Makes the links between this host and other hosts lossy until the given time.
-    pub(super) fn spoil(&mut self, host: HostId, until: Time, injection: usize) {
+    pub(super) fn make_lossy(&mut self, host: HostId, until: Time, injection: usize) {
         self.bad.insert(host, (until, injection));
     }
 }

@@ -11,7 +11,7 @@ use super::BEGIN;
 use super::fault_injection::InjectedFault;
 use super::faults::{Kind, ScheduledFault};
 use super::network::End;
-use super::record::{Fate, Happened, Mark, Passed, Record, Sort};
+use super::record::{Fate, Happened, Mark, Record, RecordedMessage, Sort};
 use crate::clock::Time;
 use crate::identity::HostId;
 use axis::Axis;
@@ -84,7 +84,7 @@ impl Scene<'_> {
         first.max(BEGIN + self.end.since(BEGIN).saturating_sub(SECONDS_MAX))
     }
 
-    fn drawn(&self, from: Time) -> impl Iterator<Item = &Passed> {
+    fn drawn(&self, from: Time) -> impl Iterator<Item = &RecordedMessage> {
         self.record
             .messages
             .iter()
@@ -245,7 +245,7 @@ impl Scene<'_> {
         }
     }
 
-    fn arrow(&self, passed: &Passed, place: &Placed, svg: &mut Svg) {
+    fn arrow(&self, passed: &RecordedMessage, place: &Placed, svg: &mut Svg) {
         let begin = (x(passed.from), place.y(passed.sent));
         let (until, told) = match passed.fate {
             Fate::Arrived(at) => (at.min(self.end), format!("arrived {}", seconds(at))),

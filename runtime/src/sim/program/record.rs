@@ -35,7 +35,7 @@ pub(super) enum Fate {
 
 /// A recorded message.
 #[derive(Clone, Debug)]
-pub(super) struct Passed {
+pub(super) struct RecordedMessage {
     pub from: End,
     pub to: End,
     pub sent: Time,
@@ -75,7 +75,7 @@ pub(super) enum Happened {
 pub(super) struct Record {
     /// Whether recording is enabled.
     pub on: bool,
-    pub messages: VecDeque<Passed>,
+    pub messages: VecDeque<RecordedMessage>,
     /// Number of messages that have been dropped from the front of `messages`.
     first: u64,
     pub marks: VecDeque<Mark>,
@@ -123,7 +123,7 @@ impl Record {
             self.messages.pop_front();
             self.first += 1;
         }
-        self.messages.push_back(Passed {
+        self.messages.push_back(RecordedMessage {
             from,
             to,
             sent,
@@ -258,7 +258,7 @@ mod tests {
         assert_eq!(record.messages.len(), MESSAGES_MAX);
         assert_eq!(record.messages[0].sent, at(10));
         assert_eq!(record.messages[0].fate, Fate::Lost(at(9_001)));
-        let decided = |passed: &&Passed| passed.fate != Fate::UnderWay;
+        let decided = |passed: &&RecordedMessage| passed.fate != Fate::UnderWay;
         assert_eq!(record.messages.iter().filter(decided).count(), 1);
     }
 

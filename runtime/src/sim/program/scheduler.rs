@@ -53,7 +53,10 @@ impl Scheduler {
     }
 
     /// Creates a thread, which starts running when the director first gives it a turn.
-    pub(super) fn hire(self: &Arc<Self>, run: impl FnOnce() + Send + 'static) -> io::Result<Actor> {
+    pub(super) fn spawn_actor(
+        self: &Arc<Self>,
+        run: impl FnOnce() + Send + 'static,
+    ) -> io::Result<Actor> {
         let mut turn = self.turn();
         let actor = Actor(turn.doors.len());
         turn.doors.push(Arc::default());
@@ -69,7 +72,7 @@ impl Scheduler {
     }
 
     /// Runs a thread until it waits or exits. Only the director calls this.
-    pub(super) fn let_run(&self, actor: Actor) {
+    pub(super) fn run_actor(&self, actor: Actor) {
         self.give(actor);
         self.wait();
     }

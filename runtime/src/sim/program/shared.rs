@@ -49,7 +49,7 @@ impl Skew {
     }
 
     /// Converts the host's time to true time.
-    pub(super) fn everywhere(self, shown: Time) -> Time {
+    pub(super) fn true_time(self, shown: Time) -> Time {
         if shown == Time::NEVER {
             return shown;
         }
@@ -235,7 +235,7 @@ impl Shared {
             shared: Arc::clone(self),
             place,
         };
-        let actor = self.scheduler.hire(move || {
+        let actor = self.scheduler.spawn_actor(move || {
             let shared = Arc::clone(&world.shared);
             crate::world::enter(Arc::new(world));
             // The panic has already been reported. It terminates this thread, but not the run.

@@ -36,7 +36,7 @@ pub type Recordings = BTreeMap<String, Arc<[u8]>>;
 /// A socket event.
 pub(super) enum ForSocket {
     /// The socket `from` asks to connect to a port on the machine `to`.
-    Knock { from: u64, to: End, port: u16 },
+    Connect { from: u64, to: End, port: u16 },
     /// The response to a connection request: the peer's socket, or `None` if it was refused.
     Answer { end: u64, peer: Option<u64> },
     /// Data arrives at a socket.
@@ -46,13 +46,13 @@ pub(super) enum ForSocket {
     /// The connection is reset.
     Break { to: u64 },
     /// The next piece of a recording is due.
-    Simulation { end: u64 },
+    RecordingPiece { end: u64 },
 }
 
 /// The remote end of a socket.
 enum Peer {
     /// The connection request has not been answered yet.
-    Sought,
+    Connecting,
     /// The socket with this id.
     End(u64),
     /// A recording, and the offset up to which it has been delivered.
@@ -139,7 +139,7 @@ impl Inner {
     /// Handles a socket event.
     pub(super) fn socket(&mut self, what: ForSocket) {
         match what {
-            ForSocket::Knock { from, to, port } => self.knock(from, to, port),
+            ForSocket::Connect { from, to, port } => self.knock(from, to, port),
             ForSocket::Answer { end, peer } => self.answer(end, peer),
             ForSocket::Bytes { to, from, bytes } => {
                 let Some(socket) = self.sockets.ends.get_mut(&to) else {
@@ -162,7 +162,7 @@ impl Inner {
                 self.tell(to);
             }
             ForSocket::Break { to } => self.break_end(to),
-            ForSocket::Simulation { end } => self.replay_next(end),
+            ForSocket::RecordingPiece { end } => self.replay_next(end),
         }
     }
 
@@ -250,7 +250,7 @@ impl Inner {
                 }
                 self.at(
                     now + pause,
-                    Event::Socket(ForSocket::Simulation { end: number }),
+                    Event::Socket(ForSocket::RecordingPiece { end: number }),
                 );
             }
         }
@@ -314,7 +314,7 @@ impl Inner {
                 ends.contains(&Some(Some(host))) && ends[0] != ends[1]
             }
             Peer::Recording { .. } => end(socket.place) == Some(host),
-            Peer::Sought => false,
+            Peer::Connecting => false,
         };
         let ends = self.sockets.ends.iter();
         let broken: Vec<u64> = ends

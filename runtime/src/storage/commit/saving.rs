@@ -194,7 +194,7 @@ impl Job {
             parts,
             ..
         } = self;
-        let written = thread::at_leisure(move || {
+        let written = thread::at_low_priority(move || {
             let mut steps = thread::Steps::begin();
             snapshot
                 .write(&parts, &mut || steps.pause())

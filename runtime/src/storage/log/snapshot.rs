@@ -82,7 +82,7 @@ impl Snapshot for Unfinished {
             for piece in piece.chunks(WRITTEN_BYTES) {
                 hasher.update(piece);
                 self.append(piece)?;
-                thread::let_others_go_first();
+                thread::yield_if_low_priority();
             }
             if piece.len() == SYNCED_BYTES {
                 self.sync()?;

@@ -161,7 +161,7 @@ fn network(address: IpAddr) -> IpAddr {
 
 /// The memory reservation for a large message that is being received.
 #[derive(Default)]
-pub(super) struct Room(Option<Taken>);
+pub(super) struct Reservation(Option<Taken>);
 
 struct Taken {
     _room: OwnedSemaphorePermit,
@@ -170,7 +170,7 @@ struct Taken {
     message: u64,
 }
 
-impl Room {
+impl Reservation {
     /// If the message being received is large, waits until memory is reserved for it, and returns
     /// the deadline for receiving the rest.
     pub(super) async fn make(
@@ -271,10 +271,10 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .build()
             .unwrap();
-        let (limits, mut room) = (Limits::new(), Room::default());
+        let (limits, mut room) = (Limits::new(), Reservation::default());
         let mut decoder = FrameDecoder::new(16 << 20);
         let free = || limits.unfinished.available_permits();
-        let mut make = |bytes: usize, room: &mut Room| {
+        let mut make = |bytes: usize, room: &mut Reservation| {
             let frame = crate::wire::frame(20, &vec![7; bytes]).unwrap();
             let (begin, end) = frame.split_at(100);
             decoder.feed(begin);

@@ -13,13 +13,13 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::Notify;
 use tokio::time::{timeout, timeout_at};
 
-use super::limits::{Limits, Room, too_slow};
+use super::limits::{Limits, Reservation, too_slow};
 use super::thread;
 use crate::transport::handshake::{HANDSHAKE_TIMEOUT, Identity};
-use crate::transport::introduce::{self, Introducing, Way};
+use crate::transport::introduce::{self, HandshakeState, SocketKind};
 use crate::transport::{
-    Access, Closed, Connection, ConnectionId, Handler, Met, Origin, Outlet, Role, SendError, Tls,
-    feed, sealed,
+    Access, Closed, Connection, ConnectionId, Established, Handler, Origin, Outlet, Role,
+    SendError, Tls, feed, sealed,
 };
 use crate::wire::{Frame, FrameDecoder};
 
@@ -32,7 +32,7 @@ const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) struct Introduced {
     stream: TcpStream,
     own: Role,
-    met: Met,
+    met: Established,
 }
 
 impl Introduced {
@@ -57,21 +57,21 @@ pub(super) async fn introduce(
     address: &str,
 ) -> Result<Introduced, Closed> {
     tune(&stream);
-    let met = introduce_unhurried(stream, origin, own, address);
+    let met = handshake_without_timeout(stream, origin, own, address);
     timeout(HANDSHAKE_TIMEOUT, met)
         .await
         .unwrap_or_else(|_| Err(Closed::Garbage("the handshake timed out".to_owned())))
 }
 
-async fn introduce_unhurried(
+async fn handshake_without_timeout(
     mut stream: TcpStream,
     origin: Origin,
     (own, access): (&Identity, &Access),
     address: &str,
 ) -> Result<Introduced, Closed> {
     let network = |error: io::Error| Closed::Network(error.to_string());
-    let how = (origin, Way::Network);
-    let (mut introducing, first) = Introducing::begin((own, access), how, address)?;
+    let how = (origin, SocketKind::Network);
+    let (mut introducing, first) = HandshakeState::begin((own, access), how, address)?;
     stream.write_all(&first).await.map_err(network)?;
     let mut buffer = [0; introduce::READ_BYTES];
     loop {
@@ -111,7 +111,7 @@ pub(super) async fn run(
     if own == Role::Kernel && met.peer.identity.role == Role::Kernel {
         return thread::run(stream, met, handler, open).await;
     }
-    let Met {
+    let Established {
         peer, decoder, tls, ..
     } = met;
     let (read, write) = stream.into_split();
@@ -162,7 +162,7 @@ impl Reading {
     ) -> Closed {
         let mut buffer = vec![0; READ_BYTES];
         let (mut plain, mut frames) = (Vec::new(), Vec::new());
-        let mut room = Room::default();
+        let mut room = Reservation::default();
         loop {
             if let Some(why) = deliver(&mut decoder, &mut frames, connection, handler) {
                 return why;

@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use super::link::{READ_BYTES, deliver, ended, next_id};
 use crate::thread::spawn;
 use crate::transport::{
-    Closed, Connection, Handler, Met, Outlet, QUEUE_BYTES_MAX, SendError, Tls, feed, sealed,
+    Closed, Connection, Established, Handler, Outlet, QUEUE_BYTES_MAX, SendError, Tls, feed, sealed,
 };
 use crate::wire::FrameDecoder;
 
@@ -31,13 +31,13 @@ pub(crate) const DO_NOT_WAIT: i32 = 0x80;
 /// Runs an established connection on dedicated threads until it closes.
 pub(super) async fn run(
     stream: tokio::net::TcpStream,
-    met: Met,
+    met: Established,
     handler: Arc<dyn Handler>,
     open: impl FnOnce(&Connection),
 ) -> Closed {
     let (told, end) = oneshot::channel();
     let driven = match blocking(stream) {
-        Ok(stream) => Driven::new(stream, met),
+        Ok(stream) => ThreadedConnection::new(stream, met),
         Err(error) => return Closed::Network(error.to_string()),
     };
     open(&driven.connection);
@@ -92,19 +92,19 @@ impl Socket for UnixStream {
 }
 
 /// An established connection whose threads have not started yet.
-pub(crate) struct Driven<S> {
+pub(crate) struct ThreadedConnection<S> {
     outlet: Arc<ThreadOutlet<S>>,
     decoder: FrameDecoder,
     connection: Connection,
 }
 
-impl<S: Socket> Driven<S>
+impl<S: Socket> ThreadedConnection<S>
 where
     for<'a> &'a S: Read + Write,
 {
     /// The stream must be in blocking mode.
-    pub(crate) fn new(stream: S, met: Met) -> Self {
-        let Met {
+    pub(crate) fn new(stream: S, met: Established) -> Self {
+        let Established {
             peer, decoder, tls, ..
         } = met;
         let outlet = Arc::new(ThreadOutlet {

@@ -15,7 +15,7 @@ const PENDING_ROUNDS: u32 = 2;
 /// A carrier fails when this many of the eight probes before the pending rounds are lost.
 const LOST_MAX: u32 = 4;
 /// Number of rounds for which the probes of a failed carrier are ignored, to prevent flapping.
-const REST_ROUNDS: u64 = 10;
+const RETRY_AFTER_ROUNDS: u64 = 10;
 
 /// A sender's probe results for all its receivers.
 #[derive(Default)]
@@ -107,7 +107,7 @@ impl Path {
         let [due, _] = (self.arrived >> PENDING_ROUNDS).to_le_bytes();
         if self.works && due.count_zeros() >= LOST_MAX {
             *self = Self {
-                first_round: round + REST_ROUNDS,
+                first_round: round + RETRY_AFTER_ROUNDS,
                 ..Self::default()
             };
         }

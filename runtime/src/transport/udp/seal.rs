@@ -23,7 +23,7 @@ const TAG_BYTES: usize = 16;
 const PROBE: ServerId = ServerId(u64::MAX);
 /// Number of datagrams after which a key should be replaced. The security margin of AES-GCM shrinks
 /// with the amount of data under one key.
-const WORN: u32 = 1 << 26;
+const DATAGRAMS_PER_KEY_MAX: u32 = 1 << 26;
 
 /// Concatenated datagrams, in the layout that one send call takes.
 #[derive(Debug, Default)]
@@ -76,8 +76,8 @@ impl Sealer {
 
     /// Whether the key should be replaced.
     #[must_use]
-    pub fn is_worn(&self) -> bool {
-        self.next >= WORN
+    pub fn needs_new_key(&self) -> bool {
+        self.next >= DATAGRAMS_PER_KEY_MAX
     }
 
     /// Encrypts packets, with as many in each datagram as fit. Returns `None` if a packet is too
@@ -213,7 +213,7 @@ mod tests {
     fn exhausted_key_encrypts_nothing() {
         let mut sealer = Sealer::generate(HostId(1)).unwrap();
         sealer.next = u32::MAX - 1;
-        assert!(sealer.is_worn());
+        assert!(sealer.needs_new_key());
         let sealed = [(); 3].map(|()| sealer.packets(SERVER, &[vec![7]]).is_some());
         assert_eq!(sealed, [true, false, false]);
     }

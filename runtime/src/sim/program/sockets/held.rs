@@ -38,7 +38,7 @@ impl Network for SimulatedNetwork {
             let delay = inner.random.between(BETWEEN_PIECES.0, BETWEEN_PIECES.1);
             inner.at(
                 now + delay,
-                Event::Socket(ForSocket::Simulation { end: number }),
+                Event::Socket(ForSocket::RecordingPiece { end: number }),
             );
             drop(inner);
             return Ok(self.held(number));
@@ -47,9 +47,9 @@ impl Network for SimulatedNetwork {
             return Err(refused(address));
         };
         let (place, name) = (self.world.place, address.to_owned());
-        inner.sockets.new_end(number, place, Peer::Sought, name);
+        inner.sockets.new_end(number, place, Peer::Connecting, name);
         let from = number;
-        inner.later(here, to, ForSocket::Knock { from, to, port });
+        inner.later(here, to, ForSocket::Connect { from, to, port });
         drop(inner);
         // An early return drops the handle, which closes the socket.
         let held = self.held(number);
@@ -62,8 +62,10 @@ impl Network for SimulatedNetwork {
                 match (&socket.peer, socket.broken) {
                     (_, Some(ErrorKind::ConnectionRefused)) => return Err(refused(address)),
                     (_, Some(why)) => return Err(why.into()),
-                    (Peer::Sought, None) if now < deadline => socket.waiting.push(Scheduler::me()),
-                    (Peer::Sought, None) => return Err(ErrorKind::TimedOut.into()),
+                    (Peer::Connecting, None) if now < deadline => {
+                        socket.waiting.push(Scheduler::me())
+                    }
+                    (Peer::Connecting, None) => return Err(ErrorKind::TimedOut.into()),
                     _ => break,
                 }
             }
