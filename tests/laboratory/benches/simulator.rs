@@ -1,5 +1,5 @@
-//! The speed of the simulator: simulated seconds in a second of one processor, for groups of three
-//! devices with their clients, faults and judges.
+//! Measures the simulator's speed in simulated seconds per second on one core, for groups of three
+//! replicas with clients, faults and checkers.
 //!
 //! `cargo bench -p cmsl-laboratory`
 
@@ -7,16 +7,18 @@ use std::time::Instant;
 
 use cmsl_laboratory::{Plan, run};
 
-/// So many runs are measured at a time.
+/// Number of seeds in one measurement.
 const SEEDS: u64 = 200;
 
-/// The best of so many measurements counts: what else the machine does only slows it down.
+/// Number of measurements. The fastest counts, because other load on the machine can only slow a
+/// measurement down.
 const ROUNDS: usize = 5;
 
-/// What is asked for.
+/// Target speed, in simulated seconds per second.
 const BAR: f64 = 1_000.0;
 
-/// A group of three devices with the usual faults.
+/// Simulates three replicas with the usual faults for each seed. Returns the total simulated
+/// seconds and the number of answered requests.
 fn simulate() -> (f64, u64) {
     let plan = Plan::usual(3);
     let reports = (0..SEEDS).map(|seed| run(seed, &plan));
@@ -28,7 +30,7 @@ fn simulate() -> (f64, u64) {
 
 fn main() {
     if !std::env::args().any(|word| word == "--bench") {
-        eprintln!("measured by: cargo bench -p cmsl-laboratory");
+        eprintln!("run this benchmark with `cargo bench -p cmsl-laboratory`");
         return;
     }
     let mut best = 0.0_f64;
@@ -38,7 +40,7 @@ fn main() {
         let rate = seconds / begun.elapsed().as_secs_f64();
         let busy = operations as f64 / seconds;
         println!(
-            "  {seconds:.0} simulated seconds, {busy:.1} operations in each: {rate:.0} a second"
+            "  {seconds:.0} simulated seconds at {busy:.1} operations/s: {rate:.0} times real time"
         );
         best = best.max(rate);
     }

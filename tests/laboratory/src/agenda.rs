@@ -1,12 +1,12 @@
-//! What is to happen, in the order of the times, and of being planned at equal times.
+//! The simulator's event queue. Events are ordered by time, and by insertion order at equal times.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use cmsl_runtime::clock::Time;
 
-/// The events to come. They lie still while their places in the order move, as they are much
-/// larger.
+/// A priority queue of future events. Events are large, so they stay in fixed slots and the heap
+/// holds only the slot indices.
 #[derive(Debug)]
 pub struct Agenda<Event> {
     order: BinaryHeap<Reverse<(Time, u64, usize)>>,
@@ -27,14 +27,13 @@ impl<Event> Default for Agenda<Event> {
 }
 
 impl<Event> Agenda<Event> {
-    /// When the next event is.
+    /// Returns the time of the next event, or `Time::NEVER` if the queue is empty.
     pub fn next_time(&self) -> Time {
         self.order
             .peek()
             .map_or(Time::NEVER, |Reverse((time, ..))| *time)
     }
 
-    /// Plans an event.
     pub fn push(&mut self, time: Time, event: Event) {
         self.count += 1;
         let at = self.free.pop().unwrap_or_else(|| {
@@ -47,7 +46,7 @@ impl<Event> Agenda<Event> {
         self.order.push(Reverse((time, self.count, at)));
     }
 
-    /// The next event.
+    /// Removes and returns the earliest event.
     pub fn pop(&mut self) -> Option<(Time, Event)> {
         let Reverse((time, _, at)) = self.order.pop()?;
         self.free.push(at);

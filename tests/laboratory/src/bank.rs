@@ -1,47 +1,51 @@
-//! The simulated server: accounts with a method that draws a random amount, so that only a
-//! replicated *command*, never a repeated execution, keeps the replicas equal.
+//! The simulated service: a bank with a few accounts.
+//!
+//! One method deposits a random amount. Replicas therefore stay equal only if the protocol
+//! replicates the result of an execution; running the method again with another seed would make
+//! them diverge.
 
 use std::collections::VecDeque;
 
 use cmsl_runtime::object::{Damaged, Environment, Execution, Service, Verdict};
 use cmsl_runtime::wire::{Reader, Wire, WireError, Writer};
 
-/// How many accounts there are.
+/// Number of accounts.
 pub const ACCOUNTS: usize = 6;
 
-/// A call on the bank.
+/// A call to the bank. The `u8` fields are account numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Call {
-    /// The balance of an account.
+    /// Returns the balance of an account.
     Balance(u8),
     /// Adds an amount; the reply is the new balance.
     Deposit(u8, i64),
-    /// Moves an amount if the first account has it (its precondition); the reply is both balances.
+    /// Moves an amount from the first account to the second, with the precondition that the first
+    /// has enough. The reply is both balances.
     Transfer(u8, u8, i64),
     /// Adds a random amount; the reply is the amount and the new balance.
     Lottery(u8),
-    /// Changes an account and then raises, so that nothing is changed.
+    /// Raises an exception and leaves the account unchanged.
     Fail(u8),
-    /// Calls another server twice and takes what that made from the account.
+    /// Makes several calls to another server and withdraws their total amount from the account.
     Payout(u8),
 }
 
-/// What a call answered.
+/// The reply to a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
-    /// One balance.
+    /// The balance of an account.
     Balance(i64),
-    /// The balances of a transfer.
+    /// The balances of the source and the target after a transfer.
     Moved(i64, i64),
-    /// What was drawn, and the new balance.
+    /// The random amount of a lottery, and the new balance.
     ValueRecorded(i64, i64),
     /// The precondition of a transfer did not hold.
     Insufficient,
-    /// The method raised.
+    /// The method raised an exception.
     Raised,
-    /// What was paid elsewhere, and the new balance.
+    /// The total of a payout, and the new balance.
     Paid(i64, i64),
-    /// What was paid elsewhere, and is more than the account has: it stays as it is.
+    /// The total of a payout that exceeds the balance. The account is unchanged.
     Owed(i64),
 }
 
@@ -125,12 +129,14 @@ impl Wire for Answer {
     }
 }
 
-/// The accounts, live and settled.
+/// The accounts. The live balances include uncommitted executions; snapshots and hashes use only
+/// the committed balances.
 #[derive(Debug, Clone, Default)]
 pub struct Bank {
     live: [i64; ACCOUNTS],
     settled: [i64; ACCOUNTS],
-    /// For each unsettled execution: the accounts it set, with the values before and after.
+    /// Undo records, oldest first: the accounts that each uncommitted execution set, with their old
+    /// and new balances.
     records: VecDeque<Vec<Change>>,
 }
 
@@ -142,7 +148,7 @@ struct Change {
 }
 
 impl Bank {
-    /// The live balance.
+    /// Returns the live balance of an account.
     pub fn balance(&self, account: u8) -> i64 {
         self.live.get(usize::from(account)).copied().unwrap_or(0)
     }
@@ -177,7 +183,7 @@ impl Bank {
         }
     }
 
-    /// The end of a payout: what was paid elsewhere leaves the account.
+    /// Completes a payout by withdrawing `total`. The precondition fails if the balance is too low.
     pub fn pay(&mut self, account: u8, total: i64) -> Execution {
         let left = self.balance(account) - total;
         if left < 0 {
@@ -227,7 +233,7 @@ impl Service for Bank {
                     Answer::ValueRecorded(amount, balance),
                 )
             }
-            // The host runs payouts, as they take time.
+            // Payouts span several events, so the host runs them itself.
             Call::Fail(_) | Call::Payout(_) => self.unchanged(Answer::Raised, Verdict::Raised),
         }
     }
@@ -292,7 +298,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settled_state_is_independent_of_what_runs_ahead() {
+    fn uncommitted_executions_do_not_affect_the_committed_state() {
         let mut bank = Bank::default();
         let environment = Environment::isolated(0, 7);
         bank.execute(&Call::Deposit(0, 5).to_bytes(), &environment);

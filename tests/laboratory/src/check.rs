@@ -1,5 +1,5 @@
-//! The checkers: one file a property, each judging from outside what the devices sent, issued and
-//! answered.
+//! The checkers, one property per file. They observe from outside what replicas send, commit and
+//! reply.
 
 mod agreement;
 mod ballots;
@@ -20,22 +20,22 @@ use super::history::{History, Observation};
 
 /// A property that must hold at every moment.
 pub trait Property {
-    /// Its name.
+    /// Returns the name under which violations are reported.
     fn name(&self) -> &'static str;
 
-    /// Sees what happened.
+    /// Checks one observation.
     ///
     /// # Errors
-    /// Says how the property was violated.
+    /// Returns a description of the violation if the property does not hold.
     fn observe(&mut self, observation: &Observation<'_>, history: &History) -> Result<(), String>;
 }
 
-/// A property did not hold.
+/// A violation of a property.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// Which.
+    /// The name of the property.
     pub property: &'static str,
-    /// How.
+    /// A description of the violation.
     pub what: String,
 }
 
@@ -45,7 +45,7 @@ impl std::fmt::Display for Violation {
     }
 }
 
-/// All properties.
+/// Returns the checkers for Executive Paxos.
 #[must_use]
 pub fn all() -> Vec<Box<dyn Property>> {
     vec![
@@ -66,7 +66,7 @@ pub fn all() -> Vec<Box<dyn Property>> {
     ]
 }
 
-/// Those that hold whichever protocol keeps the replicas in step.
+/// Returns the checkers that apply to every replication protocol.
 pub(crate) fn of_any_protocol() -> Vec<Box<dyn Property>> {
     vec![
         Box::new(once::Once::default()),
@@ -79,7 +79,7 @@ pub(crate) fn of_any_protocol() -> Vec<Box<dyn Property>> {
     ]
 }
 
-/// Shows the properties what happened, and keeps the first violation.
+/// Passes an observation to each property, and keeps the first violation.
 pub(crate) fn observe(
     properties: &mut [Box<dyn Property>],
     history: &History,

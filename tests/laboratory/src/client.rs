@@ -1,8 +1,9 @@
-//! A simulated client: a session that numbers its requests, looks for the leader, and repeats what
-//! is not answered. It lives on one of the hosts, and shares its links.
+//! A simulated client: a session that numbers its requests, finds the leader and retries unanswered
+//! requests. It runs on one of the hosts and uses that host's links.
 //!
-//! As a real one it makes a read outside its sequence only while no request in the sequence is
-//! unanswered, and nothing in the sequence while reads are.
+//! A request is either *sequenced* (it has a number in the session's sequence and is committed to
+//! the log) or a *read*, which bypasses the log. Like a real client, this one never has both kinds
+//! in flight at the same time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -15,7 +16,6 @@ use cmsl_runtime::protocol::executive::Random;
 use cmsl_runtime::protocol::{Bytes, Refusal, ReplicaId, Request, RequestId};
 use cmsl_runtime::wire::Wire;
 
-/// One client.
 #[derive(Debug)]
 pub struct Client {
     session: u128,
@@ -24,20 +24,20 @@ pub struct Client {
     depth: usize,
     next: u64,
     next_read: u64,
-    /// So many of a hundred requests are reads.
+    /// Percentage of requests that are reads.
     reads_percent: u64,
-    /// The most that it waits between two requests.
+    /// Maximum delay between two requests.
     pace: Duration,
-    /// What it asks for before it asks by chance, in this order.
+    /// Calls to make, in order, before any random calls.
     script: VecDeque<(Call, Asked)>,
-    /// What must wait for the answers of reads.
+    /// Sequenced calls that wait until the reads in flight are answered.
     held: VecDeque<Call>,
     waiting: BTreeMap<u64, Waiting>,
-    /// The device that it takes for the leader.
+    /// The presumed leader.
     leader: ReplicaId,
-    /// When it makes its next request.
+    /// The earliest time of the next request.
     next_at: Time,
-    /// How many more it makes; unlimited while faults go on.
+    /// Number of random requests left to make. `None` (unlimited) while faults are injected.
     left: Option<u32>,
 }
 
@@ -47,19 +47,19 @@ struct Waiting {
     repeat_at: Time,
 }
 
-/// What a client does at its turn.
+/// An action that a client takes in its turn.
 #[derive(Debug)]
 pub enum Action {
-    /// It makes a request for the first time.
+    /// Starts a new request.
     Invoke(RequestId, Call),
-    /// It sends a request to a device.
+    /// Sends a request, or a retry, to a replica.
     Send(ReplicaId, Request),
-    /// It stops waiting.
+    /// Stops waiting for the reply.
     GiveUp(RequestId),
 }
 
 impl Client {
-    /// The client with this index.
+    /// Creates a client that makes random requests. Every third client, by `index`, only reads.
     #[must_use]
     pub fn new(index: u64, replica_ids: usize, swarm: &Swarm, random: &mut Random) -> Client {
         let only_reads = index.is_multiple_of(3);
@@ -81,7 +81,8 @@ impl Client {
         }
     }
 
-    /// A client that follows a script, and makes no request by chance until it is told to.
+    /// Creates a client that follows a script, and makes no random requests until `limit` allows
+    /// some.
     #[must_use]
     pub fn scripted(
         index: u64,
@@ -97,29 +98,28 @@ impl Client {
             leader: ReplicaId(0),
             next_at: Time::ZERO + script.begins,
             left: Some(0),
-            // Not the first, which would only read.
+            // Skip index 0, which would create a read-only client.
             ..Client::new(index + 1, replica_ids, &Swarm::calm(), random)
         }
     }
 
-    /// The session.
     #[must_use]
     pub fn session(&self) -> u128 {
         self.session
     }
 
-    /// The host that it lives on.
+    /// Returns the index of the client's host.
     #[must_use]
     pub fn home(&self) -> usize {
         self.home
     }
 
-    /// From now on it makes only so many more requests.
+    /// Limits the client to `left` more random requests.
     pub fn limit(&mut self, left: u32) {
         self.left = Some(left);
     }
 
-    /// Whether it has all its answers and wants no more.
+    /// Whether all requests are answered and none are left to make.
     #[must_use]
     pub fn is_done(&self) -> bool {
         self.waiting.is_empty()
@@ -128,7 +128,7 @@ impl Client {
             && self.left == Some(0)
     }
 
-    /// The next time at which it wants its turn.
+    /// Returns the time of the next retry or new request.
     #[must_use]
     pub fn deadline(&self) -> Time {
         let repeat = self.waiting.values().map(|waiting| waiting.repeat_at).min();
@@ -140,7 +140,7 @@ impl Client {
         repeat.unwrap_or(Time::NEVER).min(next)
     }
 
-    /// Whether it may make a request.
+    /// Whether the client can make another request.
     fn has_room(&self) -> bool {
         let more = if self.held.is_empty() {
             !self.script.is_empty() || self.left != Some(0)
@@ -150,19 +150,20 @@ impl Client {
         more && self.waiting.len() < self.depth
     }
 
-    /// Whether a read is unanswered.
+    /// Whether a read is in flight.
     fn reads_wait(&self) -> bool {
         let last = self.waiting.keys().next_back();
         last.is_some_and(|sequence| self.id(*sequence).is_read())
     }
 
-    /// Whether something in the sequence is unanswered.
+    /// Whether a sequenced request is in flight.
     fn changes_wait(&self) -> bool {
         let first = self.waiting.keys().next();
         first.is_some_and(|sequence| !self.id(*sequence).is_read())
     }
 
-    /// Its turn: repeats and makes requests.
+    /// Retries overdue requests, occasionally giving one up, and makes the new requests that are
+    /// due.
     pub fn turn(&mut self, now: Time, random: &mut Random, actions: &mut Vec<Action>) {
         let overdue: Vec<u64> = self
             .waiting
@@ -193,7 +194,7 @@ impl Client {
         }
     }
 
-    /// Makes a request, or holds it back.
+    /// Makes the next request, or defers it until the reads in flight are answered.
     fn make(&mut self, now: Time, random: &mut Random, actions: &mut Vec<Action>) {
         let chance = random.below(100);
         let sequence = if let Some(call) = self.held.pop_front() {
@@ -216,7 +217,7 @@ impl Client {
         self.send(sequence, now, random, actions);
     }
 
-    /// What it asks for next; `chance` is below 100.
+    /// Returns the next scripted or random call. `chance` is a random number below 100.
     fn next_call(&mut self, chance: u64, random: &mut Random) -> (Call, Asked) {
         if let Some(next) = self.script.pop_front() {
             return next;
@@ -272,13 +273,14 @@ impl Client {
         actions.push(Action::Send(self.leader, request));
     }
 
-    /// An answer came; says whether it was waited for.
+    /// Handles a reply. Returns whether the client was waiting for it.
     pub fn answered(&mut self, sequence: u64) -> bool {
         self.waiting.remove(&sequence).is_some()
     }
 
-    /// A device did not answer. Says whether that must not be: the request is waited for, and the
-    /// server claims that it is done with.
+    /// Handles a refusal. Returns `true` if the refusal is a protocol violation: the replica
+    /// permanently refused a request that the client still waits for, or refused to run a read-only
+    /// call as a read.
     pub fn refused(&mut self, sequence: u64, why: Refusal, now: Time, random: &mut Random) -> bool {
         let Some(waiting) = self.waiting.get_mut(&sequence) else {
             return false;
@@ -306,7 +308,8 @@ impl Client {
     }
 }
 
-/// A read; now and then something that only claims to be one.
+/// Returns a random call to send as a read. Occasionally it is a deposit, which the replica must
+/// refuse to run as a read.
 fn draw_read(random: &mut Random) -> Call {
     let account = random.below(ACCOUNTS as u64) as u8;
     if random.one_in(40) {

@@ -1,5 +1,4 @@
-//! A simulated disk: what was written is lost in a crash until it was synced, and a sync takes its
-//! time.
+//! A simulated disk. A sync takes time, and a crash can lose any write that is not yet synced.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -10,21 +9,22 @@ use cmsl_runtime::protocol::executive::{Ballot, CommandId, Random, Record, Recov
 use cmsl_runtime::protocol::{Bytes, LogIndex, WriteSequence};
 use cmsl_runtime::wire::{Part, Wire};
 
-/// A snapshot on which nothing depends is there so long after the records before it.
+/// Time from the sync of the preceding records until a background snapshot is durable.
 const SNAPSHOT: Duration = Duration::from_millis(5);
 
-/// One device's disk.
+/// The disk of one replica.
 #[derive(Debug, Clone, Default)]
 pub struct Disk {
     snapshot: Option<Part>,
     records: Vec<Bytes>,
-    /// A snapshot on which nothing depends. It stands for so many of the records once it is there,
-    /// while others follow.
+    /// The background snapshot in progress, the number of records that it replaces, and its
+    /// completion time. Nothing depends on such a snapshot, so later records do not wait for it.
     beside: Option<(Part, usize, Time)>,
     pending: VecDeque<Write>,
-    /// The highest promise in durable records; never goes back, as the device's must not.
+    /// The highest promise in any record that was ever durable. Like a replica's promise, it never
+    /// decreases.
     promise: Option<Ballot>,
-    /// The durable vote of the highest ballot for each number.
+    /// The durable vote with the highest ballot at each log index.
     votes: BTreeMap<LogIndex, (Ballot, CommandId)>,
 }
 
@@ -42,12 +42,14 @@ enum Content {
 }
 
 impl Disk {
-    /// Starts to write records.
+    /// Starts a write of records that completes at `done_at`, or after earlier writes if they take
+    /// longer.
     pub fn append(&mut self, write_sequence: WriteSequence, records: Vec<Bytes>, done_at: Time) {
         self.write(Some(write_sequence), Content::Records(records), done_at);
     }
 
-    /// Starts to write a snapshot that replaces everything before.
+    /// Starts writing a snapshot that replaces all earlier records. Without a write sequence
+    /// number, the snapshot is written in the background.
     pub fn save(
         &mut self,
         write_sequence: Option<WriteSequence>,
@@ -75,7 +77,7 @@ impl Disk {
         });
     }
 
-    /// When the next write is done.
+    /// Returns the completion time of the next write.
     #[must_use]
     pub fn next_done(&self) -> Option<Time> {
         let beside = self.beside.as_ref().map(|(_, _, done_at)| *done_at);
@@ -83,7 +85,8 @@ impl Disk {
         next.into_iter().chain(beside).min()
     }
 
-    /// Makes durable what is done by now; the token up to which that is.
+    /// Makes durable the writes that are complete at `now`. Returns the highest write sequence
+    /// number among them.
     pub fn sync(&mut self, now: Time) -> Option<WriteSequence> {
         let mut last = None;
         while self
@@ -94,7 +97,7 @@ impl Disk {
             let write = self.pending.pop_front()?;
             last = last.max(write.write_sequence);
             match write.content {
-                // It takes as long again, beside what follows.
+                // A background snapshot takes extra time, during which later writes proceed.
                 Content::Snapshot(snapshot) if write.write_sequence.is_none() => {
                     let again = write.done_at + SNAPSHOT;
                     self.beside = Some((snapshot, self.records.len(), again));
@@ -108,7 +111,7 @@ impl Disk {
         last
     }
 
-    /// The snapshot that was written beside the records takes the place of those before it.
+    /// Completes the background snapshot and drops the records that it replaces.
     fn finish_beside(&mut self) {
         if let Some((snapshot, count, _)) = self.beside.take() {
             self.records.drain(..count);
@@ -148,7 +151,7 @@ impl Disk {
         }
     }
 
-    /// The power fails. Says whether anything was lost.
+    /// Simulates a power failure. Returns whether any pending write was lost.
     pub fn crash(&mut self, unsynced: Unsynced, random: &mut Random) -> bool {
         if self.beside.is_some() && random.one_in(2) {
             self.finish_beside();
@@ -181,7 +184,7 @@ impl Disk {
                     self.keep(Content::Records(records));
                 }
                 Content::Records(_) => {}
-                // A snapshot is written beside and renamed: it is there or not.
+                // A snapshot is written to a temporary file and renamed, so it is atomic.
                 Content::Snapshot(snapshot) if !lost && random.one_in(2) => {
                     self.keep(Content::Snapshot(snapshot));
                 }
@@ -191,7 +194,7 @@ impl Disk {
         lost
     }
 
-    /// What a restart finds.
+    /// Returns the snapshot and the records that a restarting replica reads.
     #[must_use]
     pub fn recovered(&self) -> Recovered {
         Recovered {
@@ -200,8 +203,8 @@ impl Disk {
         }
     }
 
-    /// Holds again what it held when it was copied. What the device had promised and voted for
-    /// stays known here, so that it can be judged.
+    /// Reverts the contents to an older copy. The promise and the votes are kept, so that the
+    /// checkers can still compare against them.
     pub fn go_back(&mut self, copy: Disk) {
         self.snapshot = copy.snapshot;
         self.records = copy.records;
@@ -209,24 +212,24 @@ impl Disk {
         self.beside = None;
     }
 
-    /// The highest durable promise.
+    /// Returns the highest durable promise.
     #[must_use]
     pub fn promise(&self) -> Option<Ballot> {
         self.promise
     }
 
-    /// The durable vote for a number.
+    /// Returns the durable vote at a log index.
     #[must_use]
     pub fn vote(&self, number: LogIndex) -> Option<(Ballot, CommandId)> {
         self.votes.get(&number).copied()
     }
 
-    /// The durable votes, one for each number.
+    /// Returns the durable votes, one per log index.
     pub fn votes(&self) -> impl Iterator<Item = (LogIndex, (Ballot, CommandId))> + '_ {
         self.votes.iter().map(|(number, cast)| (*number, *cast))
     }
 
-    /// Whether something waits to be durable.
+    /// Whether any write is waiting to be synced.
     #[must_use]
     pub fn is_busy(&self) -> bool {
         !self.pending.is_empty()

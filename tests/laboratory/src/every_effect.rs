@@ -1,35 +1,39 @@
-//! A crash at every effect: a scenario is played once to count the effects of each device, and then
-//! once for each effect and side, with a crash there.
+//! Crashes each replica at each of its effects.
+//!
+//! An *effect* is any output of the protocol other than a timer or a heartbeat. A scenario runs
+//! once to count the effects of each replica, and then twice per effect: with a crash just before
+//! it, and with a crash just after it.
 
 use std::time::Duration;
 
 use super::{CrashAt, Moment, Plan, Scenario, Unsynced, Violation, play};
 
-/// How a device crashes at an effect. Before it with all writes lost, to stay away until others
-/// have noticed, and after it with all writes kept, to be back before they have: what is on the
-/// disk is then as little or as much as can be.
+/// The two extreme crashes at an effect, which leave the least and the most on the disk:
+///
+/// - before the effect, losing all unsynced writes, and down until the other replicas detect it;
+/// - after the effect, keeping all writes, and restarted before the other replicas detect it.
 const WAYS: [(Moment, Unsynced, Duration); 2] = [
     (Moment::Before, Unsynced::Lost, Duration::from_millis(500)),
     (Moment::After, Unsynced::Kept, Duration::from_millis(10)),
 ];
 
-/// What came of the crashes.
+/// The results of [`crash_at_every_effect`].
 #[derive(Debug, Default)]
 pub struct Crashes {
-    /// The scenarios.
+    /// Number of scenarios run.
     pub scenarios: usize,
-    /// Effects of all devices in them.
+    /// Total number of effects of all replicas in those scenarios.
     pub effects: u64,
-    /// Crashes made.
+    /// Number of crashes injected.
     pub made: u64,
-    /// Simulated time.
+    /// Total simulated time, in seconds.
     pub seconds: f64,
-    /// What was found: the scenario, the crash and the violation.
+    /// The violations found, each with its scenario and crash.
     pub violations: Vec<String>,
 }
 
-/// Plays these scenarios with a crash of each device at each of its effects, until a violation is
-/// found.
+/// Runs the scenarios with a crash of each replica at each of its effects. Stops at the first
+/// violation.
 #[must_use]
 pub fn crash_at_every_effect(scenarios: &[Scenario]) -> Crashes {
     let plan = Plan::usual(3);
@@ -79,7 +83,7 @@ impl Crashes {
         self.violations.push(format!("{place}: {violation}"));
     }
 
-    /// How many crashes there are to make.
+    /// Returns the expected number of crashes.
     #[must_use]
     pub fn due(&self) -> u64 {
         self.effects * WAYS.len() as u64

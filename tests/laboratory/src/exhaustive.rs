@@ -1,16 +1,16 @@
-//! Executive Paxos in a model checker: three devices, a bounded number of ballots each, two
-//! commands, and a network that loses, doubles and reorders.
+//! Model checking of Executive Paxos: three replicas, a bounded number of ballots each, two
+//! commands, and a network that loses, duplicates and reorders messages.
 //!
-//! The devices are the protocol's own code. Time and chance are out of it: every timeout is zero
-//! and the clock stands still, so that a device stands when the checker says so. A message that was
-//! sent stays on its way for ever, to be delivered at any time, any number of times or never; so
-//! nothing need be sent again. What heartbeats tell of issued commands is a message as well. Disks
-//! are instant: what crashes between a write and a message do is the business of the crashes at
-//! every effect.
+//! The replicas run the real protocol code, without time or randomness. Every timeout is zero and
+//! the clock is frozen, so a replica starts a ballot only when the checker decides. A sent message
+//! stays in flight forever and can be delivered at any time, any number of times, or never.
+//! Retransmission is therefore unnecessary. The commit index that heartbeats would carry is sent as
+//! an ordinary message. Disk writes are instantaneous; `every_effect` covers crashes between a
+//! write and a message.
 //!
-//! A device's step is a function of its state and of what happens to it. Both are numbered when
-//! they are first met, and each step is computed once: a state of the whole is a few numbers, and
-//! most steps are found in a table.
+//! A replica's step is a pure function of its state and an event. Replica states and messages are
+//! interned, and each step is computed once. A global state is thus a few integers, and most steps
+//! are table lookups.
 
 mod replica;
 mod universe;
@@ -26,76 +26,78 @@ pub use self::replica::BROKEN;
 use self::replica::Event;
 use self::universe::Universe;
 
-/// How far the search goes.
+/// The limits of a search.
 #[derive(Debug, Clone, Copy)]
 pub struct Bounds {
-    /// Ballots that each device may begin.
+    /// Number of ballots that each replica may start.
     pub ballots: u8,
-    /// Requests, each of a client of its own.
+    /// Number of requests, each from a different client.
     pub requests: u8,
-    /// Crashes in all, each with a restart from what is stable.
+    /// Total number of crashes, each followed by a restart from disk.
     pub restarts: u8,
-    /// The search ends after about so many distinct states.
+    /// The search stops after approximately this many distinct states.
     pub states: usize,
 }
 
-/// What a search gave.
+/// The result of a search.
 #[derive(Debug, Clone)]
 pub struct Searched {
-    /// Distinct states.
+    /// Number of distinct global states.
     pub states: usize,
-    /// States with repetitions: steps taken.
+    /// Number of states visited, including repeated visits.
     pub steps: usize,
-    /// The longest path to a state.
+    /// Length of the longest path explored.
     pub depth: usize,
-    /// Distinct states of one device, and distinct messages.
+    /// Number of distinct replica states, and of distinct messages.
     pub replicas_and_messages: (usize, usize),
-    /// Whether every reachable state was seen.
+    /// Whether the search visited every reachable state.
     pub exhausted: bool,
-    /// The property that does not hold, and the way to where it does not.
+    /// The violated property, if any, and the steps that lead to the violation.
     pub violation: Option<(&'static str, Vec<String>)>,
-    /// Which of the states that must be reachable were reached.
+    /// The coverage conditions that the search reached. A search that reaches none proves little.
     pub reached: Vec<&'static str>,
 }
 
-/// What the checker may let happen.
+/// A transition of the model.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
-    /// A message arrives.
+    /// Delivers the message with this id.
     Deliver(u32),
-    /// Something else happens to a device.
+    /// Applies another kind of event to the replica with this index.
     Happen(usize, Event),
 }
 
-/// The state of the whole, in numbers of the universe.
+/// The global state, as ids interned in the `Universe`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct State {
     replica_ids: [u32; REPLICAS],
-    /// What was sent, ascending.
+    /// The ids of all messages sent so far, sorted.
     messages: Vec<u32>,
     restarts: u8,
 }
 
-/// How many devices there are.
+/// Number of replicas in the model.
 pub const REPLICAS: usize = 3;
 
-/// No two devices issue different commands for a number.
+/// The property that no two replicas commit different commands at the same log index.
 const AGREEMENT: &str = "agreement";
 
-/// Searches side by side.
+/// Number of search threads.
 const THREADS: usize = 2;
 
-/// States that must be reachable, or the search shows nothing.
+/// Coverage conditions: a command is committed by two replicas, the command at index 2 is proposed
+/// again in a later ballot, and the leader changes. The search is meaningful only if it reaches
+/// them.
 const REACHABLE: [&str; 3] = [
     "a command is issued by two devices",
     "the second command is proposed again",
     "a device leads after another",
 ];
 
-/// Reached, by definition, once as many states were seen as were asked for: it ends the search.
+/// A pseudo-property that stops the search. It becomes true once the state limit is reached.
 const ENOUGH: &str = "enough states";
 
-/// How often the states are counted.
+/// Interval at which the number of states is compared with the limit.
 const COUNTING: Duration = Duration::from_millis(20);
 
 struct Group {
@@ -212,7 +214,7 @@ impl Model for Group {
     }
 }
 
-/// Whether this property of single devices holds for each.
+/// Whether the per-replica property `BROKEN[property]` holds for every replica.
 fn holds(group: &Group, state: &State, property: usize) -> bool {
     let mut looks = state.replica_ids.iter().map(|id| group.universe.look(*id));
     looks.all(|look| {
@@ -222,7 +224,7 @@ fn holds(group: &Group, state: &State, property: usize) -> bool {
     })
 }
 
-/// Searches the states within these bounds, until one is found in which a property does not hold.
+/// Explores the states within `bounds`, and stops at the first violation.
 #[must_use]
 pub fn search(bounds: Bounds) -> Searched {
     let universe = Arc::new(Universe::new(bounds.restarts > 0));

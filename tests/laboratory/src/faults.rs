@@ -1,27 +1,28 @@
-//! The schedule of faults: each seed has its own mixture (a "swarm"), so that some runs are full of
-//! one kind and free of another.
+//! The fault schedule. Each seed selects its own mix of faults and settings (a *swarm*), so that
+//! some runs have many faults of one kind and none of another.
 
 use std::time::Duration;
 
 use super::network::{Network, Weather};
 use cmsl_runtime::protocol::executive::Random;
 
-/// What one run is to be.
+/// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// How many devices.
+    /// Number of replicas.
     pub replica_ids: usize,
-    /// At least so many requests are answered.
+    /// Minimum number of sequenced requests to answer before the faults stop.
     pub commands: u64,
-    /// At least so many faults have an effect.
+    /// Minimum number of effective faults.
     pub faults: u64,
-    /// How many of the devices are in the group at first, if that changes; the others join and
-    /// leave it.
+    /// The initial size of the group, if its membership changes during the run. The remaining
+    /// replicas start outside the group.
     pub changing: Option<usize>,
 }
 
 impl Plan {
-    /// The plan of the test command: 3 or 5 devices, 200 commands, 10 faults.
+    /// Returns the plan that the tests use, usually with 3 or 5 replicas: 200 commands and 10
+    /// faults.
     #[must_use]
     pub fn usual(replica_ids: usize) -> Plan {
         Plan {
@@ -32,7 +33,8 @@ impl Plan {
         }
     }
 
-    /// A group of three among five devices, which changes all the time.
+    /// Returns a plan with five replicas, three of them initial members, and continual membership
+    /// changes.
     #[must_use]
     pub fn changing() -> Plan {
         Plan {
@@ -42,33 +44,34 @@ impl Plan {
     }
 }
 
-/// Faults that had an effect.
+/// Counts of the faults that had an effect.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Devices that were up and crashed.
+    /// Crashes of running replicas.
     pub crashes: u64,
-    /// Of these, with writes lost that were not synced.
+    /// Crashes that lost unsynced writes.
     pub writes_lost: u64,
-    /// Cuts that held a message back.
+    /// Link cuts that blocked at least one message.
     pub cuts: u64,
-    /// Pauses of a device during which something for it happened.
+    /// Pauses that delayed at least one event.
     pub pauses: u64,
-    /// Stalls of a disk during which something was written.
+    /// Disk stalls that delayed at least one write.
     pub stalls: u64,
-    /// Disks that were replaced by older copies while their device was down.
+    /// Disks that reverted to an older copy while their replica was down.
     pub copies: u64,
-    /// Changes of the group that were issued.
+    /// Committed membership changes.
     pub changes: u64,
 }
 
 impl Counts {
-    /// All of them; a crash counts once, whatever was lost.
+    /// Returns the total of crashes, cuts, pauses and stalls. A crash counts once, whatever it
+    /// lost.
     #[must_use]
     pub fn total(&self) -> u64 {
         self.crashes + self.cuts + self.pauses + self.stalls
     }
 
-    /// Adds another run's.
+    /// Adds the counts of another run.
     pub fn add(&mut self, other: &Counts) {
         self.crashes += other.crashes;
         self.writes_lost += other.writes_lost;
@@ -80,7 +83,7 @@ impl Counts {
     }
 }
 
-/// How often disks are replaced by older copies in a run; in most runs never.
+/// Decides when a disk reverts to an older copy. Three out of four runs have no such fault.
 #[derive(Debug)]
 pub struct Copies {
     chance: Random,
@@ -88,7 +91,7 @@ pub struct Copies {
 }
 
 impl Copies {
-    /// Draws it for a seed.
+    /// Derives the frequency of the fault from the seed.
     #[must_use]
     pub fn generate(seed: u64) -> Copies {
         let mut chance = Random::new(!seed);
@@ -96,93 +99,93 @@ impl Copies {
         Copies { chance, one_in }
     }
 
-    /// Whether it happens now.
+    /// Decides randomly whether to inject the fault now.
     pub fn injections(&mut self) -> bool {
         self.one_in.is_some_and(|one_in| self.chance.one_in(one_in))
     }
 }
 
-/// One fault.
+/// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// A device crashes when it has performed so many more effects.
+    /// A replica crashes after a random number of further outputs.
     Crash {
-        /// After how many.
+        /// Exclusive upper bound for that number.
         effects: u64,
     },
-    /// All devices crash at once.
+    /// All replicas crash at once.
     CrashAll,
     /// Links are cut.
     Cut(Cut),
-    /// The leader alone is cut off, about until it notices, and nothing else happens meanwhile:
-    /// others lead while it still believes to.
+    /// The leader is isolated until about when it would detect that, and no other fault starts
+    /// during that time. Another replica takes over while the old one still acts as leader.
     Depose,
-    /// A device stands still.
+    /// A replica is suspended.
     Pause,
-    /// A disk does not sync.
+    /// A disk temporarily stops syncing.
     Stall,
 }
 
-/// Which links are cut, around one device.
+/// The shape of a network partition, relative to a central replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cut {
-    /// It is alone.
+    /// The central replica can neither send nor receive.
     Isolated,
-    /// It hears nobody.
+    /// The central replica cannot receive.
     Deaf,
-    /// Nobody hears it.
+    /// The central replica cannot send.
     Mute,
-    /// Each device hears only this one.
+    /// The other replicas are connected only to the central one.
     Star,
-    /// The devices are in a row: each hears its neighbours.
+    /// The replicas form a line, each connected only to its neighbours.
     Chain,
-    /// Two halves.
+    /// The replicas are split randomly into two sets.
     Halves,
-    /// Each direction of each link by chance.
+    /// Each direction of each link is cut with probability 1/2.
     Chance,
-    /// It reaches only one other; the rest of the links are whole.
+    /// The central replica is connected to only one other. All other links are intact.
     Thread,
-    /// It and one other are cut off from the rest.
+    /// The central replica and one other are cut off from the rest.
     Pair,
 }
 
-/// The mixture of one seed.
+/// The mix of faults and settings for one seed.
 #[derive(Debug, Clone)]
 pub struct Swarm {
-    /// The weather while faults go on.
+    /// Network conditions while faults are injected.
     pub weather: Weather,
-    /// Weights of the faults.
+    /// The kinds of fault, with their relative weights.
     pub kinds: Vec<(Fault, u64)>,
-    /// A fault strikes the leader once in so many times at least.
+    /// One in this many faults targets the leader. The others target a random replica.
     pub leader_one_in: u64,
-    /// Between two faults.
+    /// Typical interval between two faults.
     pub pause: Duration,
-    /// How long a fault lasts at most.
+    /// Maximum duration of a fault.
     pub lasting: Duration,
-    /// A sync takes up to this long.
+    /// Maximum duration of a disk sync.
     pub sync: Duration,
-    /// One message in so many is followed by an old one for the same device.
+    /// One in this many messages triggers a replay of old messages to the same replica.
     pub replay_one_in: u64,
-    /// One execution in so many is slow.
+    /// One in this many executions is slow.
     pub slow_one_in: u64,
     /// A snapshot is taken after this many bytes of commands.
     pub snapshot_bytes: usize,
-    /// Commands kept in memory behind a snapshot.
+    /// Number of commands kept in memory after a snapshot covers them.
     pub log_keep: usize,
-    /// How many clients there are.
+    /// Number of clients.
     pub clients: u64,
-    /// How many requests a client has under way.
+    /// Maximum number of requests that a client has in flight.
     pub depth: usize,
-    /// The most that a client waits between two requests, in milliseconds.
+    /// Maximum delay between two requests of a client, in milliseconds.
     pub pace: u64,
-    /// The protocol's window.
+    /// Maximum number of uncommitted commands.
     pub window: usize,
-    /// The most executions in a command.
+    /// Maximum number of executions in a command.
     pub batch_max: usize,
 }
 
 impl Swarm {
-    /// No fault, fine weather, few clients.
+    /// Returns settings with no faults, a reliable network and one client.
     pub(super) fn calm() -> Swarm {
         Swarm {
             weather: Weather::default(),
@@ -203,7 +206,7 @@ impl Swarm {
         }
     }
 
-    /// Draws a mixture.
+    /// Generates a random mix.
     #[must_use]
     pub fn generate(random: &mut Random) -> Swarm {
         let mut pick = |values: &[u64]| {
@@ -240,7 +243,7 @@ impl Swarm {
         kinds.push((Fault::Depose, pick(&[0, 1, 3])));
         kinds.push((Fault::Pause, pick(&[0, 1, 3])));
         kinds.push((Fault::Stall, pick(&[0, 1, 2])));
-        // At least something happens.
+        // Ensures that at least one kind of fault has a nonzero weight.
         kinds.push((Fault::Cut(Cut::Chance), 1));
         Swarm {
             weather,
@@ -261,7 +264,7 @@ impl Swarm {
         }
     }
 
-    /// Draws the next fault.
+    /// Picks a random fault according to the weights.
     pub fn fault(&self, random: &mut Random) -> Fault {
         let total: u64 = self.kinds.iter().map(|(_, weight)| weight).sum();
         let mut at = random.below(total.max(1));
@@ -275,7 +278,7 @@ impl Swarm {
     }
 }
 
-/// Makes a cut around the device `center`.
+/// Cuts links in the given shape around the replica `center`.
 pub fn cut(
     cut: Cut,
     center: usize,

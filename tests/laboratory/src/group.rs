@@ -1,5 +1,5 @@
-//! Some devices whose disks and services are instant, while a test decides when time passes and
-//! which messages arrive.
+//! A group of replicas with instantaneous disks and services. The test controls when time passes
+//! and which messages arrive.
 
 use std::time::Duration;
 
@@ -12,46 +12,46 @@ use cmsl_runtime::protocol::{
 
 use crate::replica::Replica;
 
-/// The devices, and the messages between them.
+/// The replicas and the messages in flight between them.
 #[derive(Debug)]
 pub struct Group<S> {
-    /// The devices.
+    /// The replicas, indexed by id.
     pub replicas: Vec<Replica<S>>,
-    /// What was sent and has not arrived, in order.
+    /// The messages in flight, in the order sent.
     pub wires: Vec<Wired>,
-    /// The clock of all devices.
+    /// The clock, shared by all replicas.
     pub now: Time,
-    /// What clients were told, in order.
+    /// The replies and refusals sent to clients, in order.
     pub answers: Vec<(RequestId, Result<Bytes, Refusal>)>,
-    /// What each device has issued since it started.
+    /// The commands that each replica has committed since its last start.
     pub committed: Vec<Vec<Command>>,
     configs: Vec<Config>,
     wakes: Vec<Time>,
     seed: u64,
 }
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Debug, Clone)]
 pub struct Wired {
-    /// The device that sent it.
+    /// The index of the sender.
     pub from: usize,
-    /// The device that it is for.
+    /// The index of the receiver.
     pub to: usize,
-    /// The message.
+    /// The encoded message.
     pub message: Bytes,
 }
 
 impl<S: Service + Default> Group<S> {
-    /// So many devices, none of which runs yet.
+    /// Creates a group of `replica_ids` replicas without starting them.
     ///
     /// # Panics
-    /// If there is none, or there are too many.
+    /// Panics if the number of replicas is zero or exceeds the protocol's limit.
     #[must_use]
     pub fn new(replica_ids: usize, seed: u64, settings: impl Fn(usize, &mut Config)) -> Group<S> {
         let all: Vec<ReplicaId> = (0..replica_ids)
             .map(|replica_id| ReplicaId(replica_id as u16))
             .collect();
-        let configuration = Configuration::new(all.clone()).expect("so many can be a group");
+        let configuration = Configuration::new(all.clone()).expect("the group size is valid");
         let config = |replica_id: &ReplicaId| {
             let mut config = Config::new(*replica_id, configuration.clone());
             settings(usize::from(replica_id.0), &mut config);
@@ -69,14 +69,14 @@ impl<S: Service + Default> Group<S> {
         }
     }
 
-    /// Starts all devices.
+    /// Starts all replicas.
     #[must_use]
     pub fn started(mut self) -> Group<S> {
         (0..self.replicas.len()).for_each(|index| self.start(index));
         self
     }
 
-    /// Starts a device with what is on its disk.
+    /// Starts or restarts a replica from its disk.
     pub fn start(&mut self, index: usize) {
         self.committed[index].clear();
         let config = self.configs[index].clone();
@@ -86,7 +86,7 @@ impl<S: Service + Default> Group<S> {
         self.step(index, Input::Tick);
     }
 
-    /// Hands an event to a device.
+    /// Passes an input to a replica.
     pub fn step(&mut self, index: usize, input: Input<'_>) {
         let given = self.replicas[index].step(input, self.now, self.seed);
         self.take(index, given);
@@ -113,14 +113,14 @@ impl<S: Service + Default> Group<S> {
         }
     }
 
-    /// A message arrives.
+    /// Delivers a message.
     pub fn deliver(&mut self, wired: &Wired) {
         let from = ReplicaId(wired.from as u16);
         let message = &wired.message;
         self.step(wired.to, Input::Message { from, message });
     }
 
-    /// Lets time pass for everybody; devices that asked to be called are.
+    /// Advances the clock, and ticks the replicas whose timers have expired.
     pub fn pass(&mut self, time: Duration) {
         self.now = self.now + time;
         for index in 0..self.replicas.len() {
@@ -130,7 +130,7 @@ impl<S: Service + Default> Group<S> {
         }
     }
 
-    /// A client's request reaches a device; the client has taken all earlier answers.
+    /// Delivers a client's request, which acknowledges all earlier replies of its session.
     pub fn request(&mut self, index: usize, session: u128, sequence: u64, call: &[u8]) {
         let request = Request {
             id: RequestId { session, sequence },
@@ -140,7 +140,7 @@ impl<S: Service + Default> Group<S> {
         self.step(index, Input::Request(request));
     }
 
-    /// A look at a device that runs.
+    /// Returns the status of a replica, or `None` if it is down.
     #[must_use]
     pub fn status(&self, index: usize) -> Option<Status> {
         let replica_id = self.replicas[index].replica_id.as_ref();
@@ -148,7 +148,7 @@ impl<S: Service + Default> Group<S> {
     }
 }
 
-/// A service for tests in which its state is of no interest: it answers with what it was asked.
+/// A stateless service that replies with the call it received.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Echo;
 

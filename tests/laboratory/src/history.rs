@@ -1,4 +1,4 @@
-//! What happened, as the checkers see it.
+//! The observations and the history of a run, which are the input of the checkers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,96 +10,96 @@ use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::{Command, Message};
 use cmsl_runtime::protocol::{Bytes, LogIndex, ReplicaId, RequestId};
 
-/// One thing that happened.
+/// An event that the checkers observe.
 #[derive(Debug)]
 pub enum Observation<'a> {
-    /// A device sent a message (other than a heartbeat).
+    /// A replica sent a message other than a heartbeat.
     Sent {
-        /// Who.
+        /// The sender.
         from: ReplicaId,
-        /// What.
+        /// The decoded message.
         message: &'a Message,
-        /// Its disk at that moment.
+        /// The sender's disk at that moment.
         disk: &'a Disk,
-        /// The last command that it knew issued.
+        /// The sender's commit index.
         committed: LogIndex,
     },
-    /// A device issued a command.
+    /// A replica committed a command.
     Committed {
-        /// Who.
+        /// The replica.
         replica_id: ReplicaId,
         /// The command.
         command: &'a Arc<Command>,
     },
-    /// A device went to the state after this number by a snapshot.
+    /// A replica installed a snapshot.
     Installed {
-        /// Who.
+        /// The replica.
         replica_id: ReplicaId,
-        /// The number.
+        /// The log index of the snapshot.
         number: LogIndex,
     },
-    /// A device came back after a crash and begins with what was stable.
+    /// A replica started, or restarted after a crash, from the contents of its disk.
     Restarted {
-        /// Who.
+        /// The replica.
         replica_id: ReplicaId,
-        /// Whether that was an older copy.
+        /// Whether the disk had reverted to an older copy.
         is_copied: bool,
     },
-    /// A device's service has settled everything up to this number.
+    /// A replica's service has applied and committed all commands up to a log index.
     Settled {
-        /// Who.
+        /// The replica.
         replica_id: ReplicaId,
-        /// The number.
+        /// The log index.
         number: LogIndex,
-        /// The hash of its settled state.
+        /// The hash of the committed state.
         hash: [u8; 32],
     },
-    /// A client was answered.
+    /// A client received a reply.
     Answered {
-        /// Which request.
+        /// The id of the request.
         id: RequestId,
-        /// The answer.
+        /// The encoded reply.
         reply: &'a Bytes,
     },
-    /// The run is over: everything is healed and quiet.
+    /// The run has ended, after a recovery period without faults.
     Ended {
-        /// Where each device stands.
+        /// The commit index of each replica.
         committed: &'a [(ReplicaId, LogIndex)],
     },
 }
 
-/// One request of a client.
+/// A client's request and its outcome.
 #[derive(Debug, Clone)]
 pub struct Operation {
-    /// What it asked for.
+    /// The requested call.
     pub call: Call,
-    /// When.
+    /// The time at which the client made the request.
     pub invoked: Time,
-    /// What and when it was answered.
+    /// The time and the contents of the reply, if one arrived.
     pub answered: Option<(Time, Bytes)>,
-    /// The last number that any device had issued when it was answered.
+    /// The highest log index that any replica had committed when the reply arrived.
     pub committed: LogIndex,
-    /// The client stopped waiting.
+    /// Whether the client stopped waiting.
     pub given_up: bool,
 }
 
-/// The clients' requests, and the one sequence of issued commands.
+/// The clients' requests and the global log of committed commands.
 #[derive(Debug, Default)]
 pub struct History {
-    /// By identity.
+    /// All requests, by id.
     pub operations: BTreeMap<RequestId, Operation>,
-    /// The command that was first issued under each number, from 1.
+    /// The first command that any replica committed at each log index, starting at 1.
     pub committed: BTreeMap<LogIndex, Arc<Command>>,
-    /// The calls that the other server made, each with its receipt.
+    /// The nested calls that the other server executed, each with its reply (the *receipt*).
     pub posts: BTreeMap<RequestId, (Post, i64)>,
-    /// The devices with which the group began.
+    /// The initial members of the group.
     pub first: Vec<ReplicaId>,
-    /// The protocol's window.
+    /// Maximum number of uncommitted commands.
     pub window: u64,
 }
 
 impl History {
-    /// A client makes a request.
+    /// Records a new request.
     pub(crate) fn invoke(&mut self, id: RequestId, call: Call, now: Time) {
         let operation = Operation {
             call,
@@ -111,14 +111,14 @@ impl History {
         self.operations.insert(id, operation);
     }
 
-    /// A client stopped waiting.
+    /// Records that the client stopped waiting for a request.
     pub(crate) fn withdraw(&mut self, id: RequestId) {
         if let Some(operation) = self.operations.get_mut(&id) {
             operation.given_up = true;
         }
     }
 
-    /// The devices of the group when a number was to be given.
+    /// Returns the membership that votes on the command at a log index.
     #[must_use]
     pub fn group(&self, number: LogIndex) -> &[ReplicaId] {
         let before = self.committed.range(..number).rev();

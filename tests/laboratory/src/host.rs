@@ -1,4 +1,5 @@
-//! A simulated host: a replica whose disk and methods take their time, and what happens to it.
+//! A simulated host for Executive Paxos: a replica whose disk and methods take time, and the state
+//! of the faults injected into it.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,43 +15,41 @@ use cmsl_runtime::protocol::executive::Random;
 use cmsl_runtime::protocol::{Bytes, Input, RequestId, Ticket};
 use cmsl_runtime::wire::Wire;
 
-/// One host.
 #[derive(Debug)]
 pub struct Host {
-    /// The device with its service and its disk.
     pub replica: Replica<Bank>,
-    /// Counts the restarts, so that events for an earlier life are dropped.
+    /// Incremented at each crash, so that events for an earlier incarnation can be dropped.
     pub incarnation: u64,
-    /// The service is in a slow execution until then.
+    /// The end of the slow execution in progress.
     busy_until: Time,
-    /// The method that is in the middle of calling another server.
+    /// The method in progress, if it is calling another server.
     payout: Option<Payout>,
-    /// This host's clock is ahead by so much.
+    /// The amount by which this host's clock is ahead of simulated time.
     pub offset: Duration,
-    /// It stands still until then.
+    /// The end of the current pause.
     pub paused_until: Time,
-    /// Whether something happened for it meanwhile.
+    /// Whether the current pause has delayed an event, and so has been counted as a fault.
     pub pause_noticed: bool,
-    /// Its disk does not sync until then.
+    /// The end of the current disk stall.
     pub stalled_until: Time,
-    /// Whether something was written meanwhile.
+    /// Whether the current stall has delayed a write, and so has been counted as a fault.
     pub stall_noticed: bool,
-    /// It crashes after so many more outputs.
+    /// Number of outputs left before a planned crash.
     pub crash_in: Option<u64>,
-    /// The effects so far, in all its lives.
+    /// Number of effects so far, across all incarnations.
     pub effects: u64,
-    /// Messages that were sent to it lately, other than heartbeats.
+    /// Recent messages to this host other than heartbeats, with their senders, kept for replay.
     pub past: VecDeque<(u16, Bytes)>,
-    /// A copy of its disk from an earlier crash.
+    /// A copy of the disk, taken at an earlier crash.
     pub copy: Option<Disk>,
-    /// Whether its disk holds such a copy, and it does not vote yet.
+    /// Whether the disk has reverted to such a copy and the replica has not yet regained its vote.
     pub is_copied: bool,
-    /// The time of the wake-up that counts.
+    /// The time of the latest requested wake-up, which replaces all earlier ones.
     pub wake: Time,
 }
 
 impl Host {
-    /// A host that is down and has never run.
+    /// Creates a host that is down and has never run.
     #[must_use]
     pub fn new(offset: Duration) -> Host {
         Host {
@@ -72,7 +71,7 @@ impl Host {
         }
     }
 
-    /// The process is gone; says whether writes were lost.
+    /// Crashes the process. Returns whether any writes were lost.
     pub fn crash(&mut self, unsynced: Unsynced, random: &mut Random) -> bool {
         self.replica.stop();
         self.incarnation += 1;
@@ -84,7 +83,7 @@ impl Host {
         self.replica.disk.crash(unsynced, random)
     }
 
-    /// Until when the service is in a slow execution, if something waits for that.
+    /// Returns the end of the slow execution in progress, if operations are queued for the service.
     #[must_use]
     pub fn busy(&self, now: Time) -> Option<Time> {
         (self.busy_until > now && self.replica.has_operations()).then_some(self.busy_until)
@@ -102,34 +101,34 @@ impl Host {
         })
     }
 
-    /// The step of a method is issued.
+    /// Resumes a method whose journal step has been committed.
     pub fn journaled(&mut self, ticket: Ticket, random: &mut Random) -> Option<Done> {
         let payout = self.payout.as_mut()?;
         let act = (payout.ticket == ticket).then(|| payout.journaled(random))?;
         self.act(act)
     }
 
-    /// The other server answered.
+    /// Resumes a method with the reply from the other server.
     pub fn called(&mut self, id: RequestId, receipt: i64, random: &mut Random) -> Option<Done> {
         let act = self.payout.as_mut()?.answered(id, receipt, random)?;
         self.act(act)
     }
 
-    /// Whether a method waits for the answer to this call.
+    /// Whether a method is waiting for the reply to this call.
     pub fn calls(&self, post: &Post) -> bool {
         self.payout
             .as_ref()
             .is_some_and(|payout| payout.post() == *post)
     }
 
-    /// A method is to end: what it gives is not used.
+    /// Ends a cancelled method. The protocol ignores its result.
     pub fn cancel(&mut self, ticket: Ticket) -> Option<Done> {
         let payout = self.payout.as_ref()?;
         (payout.ticket == ticket).then(|| self.act(Act::End(0)))?
     }
 
-    /// Performs the next operation of the service, unless a slow one is in progress; none if there
-    /// is nothing to do now.
+    /// Performs the service's next operation. Returns `None` if no operation is queued, or if a
+    /// slow execution or a payout is in progress.
     pub fn work(
         &mut self,
         now: Time,

@@ -1,16 +1,19 @@
-//! The laboratory of the replication protocol: a group of devices, its clients, network and disks,
-//! on virtual time, from one seed.
+//! A deterministic simulator and model checker for the replication protocols. It runs a group of
+//! replicas with their clients, network and disks on virtual time.
 //!
-//! [`run`] drives the real protocol code through a schedule of faults that the seed determines,
-//! shows everything that happens to the judges in [`check`], heals, and waits until all clients
-//! have their answers. [`play`] does so with a [`Scenario`] in the place of chance, and a crash at
-//! one chosen effect. [`exhaustive`] searches all states of a small group. One seed gives one
-//! trace: nothing here reads a clock or draws randomness from elsewhere.
+//! - [`run`] drives the real protocol code through a fault schedule derived from a seed, and passes
+//!   every event to the checkers in [`check`]. It then stops the faults and waits until all clients
+//!   have their replies.
+//! - [`play`] does the same with a scripted [`Scenario`], optionally with a crash at one chosen
+//!   effect (an output of the protocol).
+//! - [`exhaustive`] explores all states of a small group.
 //!
-//! All that is about Executive Paxos; [`logical`] has the runs of the other protocol.
+//! These three test Executive Paxos; [`logical`] simulates the other protocol. A seed always
+//! produces the same trace, because the simulation uses neither the system clock nor any other
+//! source of randomness.
 //!
-//! A disturbance counts as a *fault* only if it had an effect: a crash of a device that was up, a
-//! cut that kept a message back, a pause or a disk stall that something waited for.
+//! A fault is counted only if it had an effect: a crash of a running replica, a link cut that
+//! blocked a message, or a pause or disk stall that delayed something.
 
 mod agenda;
 mod bank;

@@ -1,16 +1,17 @@
-//! Linearizability by a search: whether the clients' requests have some order that a bank by itself
-//! could have served them in, whatever numbers the devices gave their commands.
+//! A black-box linearizability check. It searches for an order in which a sequential bank could
+//! have served the clients' requests, regardless of the order in the replicas' log.
 //!
-//! The search is that of Wing and Gong with Lowe's memory, by a crate of its own, and so is the
-//! bank that it asks: nothing of the simulator's judges is used, only what clients asked, when, and
-//! what they were answered.
+//! The search is Wing and Gong's algorithm with Lowe's memoization, from the crate `todc-utils`.
+//! The check has its own model of the bank and shares no code with the other checkers. It uses only
+//! the clients' requests, their replies and the times of both.
 //!
-//! A request without an answer may have happened at any time after it was made, or never: it ends
-//! with the history, where it disturbs nobody any more. What it did is not known; an account holds
-//! an interval from then on, until an answer says more.
+//! An unanswered request may have taken effect at any time after it was made, or never. It is
+//! treated as completing at the end of the history, where it can no longer affect other requests.
+//! Its result is unknown, so the model tracks a range of possible balances until a later reply
+//! narrows it.
 //!
-//! Where the search for one order of everything takes too long, each account by itself has to have
-//! one.
+//! If the search for a global order takes too long, the check falls back to requiring an order for
+//! each account separately.
 
 use std::cell::Cell;
 
@@ -19,23 +20,23 @@ use cmsl_runtime::clock::Time;
 use cmsl_runtime::wire::Wire;
 use todc_utils::{Action, History as Actions, Specification, WGLChecker};
 
-/// A search that has tried so many steps for each request is given up: one for the order of
-/// everything, and one for that of an account.
+/// Step budgets per request: the first for a global search, the second for the search on one
+/// account.
 const STEPS_MAX: [u64; 2] = [24, 240];
 
-/// The most that a lottery draws.
+/// Maximum amount of a lottery.
 const DRAWN_MAX: i64 = 999;
 
-/// What the search says.
+/// The result of the search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// There is an order.
+    /// A valid global order exists.
     Linearizable,
-    /// There was no time to find one of everything; each account by itself has one.
+    /// Each account has a valid order, but the search found no global order within its budget.
     ByAccount,
-    /// There is none.
+    /// No valid order exists.
     Impossible,
-    /// The search was given up.
+    /// The search exceeded its budget.
     Undecided,
 }
 
@@ -49,25 +50,25 @@ impl Verdict {
     }
 }
 
-/// One request of a client.
+/// A client's request and its outcome.
 #[derive(Debug, Clone, Copy)]
 pub struct Asked {
-    /// What it asked for.
+    /// The requested call.
     pub call: Call,
-    /// When.
+    /// The time at which the client made the request.
     pub made: Time,
-    /// What it was answered, and when; nothing if it never was.
+    /// The time and the contents of the reply, or `None` if no reply arrived.
     pub answered: Option<(Time, Answer)>,
 }
 
-/// Searches an order for what the clients of a run asked and were answered.
+/// Checks whether the history of a run is linearizable.
 #[must_use]
 pub fn judge(history: &History) -> Verdict {
     let operations = history.operations.iter();
-    // What is made as a read changes nothing, so that one without an answer is no matter.
+    // A read changes nothing, so unanswered reads can be ignored.
     let known = operations.filter(|(id, operation)| !id.is_read() || operation.answered.is_some());
     let asked: Option<Vec<Asked>> = known.map(|(_, operation)| asked(operation)).collect();
-    // An answer that nobody can read is none that a bank gives.
+    // A reply that cannot be decoded is one that no bank would give.
     asked.map_or(Verdict::Impossible, |asked| search(&asked))
 }
 
@@ -83,7 +84,7 @@ fn asked(operation: &Operation) -> Option<Asked> {
     })
 }
 
-/// Searches an order for these requests.
+/// Searches for a linearization of these requests.
 #[must_use]
 pub fn search(asked: &[Asked]) -> Verdict {
     let spans: Option<Vec<Span>> = asked.iter().map(span).collect();
@@ -107,9 +108,10 @@ pub fn search(asked: &[Asked]) -> Verdict {
     }
 }
 
-/// The same with each request that was not answered as late as its accounts by themselves allow. An
-/// order of these is one of the others, too, and is found sooner, as the search takes the earliest
-/// first.
+/// Delays the start of each unanswered request as far as the per-account searches allow.
+///
+/// A valid order of the result is also a valid order of the input. It is found sooner, because the
+/// search tries the earliest request first.
 fn narrowed(mut spans: Vec<Span>) -> Vec<Span> {
     let mut ends: Vec<Time> = spans.iter().map(|span| span.end).collect();
     ends.sort_unstable();
@@ -131,7 +133,7 @@ fn narrowed(mut spans: Vec<Span>) -> Vec<Span> {
     spans
 }
 
-/// What happened to one account between two moments.
+/// The effect of a request on one account.
 #[derive(Debug, Clone, Copy)]
 struct Part {
     account: usize,
@@ -140,19 +142,20 @@ struct Part {
 
 #[derive(Debug, Clone, Copy)]
 enum Effect {
-    /// It held the first amount and then the second.
+    /// The balance changed from the first amount to the second.
     Went(i64, i64),
-    /// It held less than this.
+    /// The balance was less than this amount.
     Below(i64),
-    /// Nobody knows: so much came, at least and at most.
+    /// Unanswered request: the balance rose by an amount in this inclusive range.
     Came(i64, i64),
-    /// Nobody knows: so much was taken if there was so much.
+    /// Unanswered request: this amount was withdrawn if the balance was sufficient.
     Taken(i64),
-    /// Nobody knows: any part of it was taken.
+    /// Unanswered request: any part of the balance may have been withdrawn.
     Spent,
 }
 
-/// A request from its begin to its end, and what it did at one moment between them.
+/// The time interval of a request, and the effects that it had atomically at some point in that
+/// interval.
 #[derive(Debug, Clone)]
 struct Span {
     begin: Time,
@@ -170,7 +173,7 @@ impl Span {
     }
 }
 
-/// What a request did; nothing if no bank answers so.
+/// Converts a request to a span. Returns `None` if no bank could give its reply.
 fn span(asked: &Asked) -> Option<Span> {
     let answer = asked.answered.map(|(_, answer)| answer);
     let effects = effects(asked.call, answer)?.into_iter();
@@ -217,7 +220,8 @@ fn effects(call: Call, answer: Option<Answer>) -> Option<Vec<(u8, Effect)>> {
     })
 }
 
-/// Whether what was done to one account has an order; nothing if the search was given up.
+/// Whether the effects on one account have a valid order. Returns `None` if the search exceeds its
+/// budget.
 fn order_of(account: usize, spans: &[Span]) -> Option<bool> {
     let spans = spans.iter().filter(|span| span.meets(account));
     let alone = spans.map(|span| Span {
@@ -232,7 +236,8 @@ fn order_of(account: usize, spans: &[Span]) -> Option<bool> {
     order(&alone.collect::<Vec<Span>>(), STEPS_MAX[1])
 }
 
-/// Whether what was done has an order; nothing if the search was given up.
+/// Whether the spans have a valid order. Returns `None` if the search exceeds `steps_max` steps per
+/// span.
 fn order(spans: &[Span], steps_max: u64) -> Option<bool> {
     let mut moments = Vec::with_capacity(spans.len() * 2);
     for (process, span) in spans
@@ -240,7 +245,7 @@ fn order(spans: &[Span], steps_max: u64) -> Option<bool> {
         .filter(|span| !span.parts.is_empty())
         .enumerate()
     {
-        // Of what happens at one moment, nothing is before the other: the begins come first.
+        // Starts sort before ends at equal times, so such requests count as concurrent.
         moments.push(((span.begin, 0), (process, Action::Call(span.parts.clone()))));
         moments.push((
             (span.end, 1),
@@ -258,11 +263,11 @@ fn order(spans: &[Span], steps_max: u64) -> Option<bool> {
 }
 
 thread_local! {
-    /// The steps that the search of this thread may still try: the crate has no bound of its own.
+    /// The remaining step budget of this thread's search. `todc-utils` has no limit of its own.
     static LEFT: Cell<u64> = const { Cell::new(0) };
 }
 
-/// The bank by itself.
+/// The sequential specification of the bank.
 struct Bank;
 
 impl Specification for Bank {
@@ -291,19 +296,19 @@ impl Specification for Bank {
     }
 }
 
-/// What an account may hold.
+/// The inclusive range of an account's possible balances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Holds {
     least: i64,
     most: i64,
 }
 
-/// What comes of an effect on an account.
+/// The outcome of applying an effect to an account.
 enum Met {
     Happened,
-    /// The whole request does nothing.
+    /// The balance is too low, so the whole request has no effect.
     Refused,
-    /// It cannot have been so.
+    /// The effect is impossible in this state.
     Cannot,
 }
 

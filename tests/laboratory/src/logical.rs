@@ -1,8 +1,8 @@
-//! The protocol `logical` among simulated faults.
+//! Simulation of `protocol logical` with fault injection.
 //!
-//! A [`Cluster`] has hosts that do for one server what kernels do, and the directory as one atomic
-//! object behind the same network. [`run`] lets a seed choose its clients and faults; a test may
-//! choose them itself. The checkers watch either way.
+//! A [`Cluster`] consists of hosts that act as kernels for a single server, and of the directory,
+//! modelled as one atomic object on the same network. [`run`] derives clients and faults from a
+//! seed; a test can also script them itself. The checkers run in both cases.
 
 mod check;
 mod clients;
@@ -30,28 +30,29 @@ use crate::network::Network;
 use check::Checkers;
 use directory::Entry;
 
-/// What came during a pause is handled within this time after it, in any order.
+/// Events that arrive during a pause are handled in random order within this time after it ends.
 const RESUMING: Duration = Duration::from_millis(1);
 
-/// Hosts, their directory and their clients, on virtual time.
+/// The hosts, the directory and the clients, on virtual time.
 pub struct Cluster {
-    /// The hosts; the place of each is its device.
+    /// The hosts, indexed by replica id.
     pub hosts: Vec<Host>,
-    /// The links. The directory has the place after the last host.
+    /// The network. The directory is the node after the last host.
     pub network: Network,
-    /// Which host reported other results of which, after which command, and the calls it named.
+    /// Reports of divergence: the reporting host, the replica that differs from it, the log index,
+    /// and the calls that may be the cause.
     pub differences: Vec<(usize, ReplicaId, LogIndex, Vec<Bytes>)>,
     setup: Setup,
     random: Random,
     now: Time,
     events: Agenda<Event>,
-    /// All that the directory has ever said of the server, the latest last.
+    /// All versions of the server's directory entry, oldest first.
     directory: Vec<Entry>,
     clients: Vec<Client>,
-    /// What became of the requests that a test made itself.
+    /// The outcomes of the requests that a test made directly.
     outcomes: Vec<(RequestId, Result<Bytes, Refusal>)>,
     checkers: Checkers,
-    /// When the links that a fault has cut are whole again.
+    /// The time at which the current link cuts are repaired.
     mend_at: Time,
     figures: Figures,
     log: Vec<String>,
@@ -59,7 +60,7 @@ pub struct Cluster {
 
 #[derive(Debug, Clone)]
 enum Event {
-    /// For a host, if it is up by then.
+    /// An event for a host. It is dropped if the host is down.
     At(usize, Local),
     Proposal(Proposal),
     Outcome(usize, RequestId, Result<Bytes, Refusal>),
@@ -72,17 +73,17 @@ enum Event {
 enum Local {
     Message(ReplicaId, Bytes),
     Request(Request),
-    /// The entry of the directory with this index.
+    /// The version of the directory entry with this index arrives.
     Entry(usize),
     Wake,
     Disk,
     Work,
-    /// The host, in this incarnation, looks who is alive and what the directory says.
+    /// The periodic check of the other hosts and the directory, for this incarnation of the host.
     Probe(u64),
 }
 
 impl Cluster {
-    /// A new server, with all hosts up.
+    /// Creates a cluster with a new server and starts all hosts.
     #[must_use]
     pub fn new(setup: Setup, seed: u64) -> Cluster {
         let mut random = Random::new(seed);
@@ -110,10 +111,10 @@ impl Cluster {
         cluster
     }
 
-    /// Lets so many milliseconds pass.
+    /// Runs the simulation for the given time.
     ///
     /// # Panics
-    /// If a checker finds something.
+    /// Panics if a checker finds a violation.
     #[track_caller]
     pub fn pass(&mut self, milliseconds: u64) {
         self.advance(Duration::from_millis(milliseconds));
@@ -127,7 +128,7 @@ impl Cluster {
                 self.now = end;
                 return;
             }
-            let (at, event) = self.events.pop().expect("it has a time");
+            let (at, event) = self.events.pop().expect("an event is due");
             self.now = self.now.max(at);
             match event {
                 Event::At(index, local) => self.handle(index, local),
@@ -173,7 +174,7 @@ impl Cluster {
         }
     }
 
-    /// Hands something to the network: it arrives never, once or twice.
+    /// Sends an event over the network, which delivers it zero, one or two times.
     fn send(&mut self, from: usize, to: usize, event: &Event) {
         let before = self.network.cut_now;
         let arrivals = self.network.route(from, to, self.now, &mut self.random);

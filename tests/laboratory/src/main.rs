@@ -1,5 +1,5 @@
-//! `cargo run --release -p cmsl-laboratory -- …` searches for faults of the replication protocol;
-//! see [`USAGE`].
+//! Searches for bugs in the replication protocols. Run it with `cargo run --release -p
+//! cmsl-laboratory -- …`; see [`USAGE`].
 
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -13,29 +13,32 @@ use cmsl_laboratory::{Counts, Plan, logical, record, run, scenarios};
 #[path = "../../cluster/program.rs"]
 mod ledger;
 
-/// What can be asked for.
 const USAGE: &str = "usage: laboratory COMMAND
 
-  minutes N           all states of a small group, a crash at every effect, and seeds in the rest of the time
-  seeds FROM COUNT    these seeds, to the first that finds something; a single one with its whole report
-  groups FROM COUNT   seeds of groups whose devices change all the time, to the first that finds something
-  histories COUNT     seeds, judged by nothing but a search for an order of what clients saw
-  crashes             scripted scenarios with a crash before and after each effect of each device
-  states [COUNT]      all states of three devices, up to so many
-  disks COUNT         a program with hosts on simulated disks, for so many seeds; `disks COUNT beyond` lets more
-                      fail than its tolerance promises to survive
-  logical FROM COUNT  as `seeds`, for the protocol `logical`; a single one with its faults and epochs
-  logical minutes N   new seeds of it for so long
+  minutes N           run `states`, then `crashes`, then new seeds until N minutes have passed
+  seeds FROM COUNT    run COUNT seeds, stopping at the first violation; with COUNT 1, print the
+                      full report
+  groups FROM COUNT   run COUNT seeds with continual membership changes, stopping at the first
+                      violation
+  histories COUNT     run COUNT seeds and check only that the clients' history is linearizable
+  crashes             run scripted scenarios, crashing each replica before and after each effect
+  states [COUNT]      explore the states of three replicas, up to COUNT states
+  disks COUNT         run a whole program on simulated hosts and disks for COUNT seeds
+  disks COUNT beyond  the same, with more failures than the program's tolerance allows
+  logical FROM COUNT  like `seeds`, for `protocol logical`; with COUNT 1, print the faults and
+                      epochs
+  logical minutes N   run new seeds of `protocol logical` for N minutes
 
-It ends with status 1 if something was found.";
+The exit status is 1 if a violation was found.";
 
-/// Up to so many states without another wish.
+/// Default limit on the number of states to explore.
 const STATES: u64 = 10_000_000;
 
-/// A campaign of fewer minutes searches a tenth of the states.
+/// A campaign (the command `minutes`) shorter than this many minutes explores a tenth of the
+/// states.
 const LONG: u64 = 30;
 
-/// A campaign ends after so many findings.
+/// A campaign stops after this many violations.
 const FINDINGS_MAX: usize = 10;
 
 fn main() -> ExitCode {
@@ -68,7 +71,7 @@ fn main() -> ExitCode {
         (["states", _], [count]) => tell_states(&states(*count)),
         (["disks", _], [count]) => disks(*count, false),
         (["disks", _, "beyond"], [count]) => disks(*count, true),
-        // The program itself, as `disks` starts it.
+        // The simulated program, which `disks` starts as a child process.
         (["sim", ..], _) => {
             ledger::main();
             0
@@ -98,7 +101,7 @@ fn groups(from: u64, count: u64) -> usize {
         }
     }
     println!(
-        "{} changes of groups among {} faults: nothing",
+        "no violation in {} membership changes and {} faults",
         faults.changes,
         faults.total()
     );
@@ -135,33 +138,34 @@ fn logical_seeds(seeds: impl Iterator<Item = u64>, findings_max: usize) -> usize
     found
 }
 
-/// Another one each time: the tests have the first ones.
+/// Returns a first seed based on the current time. The tests already cover the lowest seeds.
 fn new_seed() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     1_000 * since.unwrap_or_default().as_secs()
 }
 
-/// What can be found by looking at clients alone.
+/// Runs seeds with only the black-box linearizability check.
 fn histories(count: u64) -> usize {
     let found = (0..count).find(|seed| {
         let (_, history) = record(*seed, &plan(*seed), Vec::new());
         judge(&history) == Verdict::Impossible
     });
     match found {
-        Some(seed) => println!("found: seed {seed}: there is no order for what clients saw"),
-        None => println!("{count} histories have an order, or were too long to find it"),
+        Some(seed) => println!("found: seed {seed}: the clients' history is not linearizable"),
+        None => println!("{count} histories are linearizable or undecided"),
     }
     usize::from(found.is_some())
 }
 
-/// What a program shows in a process of its own for each seed.
+/// Simulates a whole program, in a separate process for each seed.
 fn disks(count: u64, beyond: bool) -> usize {
     for seed in 0..count {
-        let mut itself = Command::new(std::env::current_exe().expect("a process knows its file"));
+        let mut itself =
+            Command::new(std::env::current_exe().expect("cannot locate this executable"));
         itself.args(["sim", "--seed", &seed.to_string(), "--seconds", "600"]);
         itself.args(["--beyond", if beyond { "yes" } else { "no" }]);
         itself.args(["--", "book", "400"]);
-        let output = itself.output().expect("it starts again");
+        let output = itself.output().expect("cannot start a child process");
         let said = String::from_utf8_lossy(&output.stdout).into_owned();
         let found = said
             .lines()
@@ -172,7 +176,7 @@ fn disks(count: u64, beyond: bool) -> usize {
         }
         assert!(output.status.success(), "seed {seed}: {output:?}");
     }
-    println!("{count} runs ended as they should");
+    println!("no violation in {count} runs");
     0
 }
 
@@ -203,12 +207,12 @@ fn campaign(minutes: u64) -> usize {
     found + all.violations.len()
 }
 
-/// A figure, what was reached, and what the tests ask for.
+/// Prints a metric, its value, and the value that the tests require.
 fn tell([figure, reached, asked]: &[String; 3]) {
     let asked = if asked.is_empty() {
         String::new()
     } else {
-        format!(" (tests ask for {asked})")
+        format!(" (tests require {asked})")
     };
     println!("{figure}: {reached}{asked}");
 }
@@ -217,20 +221,20 @@ fn tell_states(searched: &Searched) -> usize {
     let (replica_ids, messages) = searched.replicas_and_messages;
     let whole = if searched.exhausted { "all" } else { "not all" };
     println!(
-        "states: {} ({whole}), {} steps, {replica_ids} states of a device, {messages} messages",
+        "states: {} ({whole}), {} steps, {replica_ids} replica states, {messages} messages",
         searched.states, searched.steps
     );
     let Some((property, way)) = &searched.violation else {
         return 0;
     };
-    println!("found: {property}, after");
+    println!("found: violation of `{property}` after these steps");
     way.iter().for_each(|step| println!("  {step}"));
     1
 }
 
 fn tell_crashes(crashes: &Crashes) -> usize {
     println!(
-        "crashes: {} scenarios, {} effects, {} of {} crashes made, {:.0} simulated seconds",
+        "crashes: {} scenarios, {} effects, {} of {} crashes injected, {:.0} simulated seconds",
         crashes.scenarios,
         crashes.effects,
         crashes.made,

@@ -1,58 +1,57 @@
-//! The simulated network: every message may be lost, doubled, delayed past others, or held back by
-//! a cut.
+//! The simulated network. Any message may be lost, duplicated, reordered, or blocked by a cut link.
 
 use std::time::Duration;
 
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::Random;
 
-/// How the network treats messages, in parts of a thousand.
+/// Network conditions. Rates are per thousand messages.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Weather {
-    /// Lost.
+    /// Rate of lost messages.
     pub lost: u64,
-    /// Delivered twice.
+    /// Rate of duplicated messages.
     pub doubled: u64,
-    /// Delivered much later.
+    /// Rate of messages that are delayed by up to 1.5 seconds.
     pub late: u64,
-    /// The most that a message is delayed in the ordinary way; more than the pace of sending
-    /// reorders.
+    /// Maximum random delay of other messages. Messages are reordered if it exceeds the interval
+    /// between them.
     pub delay: Duration,
 }
 
-/// What became of the messages.
+/// Message counters.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Traffic {
-    /// Handed to the network.
+    /// Messages passed to the network.
     pub sent: u64,
-    /// Lost by chance.
+    /// Messages lost at random.
     pub lost: u64,
-    /// Doubled.
+    /// Messages duplicated.
     pub doubled: u64,
-    /// Late.
+    /// Messages delivered with a long delay.
     pub late: u64,
-    /// Sent again long after.
+    /// Old messages delivered again.
     pub replayed: u64,
-    /// Held back by cuts.
+    /// Messages blocked by cut links.
     pub cut: u64,
 }
 
-/// Links, cuts and chance.
+/// A network with a directed link between each pair of nodes.
 #[derive(Debug)]
 pub struct Network {
     replica_ids: usize,
-    /// The current weather.
+    /// The current conditions.
     pub weather: Weather,
-    /// Whether the link from the row to the column is cut.
+    /// Whether each link is cut, as a row-major matrix with a row for each sender.
     cut: Vec<bool>,
-    /// What happened so far.
+    /// The counters so far.
     pub traffic: Traffic,
-    /// Messages that the current cut held back.
+    /// Number of messages blocked since the links were last repaired.
     pub cut_now: u64,
 }
 
 impl Network {
-    /// Fine weather between so many devices.
+    /// Creates a reliable network of `replica_ids` nodes.
     #[must_use]
     pub fn new(replica_ids: usize) -> Network {
         Network {
@@ -64,20 +63,20 @@ impl Network {
         }
     }
 
-    /// Cuts the link from one device to another, in this direction.
+    /// Cuts a link in one direction.
     pub fn cut(&mut self, from: usize, to: usize) {
         if let Some(link) = self.cut.get_mut(from * self.replica_ids + to) {
             *link = true;
         }
     }
 
-    /// Cuts both directions.
+    /// Cuts a link in both directions.
     pub fn cut_both(&mut self, one: usize, other: usize) {
         self.cut(one, other);
         self.cut(other, one);
     }
 
-    /// Whether the link from one device to another is not cut.
+    /// Whether the link is intact in this direction.
     #[must_use]
     pub fn is_whole(&self, from: usize, to: usize) -> bool {
         self.cut.get(from * self.replica_ids + to) != Some(&true)
@@ -89,7 +88,7 @@ impl Network {
         self.cut_now = 0;
     }
 
-    /// When a message that is sent now from one host to another arrives: never, once or twice.
+    /// Returns the zero, one or two arrival times of a message that is sent at `now`.
     pub fn route(
         &mut self,
         from: usize,
@@ -106,7 +105,8 @@ impl Network {
         self.pass(now, random)
     }
 
-    /// As [`Network::route`] to and from servers elsewhere, which no cut separates from the hosts.
+    /// Like [`Network::route`], but for traffic to and from external servers, which link cuts do
+    /// not affect.
     pub fn pass(&mut self, now: Time, random: &mut Random) -> [Option<Time>; 2] {
         let chance = random.below(1_000);
         if chance < self.weather.lost {

@@ -1,8 +1,9 @@
-//! A simulated method that calls another server twice in the middle: what it pays depends on
-//! chance, on the state and on the first answer.
+//! A simulated method that makes two nested calls to another server. The amounts depend on random
+//! values, on the state and on the first reply.
 //!
-//! It does what the runtime does for a method that calls servers: it hands in a step before a call
-//! leaves, and when it is executed again it takes its draws from the journal as far as they go.
+//! It follows the runtime's rules for nested calls. It submits a journal step before it sends each
+//! call. When it is executed again, it replays the recorded values in the journal before it
+//! generates new ones.
 
 use std::collections::VecDeque;
 
@@ -10,58 +11,57 @@ use cmsl_runtime::protocol::executive::Random;
 use cmsl_runtime::protocol::{Bytes, Journaled, RequestId, Step, Ticket};
 use cmsl_runtime::wire::{Reader, Writer};
 
-/// The other server; there is one.
+/// The id of the only other server.
 pub const OUTSIDE: u64 = 99;
 
-/// How many calls the method makes.
+/// Number of nested calls in a payout.
 const CALLS: usize = 2;
 
-/// One execution of the method, in progress.
+/// An execution of the method that is in progress.
 #[derive(Debug)]
 pub struct Payout {
-    /// Which execution.
     pub ticket: Ticket,
     request: RequestId,
-    /// Whose account pays.
+    /// The account that pays.
     pub account: u8,
     balance: i64,
     session: u128,
     last: u64,
-    /// How many steps are in the journal.
+    /// Number of steps in the journal.
     steps: usize,
-    /// What is left of the journal's draws.
+    /// Recorded values from the journal that have not been replayed yet.
     replay: VecDeque<i64>,
-    /// What was drawn since the last step.
+    /// Values recorded since the last step.
     drawn: Vec<i64>,
-    /// The calls so far: number and amount.
+    /// The sequence number and the amount of each call so far.
     calls: Vec<(u64, i64)>,
     total: i64,
 }
 
-/// One call of the other server, as it leaves.
+/// A nested call to the other server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Post {
-    /// The session and number that identify it: the other server makes it once.
+    /// The session and sequence number by which the other server recognises a retry.
     pub id: RequestId,
-    /// The request whose method makes it.
+    /// The request whose method makes the call.
     pub request: RequestId,
-    /// How much.
+    /// The amount to pay.
     pub amount: i64,
 }
 
-/// What the method does next.
+/// The method's next action.
 #[derive(Debug)]
 pub enum Act {
-    /// It wants this in the journal.
+    /// Submits this step to the journal.
     Journal(Step),
-    /// It calls.
+    /// Sends a nested call.
     Call(Post),
-    /// It ends, with so much paid.
+    /// Returns with this total paid.
     End(i64),
 }
 
 impl Payout {
-    /// Begins an execution and gives what it does first.
+    /// Starts an execution, and returns it with its first action.
     pub fn begin(
         ticket: Ticket,
         request: RequestId,
@@ -91,7 +91,7 @@ impl Payout {
             calls: Vec::new(),
             total: 0,
         };
-        // The numbers of the steps in the journal are taken already.
+        // `last` already counts the calls in the journal, which the replay numbers again.
         payout.last -= payout.steps as u64;
         let act = payout.next_call(0, random);
         (payout, act)
@@ -126,7 +126,8 @@ impl Payout {
         })
     }
 
-    /// The step is issued: the call leaves, unless the journal has its answer.
+    /// Continues after a step is committed: sends the call, unless the journal already has its
+    /// reply.
     pub fn journaled(&mut self, random: &mut Random) -> Act {
         if self.replay.is_empty() {
             return Act::Call(self.post());
@@ -135,7 +136,7 @@ impl Payout {
         self.after(receipt, random)
     }
 
-    /// The call that waits for its answer.
+    /// Returns the call that is waiting for its reply.
     pub fn post(&self) -> Post {
         let (sequence, amount) = self.calls.last().copied().unwrap_or_default();
         Post {
@@ -148,7 +149,8 @@ impl Payout {
         }
     }
 
-    /// The answer to a call, if it waits for this one.
+    /// Continues with the reply to a call. Returns `None` if the method is not waiting for that
+    /// reply.
     pub fn answered(&mut self, id: RequestId, receipt: i64, random: &mut Random) -> Option<Act> {
         if self.post().id != id || self.steps < self.calls.len() {
             return None;

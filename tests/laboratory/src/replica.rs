@@ -1,9 +1,9 @@
-//! One device of a group with its service and its disk: it performs the protocol's outputs in
-//! order, as a kernel does.
+//! A replica with its service and disk. It performs the protocol's outputs in order, as a kernel
+//! does.
 //!
-//! Every test of the protocol drives its devices through this. [`Replica::take`] and
-//! [`Replica::perform`] leave the moment of each operation to the caller, as the simulated world
-//! wants it; [`Replica::step`] does everything at once.
+//! All protocol tests drive their replicas through this module. [`Replica::take`] and
+//! [`Replica::perform`] let the caller decide when each operation runs, which the simulator needs.
+//! [`Replica::step`] performs everything immediately.
 
 use std::collections::VecDeque;
 
@@ -20,10 +20,10 @@ use cmsl_runtime::wire::Part;
 use crate::disk::Disk;
 use crate::payout::Post;
 
-/// One device, its service and its disk.
+/// A protocol state machine with its service and disk.
 #[derive(Debug, Clone)]
 pub struct Replica<S, P = Executive> {
-    /// The running device; none while it is down.
+    /// The protocol state machine, or `None` while the replica is down.
     pub replica_id: Option<P>,
     /// The disk, which survives a crash.
     pub disk: Disk,
@@ -32,48 +32,48 @@ pub struct Replica<S, P = Executive> {
     operations: VecDeque<Operation>,
 }
 
-/// Something that the service does, in order.
+/// A queued operation on the service. Operations are performed in order.
 #[derive(Debug, Clone)]
 pub enum Operation {
-    /// Run a call.
+    /// Executes a call.
     Execute {
-        /// What the protocol calls this execution.
+        /// The protocol's id for this execution.
         ticket: Ticket,
-        /// Whose call it is.
+        /// The id of the request.
         id: RequestId,
-        /// The call.
+        /// The encoded call.
         call: Bytes,
-        /// What the journal says.
+        /// The journal of nested calls, if the server has made any.
         journaled: Option<Box<Journaled>>,
-        /// The time for the method.
+        /// The current time for the method.
         time: Time,
-        /// What is fixed for it, if all replicas execute it.
+        /// The inputs that all replicas share, if all of them execute the call.
         stamped: Option<Stamped>,
     },
-    /// Apply a delta.
+    /// Applies a delta.
     Apply(Bytes),
-    /// Take the newest change back.
+    /// Rolls back the newest change.
     Undo,
-    /// The oldest change is final.
+    /// Commits the oldest change by discarding its undo record.
     DiscardUndo,
-    /// Everything up to this number is settled.
+    /// Marks that all commands up to this log index are committed.
     Committed(LogIndex),
-    /// Become this state.
+    /// Replaces the state with this snapshot.
     Install(Part),
-    /// Say what the settled state is.
+    /// Takes a snapshot of the committed state.
     TakeSnapshot(LogIndex),
 }
 
-/// What an operation gave.
+/// The result of an operation.
 #[derive(Debug)]
 pub enum Done {
-    /// Something for the protocol.
+    /// An input to pass to the protocol.
     Input(Input<'static>),
-    /// A method calls another server, as only a `Payout` does.
+    /// A nested call to another server. Only a `Payout` makes these.
     Call(Post),
-    /// The hash of the settled state after a number.
+    /// The hash of the committed state at a log index.
     Settled(LogIndex, [u8; 32]),
-    /// A delta or snapshot did not fit.
+    /// The service rejected a delta or a snapshot.
     Damaged(String),
 }
 
@@ -89,23 +89,23 @@ impl<S: Default, P> Default for Replica<S, P> {
 }
 
 impl<S: Service + Default> Replica<S> {
-    /// Starts the device with what its disk holds; gives what it asks for at once.
+    /// Starts the replica from its disk, and returns its initial outputs as `step` does.
     ///
     /// # Panics
-    /// If it cannot read what it wrote.
+    /// Panics if the replica cannot recover from its own records.
     #[must_use]
     pub fn start(&mut self, config: Config, seed: u64, now: Time) -> Vec<Output> {
         let (recovered, mut out) = (self.disk.recovered(), Vec::new());
         self.service = S::default();
         self.operations.clear();
         let replica_id = Executive::recover(config, seed, now, &recovered, &mut out);
-        self.replica_id = Some(replica_id.expect("it reads what it wrote"));
+        self.replica_id = Some(replica_id.expect("cannot recover from the disk"));
         self.perform_all(out, now, seed)
     }
 
-    /// Hands in an event, and does at once all that follows from it on the disk and in the service.
-    /// Gives what is for others: messages, answers, what was issued. `seed` is what methods draw
-    /// from.
+    /// Handles an input, and immediately performs all resulting disk and service operations.
+    /// Returns the other outputs, such as messages, replies and commit notifications. `seed` is the
+    /// random seed for methods.
     #[must_use]
     pub fn step(&mut self, input: Input<'_>, now: Time, seed: u64) -> Vec<Output> {
         let mut out = Vec::new();
@@ -115,10 +115,10 @@ impl<S: Service + Default> Replica<S> {
         self.perform_all(out, now, seed)
     }
 
-    /// Performs these outputs and all that they lead to, and gives those that are for others.
+    /// Performs these outputs and any that they cause. Returns those that the caller must handle.
     ///
     /// # Panics
-    /// If a delta or a snapshot does not fit the service.
+    /// Panics if the service rejects a delta or a snapshot.
     #[must_use]
     pub fn perform_all(&mut self, out: Vec<Output>, now: Time, seed: u64) -> Vec<Output> {
         let mut given = Vec::new();
@@ -161,7 +161,7 @@ impl<S: Service + Default> Replica<S> {
         given
     }
 
-    /// Performs the operation that waits, if one does.
+    /// Performs the next queued operation, if any.
     fn work(&mut self, now: Time, seed: u64) -> Option<Input<'static>> {
         let operation = self.next_operation()?;
         let environment = Environment::isolated(now.nanos(), seed);
@@ -174,14 +174,14 @@ impl<S: Service + Default> Replica<S> {
 }
 
 impl<S: Service + Default, P> Replica<S, P> {
-    /// The process is gone, and with it everything that is not on the disk.
+    /// Stops the process, which loses everything that is not on the disk.
     pub fn stop(&mut self) {
         self.replica_id = None;
         self.service = S::default();
         self.operations.clear();
     }
 
-    /// Takes what is for the service; gives back what is not.
+    /// Queues an output for the service, or returns it if it is not a service operation.
     pub fn take(&mut self, output: Output) -> Option<Output> {
         let operation = match output {
             Output::Execute {
@@ -211,18 +211,18 @@ impl<S: Service + Default, P> Replica<S, P> {
         None
     }
 
-    /// Whether the service has something to do.
+    /// Whether any operations are queued.
     #[must_use]
     pub fn has_operations(&self) -> bool {
         !self.operations.is_empty()
     }
 
-    /// What the service has to do next.
+    /// Removes and returns the next queued operation.
     pub fn next_operation(&mut self) -> Option<Operation> {
         self.operations.pop_front()
     }
 
-    /// It is to be done later, before all others.
+    /// Puts an operation back at the front of the queue.
     pub fn put_back(&mut self, operation: Operation) {
         self.operations.push_front(operation);
     }
@@ -260,7 +260,7 @@ impl<S: Service + Default, P> Replica<S, P> {
     }
 }
 
-/// What the protocol is told of an execution.
+/// Converts the result of an execution to an input for the protocol.
 #[must_use]
 pub fn executed(ticket: Ticket, execution: object::Execution) -> Input<'static> {
     Input::Executed {

@@ -1,9 +1,9 @@
-//! Scripted runs: a scenario says what clients ask for and what happens meanwhile, and one device
-//! may crash at one of its effects.
+//! Scripted runs. A scenario lists the clients' requests and the faults, and a run of it may also
+//! crash one replica at one of its effects.
 //!
-//! Nothing in it is left to chance but what the seed gives (delays, draws of methods), and that is
-//! the same in each run of a scenario up to the crash. So the effects of one device can be counted
-//! in a run without a crash, and a crash be made before and after each of them in turn.
+//! A fixed seed determines the remaining randomness (delays and the random values of methods), so
+//! all runs of a scenario are identical up to the crash. A run without a crash can therefore count
+//! a replica's effects, and later runs can crash it before and after each one.
 
 use std::time::Duration;
 
@@ -13,112 +13,112 @@ use super::network::Weather;
 use cmsl_runtime::protocol::Output;
 use cmsl_runtime::protocol::executive::Message;
 
-/// What clients ask for and what happens to the devices. Device 0 leads first, unless something
-/// keeps it from that.
+/// The requests and faults of a scripted run. Replica 0 is the first leader, unless a fault
+/// prevents that.
 #[derive(Debug, Clone)]
 pub struct Scenario {
-    /// What it is about.
+    /// A short description.
     pub name: &'static str,
-    /// How many devices.
+    /// Number of replicas.
     pub replica_ids: usize,
-    /// The clients.
+    /// The script of each client.
     pub clients: Vec<Script>,
-    /// What happens when, ascending.
+    /// The scripted events, sorted by time.
     pub happenings: Vec<(Duration, Happening)>,
-    /// When everything is healed.
+    /// The time at which all faults end.
     pub lasts: Duration,
-    /// A sync takes up to this long.
+    /// Maximum duration of a disk sync.
     pub sync: Duration,
-    /// Whether every method takes its time.
+    /// Whether every execution is slow.
     pub slow_methods: bool,
-    /// The protocol's window.
+    /// Maximum number of uncommitted commands.
     pub window: usize,
-    /// The most executions in a command.
+    /// Maximum number of executions in a command.
     pub batch_max: usize,
     /// A snapshot is taken after this many bytes of commands.
     pub snapshot_bytes: usize,
-    /// Commands kept in memory behind a snapshot.
+    /// Number of commands kept in memory after a snapshot covers them.
     pub log_keep: usize,
 }
 
-/// What one client does.
+/// The requests of one client.
 #[derive(Debug, Clone)]
 pub struct Script {
-    /// The host that it lives on, whose links it shares.
+    /// The index of the host on which the client runs, and whose links it uses.
     pub home: usize,
-    /// When it begins.
+    /// The time of the first request.
     pub begins: Duration,
-    /// Between two requests.
+    /// The delay between two requests.
     pub pace: Duration,
-    /// How many requests it has under way.
+    /// Maximum number of requests in flight.
     pub depth: usize,
-    /// What it asks for, and whether as a read outside its sequence.
+    /// The calls to make, and how to send each.
     pub calls: Vec<(Call, Asked)>,
 }
 
-/// How a client asks for a call.
+/// The way in which a client sends a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Asked {
-    /// In the sequence of its session.
+    /// As a sequenced request, which is committed to the log.
     InSequence,
-    /// As a read.
+    /// As a read, which bypasses the log.
     AsRead,
 }
 
-/// Something that happens to devices or links.
+/// A scripted fault or repair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Happening {
-    /// The link from one device to another is cut, in this direction.
+    /// Cuts the link from the first replica to the second, in that direction only.
     Cut(usize, usize),
-    /// All links of a device are cut.
+    /// Cuts all links of a replica.
     Isolate(usize),
-    /// All links are whole again.
+    /// Repairs all links.
     Mend,
-    /// A device stands still for so long.
+    /// Suspends a replica for this duration.
     Pause(usize, Duration),
-    /// A disk does not sync for so long.
+    /// Stops a replica's disk from syncing for this duration.
     Stall(usize, Duration),
-    /// A device crashes and comes back after so long.
+    /// Crashes a replica, which restarts after this duration.
     Crash(usize, Duration),
 }
 
-/// One crash at one effect.
+/// A crash planned for a specific effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CrashAt {
-    /// Whose.
+    /// The index of the replica to crash.
     pub replica_id: usize,
-    /// Which of its effects, from 0.
+    /// The index of the effect among that replica's effects, from 0.
     pub effect: u64,
-    /// Before it or after it.
+    /// Whether the crash comes before or after the effect.
     pub moment: Moment,
-    /// What becomes of the writes that were not synced.
+    /// The fate of unsynced writes.
     pub unsynced: Unsynced,
-    /// How long the device stays down.
+    /// The time until the replica restarts.
     pub down: Duration,
 }
 
-/// On which side of an effect.
+/// The timing of a crash relative to an effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Moment {
-    /// The effect does not happen.
+    /// Just before the effect, which then does not happen.
     Before,
-    /// It has happened.
+    /// Just after the effect.
     After,
 }
 
-/// What a crash leaves of the writes that were not synced.
+/// The fate of unsynced writes in a crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unsynced {
-    /// Nothing.
+    /// All are lost.
     Lost,
-    /// All of them.
+    /// All survive.
     Kept,
-    /// The first so many records, by chance.
+    /// A random prefix of the records survives.
     Chance,
 }
 
 impl Scenario {
-    /// Three devices and nothing else: fine weather, no client, fast disks.
+    /// Returns a scenario with three replicas, a reliable network, fast disks and no clients.
     #[must_use]
     pub fn calm(name: &'static str) -> Scenario {
         Scenario {
@@ -136,7 +136,7 @@ impl Scenario {
         }
     }
 
-    /// Its settings as those of a run with faults by chance, of which there are none.
+    /// Converts the scenario's settings to a `Swarm` without random faults.
     pub(super) fn swarm(&self) -> Swarm {
         Swarm {
             weather: Weather {
@@ -155,8 +155,8 @@ impl Scenario {
     }
 }
 
-/// Whether an output is an effect: all but what only keeps time and the heartbeats, which depend on
-/// nothing and change nothing.
+/// Whether an output counts as an effect. Timers and heartbeats do not, because they depend on no
+/// write and change no state.
 pub(super) fn is_effect(output: &Output) -> bool {
     match output {
         Output::Wake { .. } => false,

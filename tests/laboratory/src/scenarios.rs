@@ -1,21 +1,19 @@
-//! The scenarios in which a device crashes at each of its effects. What happens in one is said by
-//! its name.
+//! The scenarios in which each replica is crashed at each of its effects.
 //!
-//! Device 0 leads from about 100 ms on, clients begin at 200 ms, and an election takes 150 to 300
-//! ms.
+//! Replica 0 leads from about 100 ms, clients start at 200 ms, and an election takes 150 to 300 ms.
 
 use std::time::Duration;
 
 use super::{Asked, Call, Happening, Scenario, Script};
 
-/// When clients begin.
+/// The time at which clients start, in milliseconds.
 const BEGIN: u64 = 200;
 
 fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }
 
-/// A client on a host that asks for one after the other.
+/// Returns a client on host `home` that makes one call at a time.
 fn client(home: usize, calls: &[Call]) -> Script {
     Script {
         home,
@@ -29,7 +27,7 @@ fn client(home: usize, calls: &[Call]) -> Script {
     }
 }
 
-/// A client on a host that has so many requests under way.
+/// Returns a client on host `home` that keeps `depth` requests in flight.
 fn hasty(home: usize, depth: usize, calls: &[Call]) -> Script {
     Script {
         pace: Duration::ZERO,
@@ -38,7 +36,7 @@ fn hasty(home: usize, depth: usize, calls: &[Call]) -> Script {
     }
 }
 
-/// A client that reads.
+/// Returns a client that reads the balances of these accounts.
 fn reader(home: usize, reads: &[u8]) -> Script {
     Script {
         calls: reads
@@ -55,7 +53,7 @@ fn deposits(count: i64) -> Vec<Call> {
         .collect()
 }
 
-/// All of them.
+/// Returns all scenarios.
 #[must_use]
 pub fn all() -> Vec<Scenario> {
     let mut scenarios = requests();
@@ -109,6 +107,7 @@ fn requests() -> Vec<Scenario> {
             ],
             ..calm("a transfer that waits for the deposit it needs")
         },
+        // One call raises an exception, and the precondition of the other fails.
         Scenario {
             clients: vec![client(1, &[Call::Fail(0), Call::Transfer(0, 1, 5)])],
             ..calm("a method that raises and one that cannot be")
@@ -210,18 +209,21 @@ fn elections() -> Vec<Scenario> {
             lasts: ms(1_500),
             ..calm("two elections")
         },
+        // Two replicas campaign at the same time.
         Scenario {
             clients: vec![client(1, &deposits(2))],
             happenings: vec![(ms(0), Happening::Isolate(0)), (ms(500), Happening::Mend)],
             lasts: ms(700),
             ..calm("promises to two who stand at once")
         },
+        // The leader is paused, and resumes without having detected its successor.
         Scenario {
             clients: vec![hasty(1, 2, &deposits(2)), reader(0, &[0, 1])],
             happenings: vec![(ms(BEGIN), Happening::Pause(0, ms(500)))],
             lasts: ms(900),
             ..calm("a leader that stood still and does not know")
         },
+        // The replicas form a line: 0 and 1 are connected only to 2.
         Scenario {
             clients: vec![client(2, &deposits(3))],
             happenings: vec![
@@ -262,6 +264,7 @@ fn nested_calls() -> Vec<Scenario> {
             clients: vec![client(1, &payouts)],
             ..calm("nested calls")
         },
+        // A payout exceeds the balance, while other requests wait for it.
         Scenario {
             clients: vec![client(1, &[Call::Payout(3)]), client(2, &deposits(2))],
             ..calm("a nested call for more than there is, and others that wait")

@@ -1,53 +1,53 @@
-//! Seeds of the simulator, and what they showed together.
+//! Runs seeds of the Executive Paxos simulator and aggregates their results.
 
 use std::time::Duration;
 
 use crate::linearizable::{Verdict, judge};
 use crate::{Counts, Plan, check, record, run};
 
-/// What some seeds showed.
+/// The aggregated results of a set of seeds.
 #[derive(Debug, Default)]
 pub struct Seeds {
-    /// How many were run.
+    /// Number of seeds run.
     pub count: u64,
-    /// How many a second time, to the same trace.
+    /// Number of seeds that were run twice to check that the trace is the same.
     pub repeated: u64,
-    /// For how many the search found an order of all requests, one for each account, and none in
-    /// time.
+    /// Results of the linearizability search: histories with a global order, with an order per
+    /// account, and undecided.
     pub searched: [u64; 3],
     /// Faults that had an effect.
     pub faults: Counts,
-    /// Messages lost, doubled, late and replayed.
+    /// Numbers of lost, duplicated, late and replayed messages.
     pub messages: [u64; 4],
-    /// Requests in sequence that were answered.
+    /// Number of sequenced requests answered.
     pub commands: u64,
-    /// Reads that were answered.
+    /// Number of reads answered.
     pub reads: u64,
     /// Simulated seconds.
     pub seconds: f64,
-    /// Seconds on the clock of the seeds with three devices, and simulated ones in them.
+    /// Wall-clock seconds and simulated seconds of the runs with three replicas.
     pub three: (f64, f64),
-    /// Identifies all traces together, whatever the order of the seeds.
+    /// A combined hash of all traces, independent of the order of the seeds.
     pub traces: u64,
-    /// What was found.
+    /// The violations found.
     pub violations: Vec<String>,
 }
 
-/// One seed in a hundred is run twice.
+/// One in this many seeds is run twice.
 const REPEATED: u64 = 100;
 
-/// The requests of one seed in so many are put in order by the search, too; odd, so that groups of
-/// three and of five have their turns.
+/// One in this many seeds also gets the black-box linearizability search. The number is odd, so
+/// that groups of both three and five replicas are searched.
 const SEARCHED: u64 = 19;
 
-/// The devices of a seed: three and five in turn.
+/// Returns the plan for a seed: three replicas if it is even, five if it is odd.
 #[must_use]
 pub fn plan(seed: u64) -> Plan {
     Plan::usual(if seed.is_multiple_of(2) { 3 } else { 5 })
 }
 
 impl Seeds {
-    /// Runs one more.
+    /// Runs a seed and adds its results. `elapsed` reads the wall clock.
     pub fn add(&mut self, seed: u64, elapsed: impl Fn() -> Duration) {
         let (plan, begun) = (plan(seed), elapsed());
         let (report, history) = record(seed, &plan, check::all());
@@ -75,13 +75,13 @@ impl Seeds {
         let mut found = |what: String| {
             let replica_ids = plan.replica_ids;
             self.violations
-                .push(format!("seed {seed} of {replica_ids} devices: {what}"));
+                .push(format!("seed {seed} with {replica_ids} replicas: {what}"));
         };
         if let Some(violation) = &report.violation {
             found(violation.to_string());
         } else if report.commands < plan.commands || report.faults.total() < plan.faults {
             found(format!(
-                "too little: {} commands, {:?}",
+                "too few commands or faults: {} commands, {:?}",
                 report.commands, report.faults
             ));
         }
@@ -90,17 +90,17 @@ impl Seeds {
                 Verdict::Linearizable => self.searched[0] += 1,
                 Verdict::ByAccount => self.searched[1] += 1,
                 Verdict::Undecided => self.searched[2] += 1,
-                Verdict::Impossible => found("the search finds no order".to_owned()),
+                Verdict::Impossible => found("the history is not linearizable".to_owned()),
             }
         }
         if seed.is_multiple_of(REPEATED) {
             self.repeated += 1;
             if run(seed, &plan).trace != report.trace {
-                found("another trace the second time".to_owned());
+                found("a second run produced a different trace".to_owned());
             }
         }
     }
-    /// Adds what others showed.
+    /// Merges two sets of results.
     #[must_use]
     pub fn and(mut self, other: Seeds) -> Seeds {
         self.count += other.count;
@@ -122,20 +122,20 @@ impl Seeds {
         self
     }
 
-    /// Requests answered in a simulated second.
+    /// Returns the number of requests answered per simulated second.
     #[must_use]
     pub fn operations_a_second(&self) -> f64 {
         (self.commands + self.reads) as f64 / self.seconds.max(1.0)
     }
 
-    /// Simulated seconds from one fault to the next.
+    /// Returns the mean interval between faults, in simulated seconds.
     #[must_use]
     pub fn seconds_a_fault(&self) -> f64 {
         self.seconds / (self.faults.total().max(1) as f64)
     }
 
-    /// The figures: what each says, what was reached, and what the short form of a campaign is
-    /// asked for.
+    /// Returns a row for each metric: its name, its value, and the value that the tests require for
+    /// a simulated day.
     #[must_use]
     pub fn rows(&self) -> Vec<[String; 3]> {
         let row = |figure: &str, reached, asked: &str| [figure.into(), reached, asked.into()];
@@ -168,8 +168,8 @@ impl Seeds {
                 "17,000",
             ),
             row(
-                "messages disturbed",
-                format!("{lost} lost, {doubled} doubled, {late} late, {replayed} replayed"),
+                "message faults",
+                format!("{lost} lost, {doubled} duplicated, {late} late, {replayed} replayed"),
                 "",
             ),
             row(
@@ -178,17 +178,17 @@ impl Seeds {
                 "1,000,000",
             ),
             row(
-                "histories put in order by a search",
-                format!("{whole} whole, {by_account} by account, {undecided} not decided"),
+                "histories searched for a linearization",
+                format!("{whole} global, {by_account} by account, {undecided} undecided"),
                 "5 of 100",
             ),
             row(
-                "simulated seconds a second, three devices",
+                "simulated seconds per second, three replicas",
                 format!("{:.0}", self.three.1 / self.three.0.max(0.001)),
                 "1,000",
             ),
             row(
-                "seeds run twice, to the same trace",
+                "seeds run twice with the same trace",
                 self.repeated.to_string(),
                 "1 of 100",
             ),

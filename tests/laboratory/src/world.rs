@@ -1,4 +1,4 @@
-//! One simulated run: the events in the order of their times, and what they do.
+//! The event loop of one simulated run of Executive Paxos.
 
 mod clients;
 mod effects;
@@ -30,49 +30,50 @@ use cmsl_runtime::protocol::{
 };
 use cmsl_runtime::wire::Wire;
 
-/// No run goes on longer with faults than this.
+/// Maximum duration of the fault injection phase.
 const FAULTY_MAX: Duration = Duration::from_secs(150);
 
-/// Within this time after the last fault all must be answered and equal.
+/// Within this time after the last fault, all requests must be answered and all replicas must be
+/// equal.
 const HEALING_MAX: Duration = Duration::from_secs(6);
 
-/// Requests of each client after the faults.
+/// Number of requests that each client makes after the faults have ended.
 const REQUESTS_AFTER: u32 = 2;
 
-/// What a run showed.
+/// The result of a run.
 #[derive(Debug, Clone)]
 pub struct Report {
-    /// Its seed.
+    /// The seed of the run.
     pub seed: u64,
     /// Faults that had an effect.
     pub faults: Counts,
-    /// What the network did.
+    /// The network's message counters.
     pub traffic: Traffic,
-    /// Requests in sequence that were answered.
+    /// Number of sequenced requests answered.
     pub commands: u64,
-    /// Reads that were answered.
+    /// Number of reads answered.
     pub reads: u64,
-    /// The last issued number.
+    /// The highest committed log index.
     pub committed: u64,
-    /// When the first request was made.
+    /// The time of the first request.
     pub asked: Option<Duration>,
-    /// Virtual time.
+    /// The simulated duration of the run.
     pub lasted: Duration,
-    /// Identifies the trace.
+    /// A hash of the trace, to check that runs are deterministic.
     pub trace: u64,
-    /// The effects of each device: what it sent, wrote, executed, applied, issued and answered,
-    /// without heartbeats.
+    /// Number of effects of each replica: its messages other than heartbeats, writes, service
+    /// operations, commits and replies.
     pub effects: Vec<u64>,
-    /// Whether the crash that was planned for an effect was made.
+    /// Whether the crash planned for an effect occurred.
     pub crashed_as_planned: bool,
-    /// The first property that did not hold.
+    /// The first violation found.
     pub violation: Option<Violation>,
 }
 
-/// A device that stood still takes about so long to handle what came meanwhile.
+/// Events that arrive during a pause are handled within this time after it ends.
 const RESUMING: Duration = Duration::from_millis(1);
 
-/// So many messages to a device are remembered, to come again.
+/// Number of recent messages to each replica that are kept for replay.
 const PAST_MAX: usize = 48;
 
 struct World {
@@ -83,12 +84,12 @@ struct World {
     events: Agenda<Event>,
     hosts: Vec<Host>,
     network: Network,
-    /// When the links that are cut are whole again.
+    /// The time at which the current link cuts are repaired.
     mend_at: Time,
     clients: Vec<Client>,
     faults: Counts,
-    /// What decides which disks are replaced by older copies: of its own, so that a run is the same
-    /// up to the first.
+    /// Decides when disks revert to older copies. It has its own random generator, so that it does
+    /// not affect a run before the first such fault.
     copies: Copies,
     members: members::Members,
     commands: u64,
@@ -99,26 +100,26 @@ struct World {
     trace: u64,
     healed: Option<Time>,
     out: Vec<Output>,
-    /// Methods that go on once the outputs at hand are performed.
+    /// Actions of resumed methods, deferred until the current outputs have been performed.
     soon: VecDeque<(usize, Done)>,
-    /// Requests in sequence that are issued, and those that are answered and were not seen issued:
-    /// whoever knew has crashed.
+    /// `committed` has the sequenced requests that were seen committed. `owed` has those that were
+    /// answered but not yet seen committed, because the replica that committed them crashed.
     committed: BTreeSet<RequestId>,
     owed: BTreeSet<RequestId>,
-    /// What happens instead of chance, if anything is scripted.
+    /// The script that replaces random faults, if any.
     scripted: Option<scripted::Scripted>,
     crashed_as_planned: bool,
 }
 
 pub use scripted::play;
 
-/// Runs one seed.
+/// Runs the simulation for one seed with all checkers.
 #[must_use]
 pub fn run(seed: u64, plan: &Plan) -> Report {
     record(seed, plan, check::all()).0
 }
 
-/// Runs one seed before these judges, and gives what happened in it, too.
+/// Runs the simulation for one seed with the given checkers, and also returns the history.
 #[must_use]
 pub fn record(seed: u64, plan: &Plan, judges: Vec<Box<dyn Property>>) -> (Report, History) {
     let mut world = World::with(seed, plan, Swarm::generate);
@@ -131,7 +132,7 @@ pub fn record(seed: u64, plan: &Plan, judges: Vec<Box<dyn Property>>) -> (Report
 }
 
 impl World {
-    /// A world without clients.
+    /// Creates a simulation without clients.
     fn with(seed: u64, plan: &Plan, swarm: impl FnOnce(&mut Random) -> Swarm) -> World {
         let mut random = Random::new(seed ^ 0x5eed_0000_0000_0000);
         let swarm = swarm(&mut random);
@@ -252,8 +253,8 @@ impl World {
         );
     }
 
-    /// Whether nothing is left to see: healed, all answered, all devices equal; or the time for
-    /// that is over.
+    /// Whether the run is over: the faults have ended, and either all requests are answered and all
+    /// replicas have caught up, or `HEALING_MAX` has passed.
     fn is_over(&self) -> bool {
         let Some(healed) = self.healed else {
             return false;
@@ -344,7 +345,8 @@ impl World {
         }
     }
 
-    /// Drops what is for an earlier life, and puts off what is for a paused host.
+    /// Returns the event if it can be handled now. Drops stale events and events for a host that is
+    /// down, and postpones events for a paused host.
     fn put_off(&mut self, event: Event) -> Option<Event> {
         let (host, incarnation) = match &event {
             Event::Message { to, .. } | Event::Request { to, .. } => (*to, None),
@@ -373,7 +375,8 @@ impl World {
                 host.pause_noticed = true;
                 self.faults.pauses += 1;
             }
-            // What came over different links meanwhile is there in any order.
+            // Events that arrived over different links during the pause are handled in random
+            // order.
             let late = self.random.between(Duration::ZERO, RESUMING);
             let until = host.paused_until + late;
             self.at(until, event);
@@ -382,7 +385,7 @@ impl World {
         Some(event)
     }
 
-    /// Hands an event to a device and performs what it asks for.
+    /// Passes an input to a replica and performs its outputs.
     fn drive(&mut self, index: usize, input: Input<'_>) {
         let mut out = std::mem::take(&mut self.out);
         let now = self.now;
@@ -399,7 +402,7 @@ impl World {
         }
     }
 
-    /// Performs outputs in order; a crash may come between any two.
+    /// Performs outputs in order. A crash may occur between any two.
     fn perform(&mut self, index: usize, out: &mut Vec<Output>) {
         for output in out.drain(..) {
             let counts = is_effect(&output);
@@ -446,14 +449,14 @@ impl World {
     }
 }
 
-/// A few bits that depend on all bytes.
+/// Returns a cheap hash of all the bytes, for the trace.
 fn digest(bytes: &[u8]) -> u64 {
     const PRIME: u64 = 1_000_003;
     let add = |sum: u64, byte: &u8| sum * 31 + u64::from(*byte);
     let Some((last, rest)) = bytes.split_last() else {
         return 0;
     };
-    // Eight bytes cannot overflow what one division makes small.
+    // Eight bytes cannot overflow the sum, so one modulo per chunk is enough.
     let eight = |sum, eight: &[u8]| eight.iter().fold(sum, add) % PRIME;
     rest.chunks(8).fold(0, eight) * 31 % PRIME + u64::from(*last)
 }

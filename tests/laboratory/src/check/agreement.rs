@@ -1,9 +1,9 @@
-//! Agreement: no two devices issue different commands for a number.
+//! Agreement: no two replicas commit different commands at the same log index.
 
 use super::Property;
 use crate::history::{History, Observation};
 
-/// The property. The history keeps the first command that anybody issued under each number.
+/// Compares each committed command with the first one that any replica committed at its log index.
 pub struct Agreement;
 
 impl Property for Agreement {
@@ -20,9 +20,10 @@ impl Property for Agreement {
             return Ok(());
         };
         match history.committed.get(&command.log_index()) {
-            // Contents are compared, not identities: an identity may have been used twice.
+            // Compare contents, not ids: a faulty protocol may use an id twice.
             Some(first) if first != *command => Err(format!(
-                "device {replica_id} issued {} although {} was issued",
+                "replica {replica_id} committed {}, but a different command {} is already \
+                 committed",
                 command.id, first.id
             )),
             _ => Ok(()),

@@ -1,5 +1,5 @@
-//! Ballots: in one ballot, at most one command is proposed for a number, and no identity names two
-//! commands.
+//! Ballots: a ballot proposes at most one command for each log index, so no command id refers to
+//! two commands.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use crate::history::{History, Observation};
 use cmsl_runtime::protocol::LogIndex;
 use cmsl_runtime::protocol::executive::{Ballot, Command, Message};
 
-/// The property, with what was proposed.
+/// Remembers the first proposal for each ballot and log index.
 #[derive(Default)]
 pub struct Ballots {
     proposed: BTreeMap<(Ballot, LogIndex), Arc<Command>>,
@@ -38,7 +38,7 @@ impl Property for Ballots {
             Ok(())
         } else {
             Err(format!(
-                "{} and {} were proposed in {ballot}",
+                "different commands {} and {} were proposed in ballot {ballot}",
                 first.id, command.id
             ))
         }

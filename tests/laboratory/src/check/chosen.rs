@@ -1,7 +1,8 @@
-//! Chosen (Paxos): when a command is first issued, a quorum has voted for it in one ballot.
+//! Chosen (as in Paxos): when a command is first committed, a quorum has voted for it in a single
+//! ballot.
 //!
-//! A vote counts from when its device sends it. A leader sends its own to nobody, and is taken to
-//! have voted in its ballot.
+//! A vote counts from the moment it is sent. A leader does not send its own vote, so the checker
+//! assumes that it has voted in its own ballot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,11 +11,11 @@ use crate::history::{History, Observation};
 use cmsl_runtime::protocol::executive::{Ballot, CommandId, Message};
 use cmsl_runtime::protocol::{LogIndex, ReplicaId};
 
-/// The property, with the devices that voted for each command that is not issued, in each ballot.
+/// Tracks the voters for each uncommitted command in each ballot.
 #[derive(Default)]
 pub struct Chosen {
     votes: BTreeMap<(CommandId, Ballot), BTreeSet<ReplicaId>>,
-    /// Everything up to here was issued.
+    /// The highest log index that any replica has committed.
     committed: LogIndex,
 }
 
@@ -47,11 +48,12 @@ impl Property for Chosen {
                     };
                     group.iter().filter(voted).count()
                 });
-                // In a group of one nobody says anything.
+                // A group of one replica sends no votes.
                 let most = most.max().unwrap_or(1);
                 if most <= group.len() / 2 {
                     return Err(format!(
-                        "device {replica_id} issued {of}, for which {most} of {} voted in one ballot",
+                        "replica {replica_id} committed {of} with only {most} of {} votes in one \
+                         ballot",
                         group.len()
                     ));
                 }

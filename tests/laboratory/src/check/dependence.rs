@@ -1,5 +1,5 @@
-//! Dependence: every issued command's precedent is the command issued before it, and each device
-//! issues 1, 2, 3, … without a gap.
+//! Dependence: the precedent of every committed command is the command committed just before it,
+//! and each replica commits log indices 1, 2, 3, … without a gap.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crate::history::{History, Observation};
 use cmsl_runtime::protocol::executive::CommandId;
 use cmsl_runtime::protocol::{LogIndex, ReplicaId};
 
-/// The property, with the last command that each device issued.
+/// Tracks the last command that each replica committed.
 #[derive(Default)]
 pub struct Dependence {
     last: BTreeMap<ReplicaId, CommandId>,
@@ -32,7 +32,7 @@ impl Property for Dependence {
                     .unwrap_or(CommandId::NULL);
                 if command.precedent != last {
                     return Err(format!(
-                        "device {replica_id} issued {} with precedent {} after {last}",
+                        "replica {replica_id} committed {} with precedent {} after {last}",
                         command.id, command.precedent
                     ));
                 }
@@ -47,14 +47,15 @@ impl Property for Dependence {
                     None if *number == LogIndex(0) => CommandId::NULL,
                     None => {
                         return Err(format!(
-                            "device {replica_id} installed {number}, which nobody issued"
+                            "replica {replica_id} installed a snapshot at uncommitted index \
+                             {number}"
                         ));
                     }
                 };
                 let last = self.last.insert(*replica_id, id);
                 if let Some(last) = last.filter(|last| last.log_index >= *number) {
                     return Err(format!(
-                        "device {replica_id} went back from {last} to a snapshot of {number}"
+                        "replica {replica_id} went back from {last} to a snapshot at {number}"
                     ));
                 }
             }

@@ -1,4 +1,4 @@
-//! Equal hash at equal number: every replica's settled state after a number is the same.
+//! Equal hashes: all replicas have the same committed state at the same log index.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use super::Property;
 use crate::history::{History, Observation};
 use cmsl_runtime::protocol::LogIndex;
 
-/// The property, with the first hash seen at each number.
+/// Remembers the first hash seen at each log index.
 #[derive(Default)]
 pub struct Hashes {
     hashes: BTreeMap<LogIndex, [u8; 32]>,
@@ -30,7 +30,7 @@ impl Property for Hashes {
             Ok(())
         } else {
             Err(format!(
-                "device {replica_id} has another state after {number}"
+                "the state of replica {replica_id} has diverged at index {number}"
             ))
         }
     }

@@ -1,9 +1,11 @@
-//! Linearizability, with the issued sequence as the witness.
+//! Linearizability, with the committed log as the witness.
 //!
-//! A sequential model replays the calls in the order in which they were issued and must give the
-//! recorded replies; and a request that was answered before another was made must stand before it.
-//! Sorting by time makes that O(n log n). Every answered request being issued is the business of
-//! `once`. Reads are not in that sequence: `reads` looks for a place for each.
+//! A sequential model replays the calls in commit order and must produce the recorded replies. In
+//! addition, a request that was answered before another was made must precede it in the log.
+//! Sorting by time makes this check O(n log n).
+//!
+//! `once` checks that every answered request is committed. Reads are not in the log, so `reads`
+//! searches for a valid position for each.
 
 mod reads;
 
@@ -16,7 +18,7 @@ use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::{LogIndex, RequestId};
 use cmsl_runtime::wire::Wire;
 
-/// The property; judged at the end.
+/// Checked at the end of a run.
 pub struct Linearizable;
 
 impl Property for Linearizable {
@@ -34,17 +36,17 @@ impl Property for Linearizable {
     }
 }
 
-/// The issued requests in their order.
+/// The committed requests in commit order.
 struct Witness {
-    /// The place of each request, from 1.
+    /// The position of each request, counted from 1.
     places: BTreeMap<RequestId, usize>,
-    /// The accounts before everything, and after each place.
+    /// The initial balances, followed by the balances after each position.
     states: Vec<[i64; ACCOUNTS]>,
-    /// The last place of each command.
+    /// The position of the last request in each command.
     ends: BTreeMap<LogIndex, usize>,
 }
 
-/// Replays the issued sequence.
+/// Replays the committed log on the sequential model and checks each reply.
 fn replay(history: &History) -> Result<Witness, String> {
     let mut accounts = [0i64; ACCOUNTS];
     let (mut places, mut states) = (BTreeMap::new(), vec![accounts]);
@@ -53,12 +55,12 @@ fn replay(history: &History) -> Result<Witness, String> {
     let done = commands.flat_map(|command| command.done().map(|done| (command.log_index(), done)));
     for (number, (entry, reply, _)) in done {
         let Some(operation) = history.operations.get(&entry.id) else {
-            return Err(format!("{} was issued and nobody asked for it", entry.id));
+            return Err(format!("{} was committed but never requested", entry.id));
         };
         let answer = Answer::from_bytes(reply).map_err(|error| error.to_string())?;
         if !next_state(&mut accounts, operation.call, answer) {
             return Err(format!(
-                "{} {:?} answered {answer:?} on {accounts:?}",
+                "{} {:?} returned {answer:?}, which is impossible with balances {accounts:?}",
                 entry.id, operation.call
             ));
         }
@@ -73,7 +75,7 @@ fn replay(history: &History) -> Result<Witness, String> {
     })
 }
 
-/// Whether a sequential bank in this state may give this answer; goes to the state after it.
+/// Applies a call to `accounts`, and returns whether a sequential bank could give this answer.
 fn next_state(accounts: &mut [i64; ACCOUNTS], call: Call, answer: Answer) -> bool {
     match (call, answer) {
         (Call::Balance(account), Answer::Balance(balance)) => {
@@ -113,7 +115,7 @@ fn add(accounts: &mut [i64; ACCOUNTS], account: u8, amount: i64) -> Option<i64> 
     Some(*balance)
 }
 
-/// Whoever was answered before another asked stands before it.
+/// Checks that a request that was answered before another was made also precedes it in the log.
 fn real_time_order(history: &History, places: &BTreeMap<RequestId, usize>) -> Result<(), String> {
     let mut asked: Vec<(Time, usize, RequestId)> = Vec::new();
     let mut answered: Vec<(Time, usize, RequestId)> = Vec::new();
@@ -140,7 +142,7 @@ fn real_time_order(history: &History, places: &BTreeMap<RequestId, usize>) -> Re
             && highest > place
         {
             return Err(format!(
-                "{id} was asked after {done} was answered, and stands before it"
+                "{id} was made after {done} was answered, but precedes it in the log"
             ));
         }
     }
@@ -152,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_model_knows_what_a_bank_may_answer() {
+    fn model_accepts_only_possible_answers() {
         let mut accounts = [0; ACCOUNTS];
         assert!(next_state(
             &mut accounts,

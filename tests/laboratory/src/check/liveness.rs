@@ -1,10 +1,9 @@
-//! Liveness: once the faults have stopped, every waiting request is answered and all devices come
-//! to the same number, within the time that the run allows.
+//! Liveness: once the faults have stopped, every pending request is answered and all replicas reach
+//! the same log index, within the run's time limit.
 
 use super::Property;
 use crate::history::{History, Observation};
 
-/// The property.
 pub struct Liveness;
 
 impl Property for Liveness {
@@ -26,7 +25,7 @@ impl Property for Liveness {
         let last = history.committed.keys().next_back();
         match committed.iter().find(|(_, number)| Some(number) != last) {
             Some((replica_id, number)) => Err(format!(
-                "device {replica_id} stayed at {number} of {last:?}"
+                "replica {replica_id} is stuck at index {number} of {last:?}"
             )),
             None => Ok(()),
         }

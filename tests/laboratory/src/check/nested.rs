@@ -1,7 +1,8 @@
-//! Nested calls: what another server made for a request is exactly what the request's one command
-//! says.
+//! Nested calls: the amounts that the other server executed for a request add up to the total in
+//! that request's committed reply.
 //!
-//! That a call never comes again with other arguments is judged by the other server, when it comes.
+//! The simulated other server itself checks, on arrival, that a retry has the same arguments as the
+//! original call.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use crate::history::{History, Observation};
 use cmsl_runtime::protocol::RequestId;
 use cmsl_runtime::wire::Wire;
 
-/// The property; judged at the end, when no request is open any more.
+/// Checked at the end of a run, when no request is in progress.
 pub struct Nested;
 
 impl Property for Nested {
@@ -34,16 +35,22 @@ impl Property for Nested {
                 (Ok(Answer::Paid(total, _) | Answer::Owed(total)), Some(made)) if total == made => {
                 }
                 (Ok(Answer::Paid(..) | Answer::Owed(_)), made) => {
-                    return Err(format!("{} says {reply:?}, made was {made:?}", entry.id));
+                    return Err(format!(
+                        "{} returned {reply:?}, but its calls paid {made:?}",
+                        entry.id
+                    ));
                 }
                 (_, Some(made)) => {
-                    return Err(format!("{} made {made} and does not say so", entry.id));
+                    return Err(format!(
+                        "{} paid {made}, but its reply reports no payout",
+                        entry.id
+                    ));
                 }
                 (_, None) => {}
             }
         }
         match made.first_key_value() {
-            Some((id, made)) => Err(format!("{id} made {made} and has no command")),
+            Some((id, made)) => Err(format!("{id} paid {made} but was never committed")),
             None => Ok(()),
         }
     }

@@ -1,6 +1,6 @@
-//! Exactly once: a request is issued at most once, an answered one exactly once and with that
-//! answer, and a session's requests in their order. Reads stand outside of that: none is ever
-//! issued.
+//! Exactly once: every request is committed at most once, and an answered request is committed with
+//! the reply that its client received. The requests of a session are committed in sequence order.
+//! Reads are never committed.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,13 @@ use super::Property;
 use crate::history::{History, Observation};
 use cmsl_runtime::protocol::{Bytes, LogIndex, RequestId};
 
-/// The property, with where each request was issued.
+/// Tracks the log index and the reply of each committed request.
 #[derive(Default)]
 pub struct Once {
     committed: BTreeMap<RequestId, (LogIndex, Bytes)>,
-    /// Up to where the issued sequence was looked at.
+    /// The highest log index checked so far.
     seen: LogIndex,
-    /// The last request of each session.
+    /// The last committed sequence number of each session.
     last: BTreeMap<u128, u64>,
     answered: BTreeMap<RequestId, Bytes>,
 }
@@ -30,12 +30,12 @@ impl Property for Once {
                 self.seen = command.log_index();
                 for (entry, reply, _) in command.done() {
                     if entry.id.is_read() {
-                        return Err(format!("{} was issued", entry.id));
+                        return Err(format!("read {} was committed", entry.id));
                     }
                     let place = (command.log_index(), Bytes::clone(reply));
                     if let Some((number, _)) = self.committed.insert(entry.id, place) {
                         return Err(format!(
-                            "{} was issued in {number} and in {}",
+                            "{} was committed twice, at indices {number} and {}",
                             entry.id,
                             command.log_index()
                         ));
@@ -46,7 +46,7 @@ impl Property for Once {
                         .unwrap_or(0);
                     if last > entry.id.sequence {
                         return Err(format!(
-                            "{} was issued after number {last} of its session",
+                            "{} was committed after request {last} of its session",
                             entry.id
                         ));
                     }
@@ -57,16 +57,20 @@ impl Property for Once {
                 if let Some((_, committed)) = self.committed.get(id)
                     && committed != *reply
                 {
-                    return Err(format!("{id} was answered otherwise than issued"));
+                    return Err(format!(
+                        "the reply to {id} differs from the committed reply"
+                    ));
                 }
                 self.answered.insert(*id, Bytes::clone(reply));
             }
             Observation::Ended { .. } => {
                 for (id, reply) in &self.answered {
                     match self.committed.get(id) {
-                        None => return Err(format!("{id} was answered and never issued")),
+                        None => return Err(format!("{id} was answered but never committed")),
                         Some((_, committed)) if committed != reply => {
-                            return Err(format!("{id} was answered otherwise than issued"));
+                            return Err(format!(
+                                "the reply to {id} differs from the committed reply"
+                            ));
                         }
                         Some(_) => {}
                     }

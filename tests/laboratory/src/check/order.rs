@@ -1,12 +1,12 @@
-//! Votes in order: who votes for a number knows its precedent issued or has voted for it in the
-//! same ballot, so that a quorum for a number is a quorum for every unissued one below it.
+//! Votes in order: a replica votes for a command only if it has committed the precedent, or has
+//! voted for it in the same ballot. A quorum for one log index is therefore also a quorum for every
+//! uncommitted index below it.
 
 use super::Property;
 use crate::history::{History, Observation};
 use cmsl_runtime::protocol::LogIndex;
 use cmsl_runtime::protocol::executive::Message;
 
-/// The property.
 pub struct Order;
 
 impl Property for Order {
@@ -31,7 +31,7 @@ impl Property for Order {
             Ok(())
         } else {
             Err(format!(
-                "device {from} voted for {id} in {ballot} without knowing the precedent"
+                "replica {from} voted for {id} in {ballot} without having its precedent"
             ))
         }
     }

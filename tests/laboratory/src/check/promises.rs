@@ -1,5 +1,5 @@
-//! Promises: a device never promises or votes below what it promised, also across restarts, and
-//! votes once for a number in a ballot.
+//! Promises: a replica never promises or votes in a ballot below an earlier promise, even after a
+//! restart. It votes for at most one command per log index and ballot.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crate::history::{History, Observation};
 use cmsl_runtime::protocol::executive::{Ballot, CommandId, Message};
 use cmsl_runtime::protocol::{LogIndex, ReplicaId};
 
-/// The property, with what each device promised and voted in messages.
+/// Tracks the promises and votes that each replica has sent.
 #[derive(Default)]
 pub struct Promises {
     promised: BTreeMap<ReplicaId, Ballot>,
@@ -23,15 +23,16 @@ impl Property for Promises {
     fn observe(&mut self, observation: &Observation<'_>, history: &History) -> Result<(), String> {
         let (from, message) = match observation {
             Observation::Sent { from, message, .. } => (from, message),
-            // Of its votes the device holds those that anybody else holds; the others chose
-            // nothing.
+            // After a restart from stale storage, a replica recovers only the votes that another
+            // replica holds. Its other votes cannot have chosen a command.
             Observation::Restarted {
                 replica_id,
                 is_copied: true,
             } => {
                 self.voted.retain(|(voter, _), _| voter != replica_id);
-                // It asks the devices of the group that it knows. What it promised to a later one
-                // it asks for when it learns of that, before it votes there.
+                // The replica recovers its promises from the membership that it has stored. It
+                // recovers a promise made in a later membership only when that membership reaches
+                // it, and before it votes there.
                 if history
                     .committed
                     .values()
@@ -46,10 +47,10 @@ impl Property for Promises {
         let promised = self.promised.entry(*from).or_insert(Ballot::ZERO);
         match message {
             Message::BallotInfo { ballot, votes, .. } => {
-                // An answer that was held back for the disk may be overtaken by nothing: they leave
-                // in order.
+                // Replies that wait for a disk sync are sent in order, so a later promise cannot
+                // overtake an earlier one.
                 if ballot < promised {
-                    return Err(format!("device {from} promised {ballot} after {promised}"));
+                    return Err(format!("replica {from} promised {ballot} after {promised}"));
                 }
                 *promised = *ballot;
                 for ((_, number), cast) in self
@@ -63,7 +64,7 @@ impl Property for Promises {
                         && told.ballot < cast.0
                     {
                         return Err(format!(
-                            "device {from} forgot its vote for {} in {}",
+                            "replica {from} lost its vote for {} in {}",
                             cast.1, cast.0
                         ));
                     }
@@ -72,7 +73,7 @@ impl Property for Promises {
             Message::Voted { ballot, id } => {
                 if ballot < promised {
                     return Err(format!(
-                        "device {from} voted in {ballot} after promising {promised}"
+                        "replica {from} voted in {ballot} after promising {promised}"
                     ));
                 }
                 *promised = *ballot;
@@ -82,7 +83,7 @@ impl Property for Promises {
                     && other != *id
                 {
                     return Err(format!(
-                        "device {from} voted for {other} and {id} in {ballot}"
+                        "replica {from} voted for both {other} and {id} in {ballot}"
                     ));
                 }
             }

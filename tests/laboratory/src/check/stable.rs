@@ -1,10 +1,9 @@
-//! Stable before sent: a promise or vote that leaves a device is on its disk.
+//! Durable before sent: a replica syncs a promise or a vote to its disk before it sends it.
 
 use super::Property;
 use crate::history::{History, Observation};
 use cmsl_runtime::protocol::executive::Message;
 
-/// The property.
 pub struct Stable;
 
 impl Property for Stable {
@@ -27,7 +26,7 @@ impl Property for Stable {
                 if disk.promise() < Some(*ballot) =>
             {
                 Err(format!(
-                    "device {from} sent its promise of {ballot} before it was durable"
+                    "replica {from} sent its promise of {ballot} before it was durable"
                 ))
             }
             Message::Voted { ballot, id } => match disk.vote(id.log_index) {
@@ -37,7 +36,7 @@ impl Property for Stable {
                     Ok(())
                 }
                 _ => Err(format!(
-                    "device {from} sent its vote for {id} in {ballot} before it was durable"
+                    "replica {from} sent its vote for {id} in {ballot} before it was durable"
                 )),
             },
             _ => Ok(()),

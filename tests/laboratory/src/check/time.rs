@@ -1,10 +1,9 @@
-//! Time: what methods take for now never goes back from one command to the next, whoever leads and
-//! whatever its clock says.
+//! Time: the timestamp of a command is never earlier than that of its precedent, even if the leader
+//! changes and the clocks differ.
 
 use super::Property;
 use crate::history::{History, Observation};
 
-/// The property.
 pub struct Time;
 
 impl Property for Time {
@@ -18,7 +17,7 @@ impl Property for Time {
         };
         match history.committed.get(&command.precedent.log_index) {
             Some(precedent) if precedent.time > command.time => Err(format!(
-                "{} is of {:?}, and {} before it of {:?}",
+                "{} has time {:?}, but its precedent {} has the later time {:?}",
                 command.id, command.time, precedent.id, precedent.time
             )),
             _ => Ok(()),

@@ -1,11 +1,10 @@
-//! The window: a command leaves for a number only once the number α below it is issued (claim 5),
-//! so that what is unissued is bounded.
+//! Window: a leader proposes a command at log index n only after index n - α is committed, where α
+//! is the window size (claim 5 of the patent). This bounds the number of uncommitted commands.
 
 use super::Property;
 use crate::history::{History, Observation};
 use cmsl_runtime::protocol::executive::Message;
 
-/// The property.
 pub struct Window;
 
 impl Property for Window {
@@ -23,13 +22,13 @@ impl Property for Window {
         else {
             return Ok(());
         };
-        // What is sent again may be issued by now.
+        // A retransmitted command may already be committed.
         let unissued = command.log_index().0.saturating_sub(committed.0);
         if unissued <= history.window {
             Ok(())
         } else {
             Err(format!(
-                "device {from} proposes {} and knows {committed} issued",
+                "replica {from} proposed {} but has committed only up to index {committed}",
                 command.id
             ))
         }

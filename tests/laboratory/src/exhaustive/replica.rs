@@ -1,5 +1,5 @@
-//! One device of the model: the protocol's own state machine, with a service, a disk that is
-//! instant, and what is judged of it from outside.
+//! One replica of the model: the real protocol state machine with a service, an instantaneous disk,
+//! and the checks that concern a single replica.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use super::REPLICAS;
 use crate::disk::Disk;
 use crate::replica::Replica;
 
-/// What is judged of one device: the names of the properties.
+/// The names of the properties that are checked for each replica.
 pub const BROKEN: [&str; 4] = [
     "dependence",
     "promises kept",
@@ -30,20 +30,20 @@ const PROMISES: usize = 1;
 const ONCE: usize = 2;
 const SEQUENCE: usize = 3;
 
-/// What may happen to a device.
+/// An event at one replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Event {
-    /// The message with this number arrives.
+    /// The message with this id arrives.
     Message(u32),
-    /// A client's request arrives.
+    /// The request of this client arrives.
     Request(u8),
-    /// Its election timeout is over: it stands.
+    /// The election timeout expires, and the replica starts a ballot.
     Stand,
-    /// It crashes and comes back.
+    /// The replica crashes and restarts.
     Restart,
 }
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Envelope {
     pub from: usize,
@@ -51,20 +51,20 @@ pub struct Envelope {
     pub message: Bytes,
 }
 
-/// One device with all that belongs to it.
+/// A replica together with the state of its checks.
 #[derive(Debug, Clone)]
 pub struct Node {
     replica: Replica<Trail>,
     index: usize,
-    /// Whether it may crash: otherwise nobody reads its disk.
+    /// Whether the replica may crash. If not, its disk is never read and is cleared after each
+    /// event.
     restarts: bool,
-    /// For judging.
     judged: Judged,
-    /// Ballots that it began.
+    /// Number of ballots that the replica has started.
     pub ballots: u8,
 }
 
-/// What a device has shown so far.
+/// The replica's behaviour so far, as far as the checks need it.
 #[derive(Debug, Clone, Default)]
 struct Judged {
     promised: Option<Ballot>,
@@ -75,28 +75,29 @@ struct Judged {
     broken: Option<(&'static str, String)>,
 }
 
-/// What is seen of a device from outside.
+/// A summary of a replica's state, from which the model derives its actions and properties.
 #[derive(Debug)]
 pub struct Look {
     pub ballots: u8,
     pub takes_requests: bool,
-    /// Digests of what it issued.
+    /// Digests of the committed commands.
     pub committed: Vec<u64>,
     pub has_led: bool,
-    /// The highest number that it proposed again in another ballot.
+    /// The highest log index at which the replica proposed a command from an earlier ballot again.
     pub proposed_again: usize,
-    /// The first property that does not hold for it, and how.
+    /// The first violated property, and a description of the violation.
     pub broken: Option<(&'static str, String)>,
 }
 
-/// The clock stands still.
+/// The frozen clock.
 const NOW: Time = Time::from_nanos(1);
 
 fn config(index: usize) -> Config {
     let replica_ids = (0..REPLICAS)
         .map(|replica_id| ReplicaId(replica_id as u16))
         .collect();
-    let configuration = Configuration::new(replica_ids).expect("there are devices");
+    let configuration =
+        Configuration::new(replica_ids).expect("the model has at least one replica");
     let mut config = Config::new(ReplicaId(index as u16), configuration);
     config.heartbeat = Duration::ZERO;
     config.election_min = Duration::ZERO;
@@ -108,10 +109,10 @@ fn config(index: usize) -> Config {
 }
 
 impl Node {
-    /// A device that starts for the first time.
+    /// Creates a replica with an empty disk.
     pub fn new(index: usize, restarts: bool) -> Node {
         let mut replica = Replica::default();
-        // It has nothing to say yet.
+        // The outputs of a first start can be ignored.
         let _ = replica.start(config(index), 0, NOW);
         Node {
             replica,
@@ -122,7 +123,7 @@ impl Node {
         }
     }
 
-    /// What happens at this event; gives what is sent.
+    /// Applies an event, runs the checks, and returns the messages sent.
     pub fn happen(&mut self, event: Event, envelope: Option<&Envelope>) -> Vec<Envelope> {
         let before = self.last_committed();
         let mut given = match event {
@@ -156,7 +157,7 @@ impl Node {
                 Output::Send { to, message } => self.send(usize::from(to.0), &message, &mut sent),
                 Output::Committed { log_index: number } => self.commit(number),
                 Output::Reply { id, reply } => answered.push((id, reply)),
-                // No time passes, nothing is compacted, and no method calls another server.
+                // The model has no timers, no compaction and no nested calls.
                 _ => {}
             }
         }
@@ -171,7 +172,8 @@ impl Node {
         self.replica.step(input, NOW, self.index as u64)
     }
 
-    /// Has the device do something that is no event of the protocol.
+    /// Calls a method of the state machine that has no corresponding `Input`, and performs its
+    /// outputs.
     fn ask(&mut self, act: impl FnOnce(&mut Executive, &mut Vec<Output>)) -> Vec<Output> {
         let mut out = Vec::new();
         if let Some(replica_id) = &mut self.replica.replica_id {
@@ -190,7 +192,7 @@ impl Node {
         replica_id.map(|replica_id| replica_id.status().role)
     }
 
-    /// Remembers the votes that were written at this event.
+    /// Records the votes that the current event wrote to disk.
     fn note_votes(&mut self) {
         for (number, (ballot, id)) in self.replica.disk.votes() {
             if ballot.replica_id == ReplicaId(self.index as u16) && id.ballot != ballot {
@@ -204,7 +206,7 @@ impl Node {
         }
     }
 
-    /// What was answered at this event is issued, and with that answer.
+    /// Checks that each answered request is committed with the same reply.
     fn judge_answers(&mut self, answered: Vec<(RequestId, Bytes)>) {
         for (id, reply) in answered {
             let entries = self
@@ -216,7 +218,7 @@ impl Node {
             let committed = replies.any(|(_, committed, _)| *committed == reply);
             drop(replies);
             if !committed {
-                self.breaks(ONCE, format!("{id} was answered and not issued"));
+                self.breaks(ONCE, format!("{id} was answered but not committed"));
             }
         }
     }
@@ -227,7 +229,7 @@ impl Node {
         };
         let message = match message {
             Message::Heartbeat(_) => return,
-            // Whether somebody is alive decides how soon one stands, and here the checker does.
+            // `alive` only affects how soon a replica campaigns, which the checker controls here.
             Message::MyNextBallot { ballot, .. } => Message::MyNextBallot {
                 ballot,
                 alive: false,
@@ -243,7 +245,7 @@ impl Node {
                 let knows = before <= self.last_committed()
                     || vote.is_some_and(|(voted, _)| voted >= ballot);
                 if !knows {
-                    self.breaks(DEPENDENCE, format!("a vote for {id} without its precedent"));
+                    self.breaks(DEPENDENCE, format!("voted for {id} without its precedent"));
                 }
             }
             _ => {}
@@ -257,7 +259,10 @@ impl Node {
 
     fn promise(&mut self, ballot: Ballot) {
         if let Some(promised) = self.judged.promised.filter(|promised| *promised > ballot) {
-            self.breaks(PROMISES, format!("{ballot} after a promise of {promised}"));
+            self.breaks(
+                PROMISES,
+                format!("used {ballot} after promising {promised}"),
+            );
         }
         self.judged.promised = self.judged.promised.max(Some(ballot));
     }
@@ -268,7 +273,7 @@ impl Node {
             .and_then(|replica_id| replica_id.committed(number))
             .cloned()
         else {
-            self.breaks(DEPENDENCE, format!("{number} was issued after a gap"));
+            self.breaks(DEPENDENCE, format!("{number} was committed after a gap"));
             return;
         };
         let committed = self.judged.committed.clone();
@@ -276,7 +281,10 @@ impl Node {
         if command.precedent != last {
             self.breaks(
                 DEPENDENCE,
-                format!("{} was issued after {last}", command.id),
+                format!(
+                    "{} was committed after {last}, which is not its precedent",
+                    command.id
+                ),
             );
         }
         let mut state = state_after(&committed);
@@ -287,18 +295,18 @@ impl Node {
                 .iter()
                 .flat_map(|command| &command.entries);
             if earlier.filter(|other| other.id == entry.id).count() > 0 {
-                self.breaks(ONCE, format!("{} was issued twice", entry.id));
+                self.breaks(ONCE, format!("{} was committed twice", entry.id));
             }
             state.extend(delta.iter());
             if **reply != *state {
-                let what = format!("{} answered {reply:?} on the way to {state:?}", entry.id);
+                let what = format!("{} returned {reply:?} instead of {state:?}", entry.id);
                 self.breaks(SEQUENCE, what);
             }
         }
         self.judged.committed.push(Command::clone(&command));
     }
 
-    /// The settled state is that after the issued commands.
+    /// Checks that the service's committed state is the result of the committed commands.
     fn judge_state(&mut self) {
         let (state, settled) = (
             state_after(&self.judged.committed),
@@ -314,10 +322,10 @@ impl Node {
         let replica_id = self.index;
         self.judged
             .broken
-            .get_or_insert((BROKEN[which], format!("device {replica_id}: {what}")));
+            .get_or_insert((BROKEN[which], format!("replica {replica_id}: {what}")));
     }
 
-    /// What a heartbeat would tell the others of a newly issued command.
+    /// Sends the commit index to the other replicas if it has advanced, as a heartbeat would.
     fn tell_frontier(&mut self, before: LogIndex, sent: &mut Vec<Envelope>) {
         let number = self.last_committed();
         let replica_id = self.replica.replica_id.as_ref();
@@ -344,7 +352,6 @@ impl Node {
         );
     }
 
-    /// What is seen of it.
     pub fn look(&self, digest: impl Fn(&Command) -> u64) -> Look {
         Look {
             ballots: self.ballots,
@@ -357,7 +364,7 @@ impl Node {
     }
 }
 
-/// The state after these commands.
+/// Returns the state that results from these commands.
 fn state_after(committed: &[Command]) -> Vec<u8> {
     let deltas = committed.iter().flat_map(Command::done);
     deltas
@@ -365,15 +372,15 @@ fn state_after(committed: &[Command]) -> Vec<u8> {
         .collect()
 }
 
-/// A service whose state says for each execution whose it was and which device ran it, as a
-/// nondeterministic method would.
+/// A service that appends the client and the executing replica to its state for each execution. The
+/// result thus depends on the replica, like that of a nondeterministic method.
 #[derive(Debug, Clone, Default)]
 struct Trail {
     state: Vec<u8>,
     settled: usize,
 }
 
-/// What one execution adds.
+/// Number of bytes that one execution appends.
 const DELTA_BYTES: usize = 2;
 
 impl Trail {

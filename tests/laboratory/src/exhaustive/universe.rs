@@ -1,5 +1,5 @@
-//! Everything that the search meets, numbered: states of devices, messages, and the steps from one
-//! to the other.
+//! Interns the replica states and messages that the search encounters, and caches the steps between
+//! states.
 
 use std::collections::HashMap;
 use std::fmt::Write;
@@ -12,23 +12,23 @@ use cmsl_runtime::wire::Wire;
 use super::replica::{Envelope, Event, Look, Node};
 use super::{Action, REPLICAS};
 
-/// The numbers.
+/// The interning tables and the step cache, shared by the search threads.
 pub struct Universe {
     nodes: RwLock<Numbered<(Arc<Node>, Arc<Look>)>>,
     envelopes: RwLock<Numbered<Arc<Envelope>>>,
     steps: RwLock<HashMap<(u32, Event), Arc<Step>>>,
 }
 
-/// What an event makes of a device.
+/// The result of applying an event to a replica state.
 #[derive(Debug)]
 pub struct Step {
-    /// The device after it.
+    /// The id of the resulting replica state.
     pub replica_id: u32,
-    /// What it sent.
+    /// The ids of the messages sent.
     pub sent: Vec<u32>,
 }
 
-/// Things, and the numbers of what identifies them.
+/// An interning table, which maps the 128-bit hash of a value to its index.
 struct Numbered<T> {
     things: Vec<T>,
     numbers: HashMap<u128, u32>,
@@ -52,7 +52,7 @@ impl<T> Numbered<T> {
     }
 }
 
-/// Two hashes of a text that need not be in memory at once.
+/// A streaming 128-bit hash, made of two 64-bit hashes.
 struct Identity(DefaultHasher, DefaultHasher);
 
 impl Write for Identity {
@@ -76,7 +76,7 @@ impl Identity {
 }
 
 impl Universe {
-    /// Only the devices as they start.
+    /// Creates a universe that contains only the initial state of each replica.
     pub fn new(restarts: bool) -> Universe {
         let universe = Universe {
             nodes: RwLock::default(),
@@ -89,7 +89,7 @@ impl Universe {
         universe
     }
 
-    /// A device as it starts.
+    /// Returns the id of a replica's initial state.
     pub fn first(&self, replica_id: usize) -> u32 {
         replica_id as u32
     }
@@ -97,7 +97,7 @@ impl Universe {
     fn number_node(&self, node: Node) -> u32 {
         let mut identity = Identity::new();
         let written = write!(identity, "{node:?}");
-        assert!(written.is_ok(), "hashing does not fail");
+        assert!(written.is_ok(), "writing to a hasher cannot fail");
         let look = Arc::new(node.look(|command| {
             let mut hasher = DefaultHasher::new();
             command.to_bytes().hash(&mut hasher);
@@ -107,17 +107,17 @@ impl Universe {
         self.nodes.write().unwrap().number(identity.get(), || node)
     }
 
-    /// What is seen of a device.
+    /// Returns the summary of a replica state.
     pub fn look(&self, id: u32) -> Arc<Look> {
         Arc::clone(&self.nodes.read().unwrap().things[id as usize].1)
     }
 
-    /// Who gets a message.
+    /// Returns the index of the replica to which a message is addressed.
     pub fn receiver(&self, message: u32) -> usize {
         self.envelopes.read().unwrap().things[message as usize].to
     }
 
-    /// What this event makes of this device; the same for each call.
+    /// Applies an event to a replica state. The result is deterministic and cached.
     pub fn step(&self, id: u32, event: Event) -> Arc<Step> {
         if let Some(step) = self.steps.read().unwrap().get(&(id, event)) {
             return Arc::clone(step);
@@ -151,13 +151,13 @@ impl Universe {
             .number(identity.get(), || Arc::new(envelope))
     }
 
-    /// How many states of one device and how many messages there are.
+    /// Returns the number of distinct replica states and of distinct messages.
     pub fn sizes(&self) -> (usize, usize) {
         let nodes = self.nodes.read().unwrap().things.len();
         (nodes, self.envelopes.read().unwrap().things.len())
     }
 
-    /// An action in words.
+    /// Describes an action for a counterexample.
     pub fn tell(&self, action: Action) -> String {
         match action {
             Action::Deliver(message) => {
@@ -171,7 +171,7 @@ impl Universe {
         }
     }
 
-    /// How the first device that breaks a property does.
+    /// Returns the description of the first violation among these replica states.
     pub fn broken(&self, replica_ids: &[u32]) -> Option<String> {
         replica_ids
             .iter()

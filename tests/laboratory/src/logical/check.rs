@@ -1,5 +1,5 @@
-//! The checkers of this protocol, beside those that hold for any. They see what devices send, write
-//! and deliver, and what the directory decides.
+//! The checkers for `protocol logical`, combined with those that apply to every protocol. They
+//! observe what replicas send, write and deliver, and what the directory decides.
 
 mod deliveries;
 mod epochs;
@@ -15,9 +15,8 @@ use deliveries::Deliveries;
 use epochs::Epochs;
 use holds::Holds;
 
-/// All checkers of a run.
 pub(super) struct Checkers {
-    /// The first property that did not hold.
+    /// The first violation found.
     pub violation: Option<Violation>,
     pub history: History,
     pub deliveries: Deliveries,
@@ -38,7 +37,7 @@ impl Checkers {
         }
     }
 
-    /// Keeps the first violation.
+    /// Records a failed check, unless a violation is already recorded.
     pub(super) fn judge(&mut self, property: &'static str, verdict: Result<(), String>) {
         if let Err(what) = verdict {
             self.violation.get_or_insert(Violation { property, what });
@@ -54,31 +53,31 @@ impl Checkers {
         );
     }
 
-    /// The directory has changed the group.
+    /// Checks a change that the directory made to the group.
     pub(super) fn decided(&mut self, group: &Group) {
         let verdict = self.epochs.decided(group);
         self.judge("epochs", verdict);
     }
 
-    /// A replica has ended.
+    /// Records that a replica has closed or crashed.
     pub(super) fn closed(&mut self, replica_id: ReplicaId) {
         self.deliveries.closed(replica_id);
         self.holds.closed(replica_id);
         self.epochs.closed(replica_id);
     }
 
-    /// A method calls the other server, which takes calls of one identity for the same.
+    /// Records a nested call, and checks that a retry has the same arguments as the original.
     pub(super) fn posted(&mut self, post: Post) {
         let (known, _) = *self.history.posts.entry(post.id).or_insert((post, 0));
         if known != post {
             self.judge(
                 "nested calls",
-                Err(format!("{known:?} came again as {post:?}")),
+                Err(format!("{known:?} was retried as {post:?}")),
             );
         }
     }
 
-    /// A device has handled an event, with these outputs.
+    /// Checks the outputs of one step of a replica, and the batches that it delivered in that step.
     pub(super) fn stepped(&mut self, replica_id: ReplicaId, logical: &Logical, out: &[Output]) {
         for output in out {
             match output {
@@ -88,7 +87,10 @@ impl Checkers {
                         if packet.len() > PACKET_BYTES_MAX {
                             self.judge(
                                 "encoding",
-                                Err(format!("a packet of {} bytes", packet.len())),
+                                Err(format!(
+                                    "a packet of {} bytes exceeds the limit",
+                                    packet.len()
+                                )),
                             );
                         }
                         self.sent(replica_id, packet);

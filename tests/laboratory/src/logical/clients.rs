@@ -1,4 +1,4 @@
-//! What clients and tests ask, and what they are told.
+//! Requests from simulated clients and from tests, and their outcomes.
 
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::Random;
@@ -9,11 +9,12 @@ use super::{Cluster, Event, Local};
 use crate::client::Action;
 use crate::{Answer, Call, Observation};
 
-/// One call in so many is padded.
+/// One in this many calls is padded.
 const PADDED_ONE_IN: u64 = 16;
 
 impl Cluster {
-    /// The one request of a session reaches a host, for the first time or again.
+    /// Delivers the only request of a session to a host. A second call with the same session is a
+    /// retry.
     pub fn request(&mut self, index: usize, session: u128, call: Call) {
         let request = Request {
             id: RequestId {
@@ -26,14 +27,14 @@ impl Cluster {
         self.handle(index, Local::Request(request));
     }
 
-    /// What that session was told last.
+    /// Returns the latest outcome of a session's request.
     #[must_use]
     pub fn outcome(&self, session: u128) -> Option<Result<Answer, Refusal>> {
         let (_, outcome) = self
             .outcomes
             .iter()
             .rfind(|(id, _)| id.session == session)?;
-        let answer = |reply: Bytes| Answer::from_bytes(&reply).expect("the bank wrote it");
+        let answer = |reply: Bytes| Answer::from_bytes(&reply).expect("the bank's reply is valid");
         Some(outcome.clone().map(answer))
     }
 
@@ -115,7 +116,8 @@ impl Cluster {
     }
 }
 
-/// Some calls have bytes behind them that the method does not read, the same in each repetition.
+/// Appends bytes that the method ignores to some calls, so that they span several packets. Every
+/// retry gets the same padding.
 fn padded(mut request: Request, bytes_max: u64) -> Request {
     let mut random = Random::new(request.id.session as u64 ^ request.id.sequence);
     if random.one_in(PADDED_ONE_IN) {

@@ -1,7 +1,7 @@
-//! The directory, and how hosts follow it and watch each other.
+//! The simulated directory, and the hosts' failure detection.
 //!
-//! The directory decides at once, but what goes to it and comes from it passes the network. So a
-//! host knows some earlier entry, and opens and closes its replica by that.
+//! The directory decides instantly, but proposals and updates travel over the network. A host may
+//! therefore have a stale entry, and opens or closes its replica according to that entry.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,11 +12,11 @@ use cmsl_runtime::protocol::{Input, ReplicaId};
 use super::{Cluster, Event, Local, replica_id};
 use crate::Unsynced;
 
-/// Hosts probe each other so often, and suspect one that was silent for so long.
+/// Hosts probe each other every `PROBE`, and suspect a host that has been silent for `SILENCE`.
 const PROBE: Duration = Duration::from_millis(50);
 const SILENCE: Duration = Duration::from_millis(250);
 
-/// What the directory says of the server.
+/// The directory's entry for the server: its group and its target membership.
 #[derive(Debug, Clone)]
 pub(super) struct Entry {
     pub group: Group,
@@ -24,7 +24,8 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// The first so many hosts are members, as they are after their first start.
+    /// Returns the initial entry, whose members are the first `members` hosts in their first
+    /// incarnation.
     pub(super) fn first(members: usize) -> Entry {
         let replica_ids = (0..members).map(replica_id);
         let member = |replica_id| Member {
@@ -39,19 +40,21 @@ impl Entry {
 }
 
 impl Cluster {
-    /// What the directory has decided about the members.
+    /// Returns the group according to the directory's latest entry.
     #[must_use]
     pub fn group(&self) -> &Group {
         &self.entry().group
     }
 
     pub(super) fn entry(&self) -> &Entry {
-        self.directory.last().expect("it begins with one")
+        self.directory
+            .last()
+            .expect("the directory has an initial entry")
     }
 
-    /// The members are to be on these hosts.
+    /// Sets the target membership.
     pub fn want(&mut self, hosts: &[usize]) {
-        self.note(format_args!("wanted are {hosts:?}"));
+        self.note(format_args!("target membership is {hosts:?}"));
         self.publish(Entry {
             group: self.group().clone(),
             wanted: hosts.iter().copied().map(replica_id).collect(),
@@ -69,7 +72,10 @@ impl Cluster {
         } else {
             "epochs made active"
         };
-        self.note(format_args!("{stage}: {} of {hosts:?}", epoch.number));
+        self.note(format_args!(
+            "{stage}: {} with members {hosts:?}",
+            epoch.number
+        ));
         self.figures.count(stage, 1);
         self.checkers.decided(&group);
         let keeps =
@@ -80,7 +86,7 @@ impl Cluster {
             .find(keeps)
             .filter(|_| group.is_lost())
         {
-            let what = format!("the state is called lost, and device {member} has it");
+            let what = format!("the state was declared lost, but replica {member} still has it");
             self.checkers.judge("epochs", Err(what));
         }
         let wanted = self.entry().wanted.clone();
@@ -92,7 +98,7 @@ impl Cluster {
         (0..self.hosts.len()).for_each(|index| self.inform(index));
     }
 
-    /// Sends a host one of the entries that it does not know.
+    /// Sends a host a randomly chosen entry that is newer than its current one, if any exists.
     fn inform(&mut self, index: usize) {
         let latest = self.directory.len() - 1;
         let behind = latest - self.hosts[index].known;
@@ -102,7 +108,7 @@ impl Cluster {
         }
     }
 
-    /// Brings the replica of a host in line with the entry that the host knows.
+    /// Opens, updates or closes a host's replica to match the host's directory entry.
     pub(super) fn reconcile(&mut self, index: usize) {
         let host = &self.hosts[index];
         let Entry { group, wanted } = self.directory[host.known].clone();
@@ -125,8 +131,8 @@ impl Cluster {
         }
     }
 
-    /// Whether the state survives if this host forgets all: each epoch that may count has another
-    /// member that has forgotten nothing of it.
+    /// Whether the state survives if this host loses all its data. Both the active and the latest
+    /// epoch need another member that has lost no data of that epoch.
     pub(super) fn may_forget(&self, index: usize) -> bool {
         let survives = |epoch: &Epoch| {
             let mut members = epoch
@@ -137,7 +143,7 @@ impl Cluster {
         survives(&self.group().active) && survives(self.group().latest())
     }
 
-    /// Whether the state survives the end of this replica.
+    /// Whether the state survives if this host's replica stops.
     pub(super) fn may_end(&self, index: usize) -> bool {
         self.setup.storage != Storage::Volatile || self.may_forget(index)
     }
@@ -155,7 +161,7 @@ impl Cluster {
         self.end_if_at_rest(index);
     }
 
-    /// A host takes another one for failed for so long, whatever it hears.
+    /// Makes host `index` suspect host `other` for the given time, even if `other` is reachable.
     pub fn suspect(&mut self, index: usize, other: usize, time: Duration) {
         self.hosts[index].suspects_until[other] = self.now + time;
         if self.hosts[index].paused_until <= self.now {

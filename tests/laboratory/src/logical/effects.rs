@@ -1,4 +1,5 @@
-//! What devices ask of their hosts: messages, writes, proposals, replies.
+//! Performs the outputs of replicas: messages, disk writes, proposals to the directory, and
+//! replies.
 
 use std::time::Duration;
 
@@ -8,11 +9,11 @@ use cmsl_runtime::protocol::{Bytes, Input, Output, Protocol, ReplicaId};
 
 use super::{Cluster, Event, Local, replica_id};
 
-/// A message that comes again does so within this time.
+/// Maximum delay of a replayed message.
 const REPLAY_MAX: Duration = Duration::from_secs(3);
 
 impl Cluster {
-    /// Hands an event to a device, and does all that can be done at once.
+    /// Passes an input to a replica, and runs its service until it has to wait.
     pub(super) fn drive(&mut self, index: usize, input: Input<'_>) {
         self.step(index, input);
         self.work(index);
@@ -27,11 +28,14 @@ impl Cluster {
         }
     }
 
-    /// Performs outputs in order; a crash may come between any two.
+    /// Performs outputs in order. A crash may occur between any two.
     pub(super) fn perform(&mut self, index: usize, out: Vec<Output>) {
         let logical = self.hosts[index].replica.replica_id.as_ref();
-        self.checkers
-            .stepped(replica_id(index), logical.expect("it gave them"), &out);
+        self.checkers.stepped(
+            replica_id(index),
+            logical.expect("the replica is open"),
+            &out,
+        );
         for output in out {
             let crash_in = self.hosts[index].crash_in.take();
             if crash_in == Some(0) && self.may_end(index) {
@@ -106,7 +110,7 @@ impl Cluster {
             } => {
                 self.differences.push((index, replica_id, number, calls));
             }
-            other => unreachable!("{other:?} is for the service, or of the other protocol"),
+            other => unreachable!("{other:?} belongs to the service or the other protocol"),
         }
     }
 
@@ -121,7 +125,7 @@ impl Cluster {
         }
     }
 
-    /// When a write that begins now is done.
+    /// Schedules the sync of a write that starts now, and returns its completion time.
     fn plan_sync(&mut self, index: usize) -> Time {
         let done = self.now + self.random.between(Duration::ZERO, self.setup.swarm.sync);
         let done = done.max(self.hosts[index].stalled_until);

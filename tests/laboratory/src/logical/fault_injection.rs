@@ -1,7 +1,7 @@
-//! The faults that a seed chooses, and the healing.
+//! Random fault injection, and the end of the faults.
 //!
-//! None goes beyond what the protocol promises: a host loses data only while another member keeps
-//! it. Everything else may happen to any number of hosts at once.
+//! Faults stay within what the protocol tolerates: a host loses data only while another member
+//! still has that data. Any other fault may affect any number of hosts at once.
 
 use std::time::Duration;
 
@@ -11,14 +11,14 @@ use super::{Cluster, Event};
 use crate::faults::{self, Cut, Fault};
 use crate::{Disk, Unsynced};
 
-/// Now and then a fault lasts up to this long, which is beyond the patience of the members.
+/// Maximum duration of the occasional long fault. It exceeds the members' timeouts.
 const LONG: Duration = Duration::from_secs(5);
 
-/// A group has no more members, unless it is changing.
+/// Maximum size of a group, except during a membership change.
 pub(super) const MEMBERS_MAX: usize = 4;
 
 impl Cluster {
-    /// Counts what has happened to a host.
+    /// Counts and logs an event at a host.
     pub(super) fn count(&mut self, kind: &'static str, index: usize) {
         self.figures.count(kind, 1);
         self.note(format_args!("{kind}: host {index}"));
@@ -28,7 +28,7 @@ impl Cluster {
         self.random.below(self.hosts.len() as u64) as usize
     }
 
-    /// Mostly a member of the latest epoch.
+    /// Picks the target of a fault, usually a member of the latest epoch.
     fn victim(&mut self) -> usize {
         let members = self.group().latest().members.clone();
         match members.get(self.random.below(members.len() as u64 + 1) as usize) {
@@ -46,7 +46,7 @@ impl Cluster {
         self.random.between(Duration::from_millis(5), most)
     }
 
-    /// Makes the next fault happen.
+    /// Injects a random fault.
     pub(super) fn inject(&mut self) {
         let (victim, lasting) = (self.victim(), self.lasting());
         let host = &self.hosts[victim];
@@ -69,7 +69,7 @@ impl Cluster {
             3 if runs && self.random.one_in(2) && self.may_end(victim) => {
                 self.count("orderly stops", victim);
                 self.stop(victim);
-                // Later it might be the last one that has the state.
+                // Stop now: later this host might be the last one that has the state.
                 if self.setup.storage == Storage::Volatile {
                     self.end_if_at_rest(victim);
                 }
@@ -113,7 +113,8 @@ impl Cluster {
         self.events.push(self.mend_at, Event::Mend);
     }
 
-    /// A host loses its process or its power, and perhaps more, unless the state would go with it.
+    /// Crashes a host, unless that would lose the state. The host may also lose unsynced writes,
+    /// recent directory entries, or its disk.
     pub(super) fn crash(&mut self, index: usize) {
         if !self.hosts[index].is_up || !self.may_end(index) {
             return;
@@ -132,7 +133,7 @@ impl Cluster {
         self.start_later(index);
     }
 
-    /// Now and then the disk of a host that is down is lost, or replaced by an older copy.
+    /// Occasionally erases the disk of a crashed host, or reverts it to an older copy.
     fn replace_disk(&mut self, index: usize) {
         let injections = self.may_forget(index) && self.random.one_in(self.setup.disks_one_in);
         let latest = self.group().latest().number;
@@ -149,13 +150,14 @@ impl Cluster {
         self.count(kind, index);
     }
 
-    /// Somebody copies the disk of some host.
+    /// Saves a copy of a random host's disk.
     pub(super) fn copy_disk(&mut self) {
         let index = self.any_host();
         self.hosts[index].copy = Some(self.hosts[index].replica.disk.clone());
     }
 
-    /// A test that has no clients starts its hosts itself.
+    /// Schedules the restart of a host. Scripted tests, which have no clients, restart hosts
+    /// themselves.
     pub(super) fn start_later(&mut self, index: usize) {
         if !self.clients.is_empty() {
             let at = self.now + self.lasting();
@@ -163,7 +165,7 @@ impl Cluster {
         }
     }
 
-    /// No fault begins any more, and those that have begun are over when this returns.
+    /// Stops injecting faults, and runs until all current faults have ended.
     pub(super) fn heal(&mut self) {
         self.network.mend();
         (self.network.weather.lost, self.network.weather.late) = (0, 0);
@@ -177,7 +179,7 @@ impl Cluster {
             (0..self.hosts.len()).for_each(|index| self.start(index));
             self.advance(Duration::from_millis(50));
         }
-        self.note("the faults are over");
+        self.note("all faults have ended");
     }
 
     fn is_disturbed(&self) -> bool {

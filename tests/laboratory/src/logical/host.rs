@@ -1,4 +1,4 @@
-//! A host, and the beginnings and ends of its process and of its replica.
+//! A simulated host: starting and stopping its process, and opening and closing its replica.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,43 +13,45 @@ use super::{Cluster, Event, Local, Setup, replica_id};
 use crate::replica::Replica;
 use crate::{Bank, Disk, Unsynced};
 
-/// A host that is to stop waits no longer for its replica.
+/// Maximum time that a graceful shutdown waits for the replica.
 const STOPPING_MAX: Duration = Duration::from_secs(2);
 
-/// One host.
+/// A simulated host.
 #[derive(Debug)]
 pub struct Host {
-    /// The device, unless it is closed, with its service and its disk.
+    /// The replica with its service and disk. Its state machine is absent while it is closed.
     pub replica: Replica<Bank, Logical>,
-    /// The build of its program.
+    /// The build id of the host's program.
     pub build: u64,
-    /// Whether its lotteries give other amounts than those of other hosts. It does so until it gets
-    /// a snapshot, and its results are not checked meanwhile.
+    /// Whether this host's lotteries give different amounts than those of other hosts. The
+    /// divergence lasts until the host installs a snapshot, and its results are not checked until
+    /// then.
     pub miscounts: bool,
-    /// Whether its process runs.
+    /// Whether the host's process is running.
     pub is_up: bool,
     pub(super) incarnation: u64,
     pub(super) storage: Storage,
     pub(super) methods: Methods,
-    /// Its clock is ahead by so much.
+    /// The amount by which this host's clock is ahead of simulated time.
     pub(super) offset: Duration,
-    /// The index of the last entry of the directory that it knows.
+    /// The index of the latest directory entry that the host has received.
     pub(super) known: usize,
-    /// The latest epoch when it last lost data.
+    /// The number of the latest epoch at the time when the host last lost data.
     pub(super) forgot: u64,
-    /// When it last heard each host, and until when it suspects each all the same.
+    /// `heard` is the time of the last probe from each host, and `suspects_until` the end of an
+    /// injected suspicion of it.
     pub(super) heard: Vec<Time>,
     pub(super) suspects_until: Vec<Time>,
-    /// What its replica was last told of that.
+    /// The set of reachable replicas that was last reported to the replica.
     pub(super) reachable: Option<BTreeSet<ReplicaId>>,
     pub(super) wake: Time,
     pub(super) paused_until: Time,
     pub(super) stalled_until: Time,
-    /// It crashes after so many more outputs.
+    /// Number of outputs left before a planned crash.
     pub(super) crash_in: Option<u64>,
-    /// When it was told to stop.
+    /// The time at which a graceful shutdown began.
     pub(super) stopping: Option<Time>,
-    /// Its disk at an earlier time.
+    /// An older copy of the disk.
     pub(super) copy: Option<Disk>,
 }
 
@@ -78,7 +80,7 @@ impl Host {
         }
     }
 
-    /// A look at its replica, if that is open.
+    /// Returns the status of the replica, or `None` if it is closed.
     #[must_use]
     pub fn status(&self) -> Option<Status> {
         self.replica.replica_id.as_ref().map(Protocol::status)
@@ -99,7 +101,7 @@ impl Cluster {
         self.reconcile(index);
     }
 
-    /// Ends the process of a host at once.
+    /// Kills a host's process immediately.
     pub fn kill(&mut self, index: usize, unsynced: Unsynced) {
         self.close(index, unsynced);
         let host = &mut self.hosts[index];
@@ -107,7 +109,7 @@ impl Cluster {
         (host.crash_in, host.stopping) = (None, None);
     }
 
-    /// Tells a host to stop; it does when its replica is at rest.
+    /// Begins a graceful shutdown. The host stops once its replica is no longer needed.
     pub fn stop(&mut self, index: usize) {
         self.hosts[index].stopping = Some(self.now);
         self.drive(index, Input::MayLead(MayLead::HandOver));
@@ -133,7 +135,7 @@ impl Cluster {
             replica_id: replica_id(index),
             incarnation: host.incarnation,
         };
-        let alone = Configuration::new(vec![me.replica_id]).expect("one device is a group");
+        let alone = Configuration::new(vec![me.replica_id]).expect("a group of one is valid");
         let config = Config {
             me,
             group: group.clone(),

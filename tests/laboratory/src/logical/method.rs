@@ -1,8 +1,11 @@
-//! The service at work: every replica executes, each at its own pace.
+//! Executes the service's methods. Every replica executes every call, at its own pace.
 //!
-//! A payout calls another server several times. Each replica learns something else from each call,
-//! and the next amount depends on it: only the ordered draws keep them equal. What a replica has
-//! executed goes to the checkers as the command that a leader would have proposed.
+//! A payout calls another server several times. Each replica receives a different reply to each
+//! call, and the next amount depends on that reply. The replicas stay equal only because the
+//! protocol orders these recorded values and all replicas use the first.
+//!
+//! The checkers receive a replica's executions in the form of the command that an Executive Paxos
+//! leader would have proposed.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,26 +22,26 @@ use crate::payout::{OUTSIDE, Post};
 use crate::replica::{Done, Operation, executed};
 use crate::{Call, Observation};
 
-/// A payout makes so many calls, in this session.
+/// The number of nested calls in a payout, and the session in which they are made.
 const CALLS: u8 = 3;
 const SESSION: u128 = 7;
 
-/// A call of the other server takes no longer, nor does a slow operation.
+/// Maximum durations of a nested call and of a slow operation.
 const CALL_MAX: Duration = Duration::from_millis(4);
 const SLOW_MAX: Duration = Duration::from_millis(120);
 
-/// What the methods of one replica are doing.
+/// The execution state of one replica's service.
 #[derive(Debug, Default)]
 pub(super) struct Methods {
-    /// The draws that count and were not taken yet.
+    /// Recorded values that the protocol has ordered and the method has not yet consumed.
     pub ordered: VecDeque<(Ticket, Bytes)>,
-    /// The executions up to this one are of no use.
+    /// All executions up to this ticket are cancelled.
     pub cancelled: Option<Ticket>,
-    /// The last command that is executed.
+    /// The log index of the last executed command.
     pub number: LogIndex,
     busy_until: Time,
     payout: Option<Payout>,
-    /// The executions of the command at hand, with their times.
+    /// The executions of the current command, with their timestamps.
     entries: Vec<(Entry, Time)>,
 }
 
@@ -47,7 +50,8 @@ struct Payout {
     ticket: Ticket,
     time: Time,
     account: u8,
-    /// The last call, and how many draws came before it.
+    /// `post` is the latest nested call, and `recorded_values` the number of values consumed so
+    /// far.
     post: Post,
     recorded_values: u8,
     has_recorded_value: bool,
@@ -55,7 +59,7 @@ struct Payout {
 }
 
 impl Cluster {
-    /// Lets a service work until it must wait.
+    /// Runs a host's service until it has to wait.
     pub(super) fn work(&mut self, index: usize) {
         while self.hosts[index].methods.busy_until <= self.now {
             let host = &mut self.hosts[index];
@@ -96,7 +100,9 @@ impl Cluster {
             } => {
                 let seed = stamped.map_or(0, |stamped| stamped.seed);
                 let last = journaled.as_ref().and_then(|told| told.last.get(&OUTSIDE));
-                let call: Call = Reader::new(call).value().expect("a client wrote it");
+                let call: Call = Reader::new(call)
+                    .value()
+                    .expect("the client's call is valid");
                 if let Call::Payout(account) = call {
                     let post = Post {
                         id: RequestId {
@@ -146,7 +152,8 @@ impl Cluster {
         payout.post.id.sequence += 1;
         payout.total += payout.post.amount;
         self.checkers.posted(payout.post);
-        // A draw that is ordered already may or may not reach the method before its own.
+        // If a value is already ordered, the method may receive it before or after it obtains its
+        // own.
         let methods = &mut self.hosts[index].methods;
         let is_ordered = methods.ordered.iter().any(|(of, _)| *of == payout.ticket);
         payout.has_recorded_value = is_ordered && !self.random.one_in(4);
@@ -155,7 +162,7 @@ impl Cluster {
         }
     }
 
-    /// The next step of a payout; whether there was one.
+    /// Performs the next step of a payout. Returns `false` if the payout has to wait.
     fn go_on(&mut self, index: usize, mut payout: Payout) -> bool {
         let (host, ticket) = (&mut self.hosts[index], payout.ticket);
         host.methods.ordered.retain(|(of, _)| *of >= ticket);

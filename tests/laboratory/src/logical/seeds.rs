@@ -1,4 +1,5 @@
-//! One run from one seed: its setup, faults until there were enough, and what it showed.
+//! A random run: derives a setup from a seed, injects faults until there have been enough, and
+//! reports the result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,7 +17,7 @@ use crate::client::Client;
 use crate::faults::Swarm;
 use crate::{Observation, Violation};
 
-/// The faults of a run go on until it has had these, but no longer than the time.
+/// Faults continue until the run has reached all these counts, or until `FAULTY_MAX` has passed.
 const ENOUGH: [(&str, u64); 3] = [
     ("requests answered", 150),
     ("cuts", 4),
@@ -24,13 +25,14 @@ const ENOUGH: [(&str, u64); 3] = [
 ];
 const FAULTY_MAX: Duration = Duration::from_secs(150);
 
-/// Within this time after the last fault all is answered, and the wanted hosts are the members.
+/// Within this time after the last fault, all requests must be answered and the group must have its
+/// target membership.
 const HEALING_MAX: Duration = Duration::from_secs(15);
 
-/// Requests of each client after the faults.
+/// Number of requests that each client makes after the faults have ended.
 const REQUESTS_AFTER: u32 = 2;
 
-/// What a cluster is made of.
+/// The configuration of a cluster.
 #[derive(Debug, Clone)]
 pub struct Setup {
     pub(super) hosts: usize,
@@ -39,30 +41,30 @@ pub struct Setup {
     pub(super) swarm: Swarm,
     pub(super) receive_packets: usize,
     pub(super) piece_bytes: usize,
-    /// Some calls are up to so many bytes longer.
+    /// Maximum padding of a call, in bytes.
     pub(super) padding_max: u64,
-    /// One crash in so many takes the disk with it.
+    /// One in this many crashes also erases the disk or reverts it to an older copy.
     pub(super) disks_one_in: u64,
 }
 
-/// How often what has happened.
+/// Event counters, by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Figures(BTreeMap<&'static str, u64>);
 
-/// What a run showed.
+/// The result of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
-    /// How much happened.
+    /// The event counters.
     pub figures: Figures,
-    /// The setup, the faults, the epochs, and how the replicas stood in the end.
+    /// A log of the setup, the faults, the epochs and the final status of each replica.
     pub log: Vec<String>,
-    /// The first property that did not hold.
+    /// The first violation found.
     pub violation: Option<Violation>,
 }
 
 impl Setup {
-    /// So many hosts, of which the first so many are members. Messages take 50 µs, and writes and
-    /// methods no time.
+    /// Returns a fault-free setup in which the first `members` of `hosts` hosts are members.
+    /// Messages take 50 µs; writes and methods take no time.
     #[must_use]
     pub fn calm(hosts: usize, members: usize, storage: Storage) -> Setup {
         Setup {
@@ -81,7 +83,7 @@ impl Setup {
         let swarm = Swarm::generate(random);
         let mut pick = |values: &[usize]| values[random.below(values.len() as u64) as usize];
         let members = pick(&[1, 2, 2, 2, 3, 3, MEMBERS_MAX]);
-        // A spare must be able to copy commands faster than the clients make them.
+        // A spare must be able to copy commands faster than the clients create them.
         let piece_bytes = (swarm.snapshot_bytes / pick(&[2, 16])).min(pick(&[8_000, 1 << 20]));
         Setup {
             hosts: (members + pick(&[0, 1, 1, 2])).max(2),
@@ -97,13 +99,13 @@ impl Setup {
 }
 
 impl Figures {
-    /// How often this has happened.
+    /// Returns the value of a counter.
     #[must_use]
     pub fn of(&self, kind: &str) -> u64 {
         self.0.get(kind).copied().unwrap_or(0)
     }
 
-    /// Adds those of another run.
+    /// Adds the counters of another run.
     pub fn add(&mut self, other: &Figures) {
         other
             .0
@@ -124,7 +126,7 @@ impl fmt::Display for Figures {
     }
 }
 
-/// Runs one seed.
+/// Runs the simulation for one seed.
 #[must_use]
 pub fn run(seed: u64) -> Report {
     let mut random = Random::new(seed);
@@ -144,7 +146,7 @@ pub fn run(seed: u64) -> Report {
     figures.count("seeds", 1);
     figures.count("simulated seconds", cluster.now.since(Time::ZERO).as_secs());
     figures.count("messages lost", traffic.lost);
-    figures.count("messages doubled", traffic.doubled + traffic.replayed);
+    figures.count("messages duplicated", traffic.doubled + traffic.replayed);
     figures.count("messages late", traffic.late);
     Report {
         figures,
@@ -166,9 +168,9 @@ impl Cluster {
                 .iter()
                 .any(|(kind, least)| self.figures.of(kind) < *least)
         {
-            // A schedule that leaves no room for requests relents in time.
+            // Faults become rarer over time, so that requests succeed even under a dense schedule.
             let mercy = 2 + self.now.since(Time::ZERO).as_secs() as u32 / 4;
-            // Some faults strike while the group is still dealing with the one before.
+            // Some faults start while the group is still recovering from the previous one.
             let most = match self.random.one_in(4) {
                 true => 4 * (self.setup.swarm.weather.delay + self.setup.swarm.sync),
                 false => self.setup.swarm.pause * mercy,
@@ -194,18 +196,20 @@ impl Cluster {
         self.checkers
             .observe(&Observation::Ended { committed: &[] });
         if let Some((index, replica_id, number, _)) = self.differences.first() {
-            let what = format!("device {index} says that {replica_id} differs after {number}");
+            let what = format!(
+                "replica {index} reports that replica {replica_id} diverged at index {number}"
+            );
             self.checkers.judge("equal hashes", Err(what));
         }
     }
 
-    /// Whether the wanted hosts are the members, and have executed and answered everything.
+    /// Checks that the group has its target membership, and has executed and answered all requests.
     fn is_whole(&self) -> Result<(), String> {
         let (group, wanted) = (self.group(), &self.entry().wanted);
         let members: BTreeSet<ReplicaId> = group.active.replica_ids().collect();
         if members != *wanted || group.next.is_some() {
             return Err(format!(
-                "{wanted:?} are wanted, and the directory has {group:?}"
+                "the target membership is {wanted:?}, but the directory has {group:?}"
             ));
         }
         let last = self.checkers.deliveries.last();
@@ -218,12 +222,12 @@ impl Cluster {
             if !answers || host.methods.number != last || host.replica.has_operations() {
                 let (number, status) = (host.methods.number, host.status());
                 return Err(format!(
-                    "device {member} stays at {number} of {last}: {status:?}"
+                    "replica {member} is stuck at index {number} of {last}: {status:?}"
                 ));
             }
         }
         match self.clients.iter().position(|client| !client.is_done()) {
-            Some(client) => Err(format!("client {client} still waits")),
+            Some(client) => Err(format!("client {client} is still waiting")),
             None => Ok(()),
         }
     }

@@ -1,4 +1,4 @@
-//! What clients see and do.
+//! Sends the clients' requests, and handles the replies and refusals that they receive.
 
 use super::*;
 

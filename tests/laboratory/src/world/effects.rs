@@ -1,4 +1,4 @@
-//! What devices ask of their hosts: messages, writes, executions, replies.
+//! Performs the outputs of replicas: messages, disk writes, executions and replies.
 
 use std::collections::btree_map::Entry;
 
@@ -73,7 +73,7 @@ impl World {
                 let done = host.and_then(|host| host.cancel(ticket));
                 self.soon.extend(done.map(|done| (index, done)));
             }
-            other => unreachable!("{other:?} is for the service, or of the other protocol"),
+            other => unreachable!("{other:?} belongs to the service or the other protocol"),
         }
     }
 
@@ -122,7 +122,7 @@ impl World {
         }
         if message.first() != Some(&Message::HEARTBEAT) {
             self.replay(usize::from(to.0), from.0, Bytes::clone(&message));
-            // Whoever begins a ballot has begun others before, whose answers may still come.
+            // Replay old messages to a new candidate, to test late replies to its earlier ballots.
             let begins = message.first() == Some(&Message::NEXT_BALLOT);
             if begins && self.random.one_in((self.swarm.replay_one_in / 20).max(1)) {
                 self.replay_old(index);
@@ -130,7 +130,7 @@ impl World {
         }
     }
 
-    /// When a message arrives that is sent now from one host to another.
+    /// Returns the arrival times of a message sent now between two hosts.
     pub(super) fn route(&mut self, from: usize, to: usize) -> impl Iterator<Item = Time> + use<> {
         let before = self.network.cut_now;
         let arrivals = self.network.route(from, to, self.now, &mut self.random);
@@ -140,7 +140,7 @@ impl World {
         arrivals.into_iter().flatten()
     }
 
-    /// When a message arrives that is sent now from a host to a client.
+    /// Returns the arrival times of a message sent now from a host to a client.
     fn route_to_client(
         &mut self,
         from: usize,
@@ -150,7 +150,7 @@ impl World {
         self.route(from, home)
     }
 
-    /// Remembers a message, and now and then sends an old one again, however long ago it was.
+    /// Stores a message for later replay, and occasionally replays stored messages of any age.
     pub(super) fn replay(&mut self, to: usize, from: u16, message: Bytes) {
         let Some(host) = self.hosts.get_mut(to) else {
             return;
@@ -164,7 +164,7 @@ impl World {
         }
     }
 
-    /// Sends a device some of its past again.
+    /// Delivers a few randomly chosen old messages to a replica again.
     pub(super) fn replay_old(&mut self, to: usize) {
         if self.healed.is_some() {
             return;
@@ -262,7 +262,7 @@ impl World {
         self.disk_event(index);
     }
 
-    /// Lets a host's service work off what it has to do.
+    /// Runs a host's service until it is idle or has to wait.
     pub(super) fn work(&mut self, index: usize) {
         let mut inputs: VecDeque<Input<'static>> = VecDeque::new();
         loop {
@@ -326,7 +326,7 @@ impl World {
         self.out = out;
     }
 
-    /// A device issued a command.
+    /// Checks a command that a replica has committed, and adds it to the history.
     pub(super) fn note_committed(&mut self, index: usize, number: LogIndex) {
         let replica_id = self
             .hosts
@@ -337,7 +337,7 @@ impl World {
             .cloned()
         else {
             let property = "dependence";
-            let what = format!("device {index} issued {number} after a gap");
+            let what = format!("replica {index} committed index {number} after a gap");
             self.violation = Some(Violation { property, what });
             return;
         };

@@ -1,9 +1,8 @@
-//! What can happen in a run.
+//! The events in the simulator's queue.
 
 use crate::payout::Post;
 use cmsl_runtime::protocol::{Bytes, RequestId};
 
-/// Something that happens at a time.
 #[derive(Debug)]
 pub(super) enum Event {
     Message {

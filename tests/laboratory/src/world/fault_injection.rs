@@ -1,10 +1,10 @@
-//! Crashes, restarts, the faults of the plan, and the healing.
+//! Crashes, restarts, random fault injection, and the end of the faults.
 
 use super::*;
 use crate::faults::Cut;
 use crate::scenario::Unsynced;
 
-/// A leader has noticed by then that nobody hears it.
+/// The time within which an isolated leader detects that it is cut off.
 const NOTICED: Duration = Duration::from_millis(700);
 
 impl World {
@@ -17,7 +17,7 @@ impl World {
         config.batch_max = self.swarm.batch_max;
         config.snapshot_bytes = self.swarm.snapshot_bytes;
         config.log_keep = self.swarm.log_keep;
-        // A snapshot goes to a peer in several pieces.
+        // Use small pieces, so that a snapshot transfer needs several messages.
         config.piece_bytes = (config.snapshot_bytes / 64).max(16);
         Some(config)
     }
@@ -72,7 +72,7 @@ impl World {
         self.fall(index, Unsynced::Chance, down);
     }
 
-    /// Crashes a device that is up, for so long.
+    /// Crashes a running replica and schedules its restart after `down`.
     pub(super) fn fall(&mut self, index: usize, unsynced: Unsynced, down: Duration) {
         let Some(host) = self.hosts.get_mut(index) else {
             return;
@@ -90,8 +90,9 @@ impl World {
         self.at(self.now + down, Event::Restart { host: index });
     }
 
-    /// Replaces the disk of a device that is down by an older copy of it, or copies it. One at a
-    /// time has such a copy: what two have forgotten nobody may know.
+    /// May revert a crashed replica's disk to an older copy, or take a copy for later. Only one
+    /// replica at a time has stale storage, because data that two replicas lose may be
+    /// unrecoverable.
     fn grow_old(&mut self, index: usize) {
         let others = self.hosts.iter().any(|host| host.is_copied);
         let Some(host) = self.hosts.get_mut(index) else {
@@ -108,7 +109,7 @@ impl World {
         }
     }
 
-    /// The device that a fault is for: often the one that leads.
+    /// Picks the target of a fault, with a bias towards the leader.
     pub(super) fn victim(&mut self) -> usize {
         let chance = self.random.below(self.hosts.len() as u64) as usize;
         if !self.random.one_in(self.swarm.leader_one_in) {
@@ -117,7 +118,7 @@ impl World {
         self.leader().unwrap_or(chance)
     }
 
-    /// The device that leads in the highest ballot.
+    /// Returns the leader with the highest ballot.
     fn leader(&self) -> Option<usize> {
         let leads = |host: &Host| {
             host.replica
@@ -147,8 +148,8 @@ impl World {
         self.change_members();
         let fault = self.swarm.fault(&mut self.random);
         let done = self.inject(fault);
-        // A schedule that leaves no room for requests relents in time, so that every run has its
-        // commands.
+        // Faults become rarer over time, so that a run reaches its number of commands even under a
+        // dense schedule.
         let mercy = 1 + u32::try_from(self.now.since(Time::ZERO).as_secs() / 4).unwrap_or(0);
         let pause = self
             .random
@@ -156,7 +157,7 @@ impl World {
         self.at(done.max(self.now + pause * mercy), Event::Fault);
     }
 
-    /// Makes a fault happen; until the time that it gives, nothing else shall.
+    /// Injects a fault. Returns the earliest time at which the next fault may start.
     fn inject(&mut self, fault: Fault) -> Time {
         let victim = self.victim();
         let lasting = self
@@ -208,15 +209,14 @@ impl World {
         self.at(until, Event::Mend);
     }
 
-    /// The time has come that was set when links were cut; if others were cut since, theirs has
-    /// not.
+    /// Repairs all links, unless a later cut has postponed the repair.
     pub(super) fn mend(&mut self) {
         if self.now >= self.mend_at {
             self.network.mend();
         }
     }
 
-    /// Ends all faults: from now on everything has to come right.
+    /// Ends all faults and restarts all replicas. From now on, the group must recover.
     pub(super) fn heal(&mut self) {
         self.healed = Some(self.now);
         self.network.mend();

@@ -1,4 +1,4 @@
-//! Groups whose devices change while everything else goes on.
+//! Membership changes during a run, concurrent with requests and faults.
 
 use std::collections::BTreeSet;
 
@@ -6,18 +6,18 @@ use super::{Plan, World};
 use cmsl_runtime::protocol::executive::Random;
 use cmsl_runtime::protocol::{Input, ReplicaId};
 
-/// Another group is wanted once in so many faults.
+/// The target membership changes at one in this many faults.
 const CHANGED_ONE_IN: u64 = 3;
 
-/// The devices that the group is to have.
+/// The target membership.
 #[derive(Debug)]
 pub(super) struct Members {
-    /// Of its own, so that a run without changes is the same as ever.
+    /// A separate random generator, so that runs without membership changes are unaffected.
     chance: Random,
     wanted: BTreeSet<ReplicaId>,
 }
 
-/// The devices with which the group of a plan begins.
+/// Returns the initial members of a plan's group.
 pub(super) fn first(plan: &Plan) -> Vec<ReplicaId> {
     let replica_ids = plan.changing.unwrap_or(plan.replica_ids);
     (0..replica_ids)
@@ -33,7 +33,8 @@ impl Members {
         }
     }
 
-    /// Draws another group of an odd size: one device, two, or all of them are others.
+    /// Picks a random target membership: usually three replicas, sometimes all of them. Any number
+    /// of members may change at once.
     fn generate(&mut self, replica_ids: usize) {
         let size = if self.chance.one_in(4) {
             replica_ids
@@ -50,7 +51,7 @@ impl Members {
 }
 
 impl World {
-    /// Now and then wants another group.
+    /// Occasionally sets a new target membership.
     pub(super) fn change_members(&mut self) {
         if self.plan.changing.is_none() || !self.members.chance.one_in(CHANGED_ONE_IN) {
             return;
@@ -61,7 +62,7 @@ impl World {
         }
     }
 
-    /// Tells a device which group is wanted.
+    /// Passes the target membership to a replica.
     pub(super) fn tell_members(&mut self, index: usize) {
         if self.plan.changing.is_some() {
             let replica_ids = self.members.wanted.clone();

@@ -1,16 +1,16 @@
-//! The server that payouts call: it makes each call once, by its identity, and answers every
-//! repetition alike.
+//! The external server that payouts call. It executes each call id once, and returns the same reply
+//! to every retry.
 
 use super::*;
 
-/// After so long a call is repeated.
+/// The time after which an unanswered call is retried.
 const TIMEOUT: Duration = Duration::from_millis(90);
 
-/// A slow call takes no longer.
+/// Maximum duration of a slow call.
 const SLOW_MAX: Duration = Duration::from_millis(900);
 
 impl World {
-    /// A method of this host calls.
+    /// Sends a nested call from a host and schedules its retry.
     pub(super) fn call_outside(&mut self, host: usize, post: Post) {
         let Some(incarnation) = self.hosts.get(host).map(|host| host.incarnation) else {
             return;
@@ -36,25 +36,25 @@ impl World {
         );
     }
 
-    /// Repeats a call that is still waited for.
+    /// Retries a call if the method is still waiting for its reply.
     pub(super) fn call_again(&mut self, host: usize, post: Post) {
         if self.hosts.get(host).is_some_and(|host| host.calls(&post)) {
             self.call_outside(host, post);
         }
     }
 
-    /// A call arrived.
+    /// Handles a call at the external server, and checks that a retry has the same arguments.
     pub(super) fn outside_is_called(&mut self, host: usize, incarnation: u64, post: Post) {
         let fresh = self.random.below(1_000) as i64;
         let (known, receipt) = *self.history.posts.entry(post.id).or_insert((post, fresh));
         if known != post {
             let property = "nested calls";
-            let what = format!("{known:?} came again as {post:?}");
+            let what = format!("{known:?} was retried as {post:?}");
             self.violation = Some(Violation { property, what });
             return;
         }
         let id = post.id;
-        // Now and then it takes its time, so that much can happen to who waits.
+        // Some calls are slow, so that faults can occur while the method waits.
         let slow = self.random.one_in(6) && self.healed.is_none();
         let longest = if slow { SLOW_MAX } else { Duration::ZERO };
         let begin = self.now + self.random.between(Duration::ZERO, longest);
@@ -70,7 +70,7 @@ impl World {
         }
     }
 
-    /// An answer arrived.
+    /// Handles the arrival of a reply at the calling host.
     pub(super) fn outside_answered(&mut self, index: usize, id: RequestId, receipt: i64) {
         let random = &mut self.random;
         let host = self.hosts.get_mut(index);
@@ -78,7 +78,7 @@ impl World {
         self.go_on(index, done);
     }
 
-    /// A method goes on.
+    /// Performs the next action of a resumed method.
     pub(super) fn go_on(&mut self, index: usize, done: Option<Done>) {
         match done {
             Some(Done::Input(input)) => self.drive(index, input),

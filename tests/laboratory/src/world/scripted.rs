@@ -1,12 +1,12 @@
-//! Runs of a scenario instead of chance.
+//! Runs a scripted scenario instead of random faults.
 
 use super::*;
 use crate::scenario::{CrashAt, Happening, Scenario, Unsynced};
 
-/// The seed of what is left to chance in a scenario.
+/// The seed for the remaining randomness in a scenario.
 const SEED: u64 = 0xca1f;
 
-/// What is left of a scenario, and the crash that is to come.
+/// The remaining events of a scenario, and the planned crash.
 #[derive(Debug, Default)]
 pub(super) struct Scripted {
     happenings: VecDeque<(Duration, Happening)>,
@@ -14,7 +14,8 @@ pub(super) struct Scripted {
     crash: Option<CrashAt>,
 }
 
-/// Plays a scenario, with a crash at one effect if one is given. Of the plan nothing matters here.
+/// Runs a scenario, optionally with a crash at one effect. The values in `plan` do not affect the
+/// run.
 #[must_use]
 pub fn play(scenario: &Scenario, plan: &Plan, crash: Option<CrashAt>) -> Report {
     let plan = Plan {
@@ -39,8 +40,8 @@ pub fn play(scenario: &Scenario, plan: &Plan, crash: Option<CrashAt>) -> Report 
 }
 
 impl World {
-    /// Crashes the device if that is planned for this side of the effect that it is at; says
-    /// whether it did.
+    /// Crashes the replica if a crash is planned at this `moment` of its current effect. Returns
+    /// whether it crashed.
     pub(super) fn crashes_as_planned(&mut self, index: usize, moment: Moment) -> bool {
         let Some(host) = self.hosts.get(index) else {
             return false;
@@ -60,7 +61,7 @@ impl World {
         true
     }
 
-    /// Counts an effect that has happened; says whether the device crashed after it.
+    /// Counts a completed effect. Returns whether the replica crashed after it.
     pub(super) fn effect_is_done(&mut self, index: usize) -> bool {
         let crashed = self.crashes_as_planned(index, Moment::After);
         if let Some(host) = self.hosts.get_mut(index) {
@@ -69,7 +70,7 @@ impl World {
         crashed
     }
 
-    /// What the script has next; at its end, everything is healed.
+    /// Performs the next scripted event if it is due. Ends all faults at the end of the scenario.
     pub(super) fn next_happening(&mut self) {
         let Some(scripted) = &mut self.scripted else {
             return;

@@ -1,10 +1,13 @@
-//! Places for the reads: each saw the state after some issued request, not one before anything that
-//! somebody knew of when it was made, and not one after what was issued when it was answered.
+//! Finds a position in the committed log for each read.
 //!
-//! What was known: the requests that were answered, and the states that other reads showed. Taking
-//! the reads in the order of their answers and giving each the first place that fits finds places
-//! whenever there are some: what a read must not stand before was answered before it, and a lower
-//! place never bars another.
+//! A read must return the state at some position between two bounds. The lower bound is the highest
+//! position that any client had observed when the read was made, through an answered request or
+//! another read. The upper bound is the last position that was committed when the read was
+//! answered.
+//!
+//! The check processes reads in the order of their replies and gives each the lowest position that
+//! fits. This greedy choice finds a solution whenever one exists: everything that a read must
+//! follow was answered before it, and a lower position never rules out a position for another read.
 
 use super::{Answer, Call, Witness};
 use crate::history::{History, Operation};
@@ -12,18 +15,18 @@ use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::RequestId;
 use cmsl_runtime::wire::Wire;
 
-/// The highest place that was known at each time.
+/// The highest position that clients had observed, as a function of time.
 #[derive(Default)]
 struct Known(Vec<(Time, usize)>);
 
 impl Known {
-    /// From now on this place is known; times do not fall.
+    /// Records that a client observed position `place` at time `at`. Times must not decrease.
     fn learn(&mut self, at: Time, place: usize) {
         let highest = self.0.last().map_or(0, |(_, place)| *place);
         self.0.push((at, place.max(highest)));
     }
 
-    /// The highest place that was known before this time.
+    /// Returns the highest position observed before `time`.
     fn before(&self, time: Time) -> usize {
         let later = self.0.partition_point(|(at, _)| *at < time);
         let last = later.checked_sub(1).and_then(|last| self.0.get(last));
@@ -31,7 +34,7 @@ impl Known {
     }
 }
 
-/// Finds a place for each answered read.
+/// Checks that every answered read has a valid position.
 pub(super) fn reads_have_places(history: &History, witness: &Witness) -> Result<(), String> {
     let mut answered: Vec<(Time, RequestId, &Operation)> = history
         .operations
@@ -57,7 +60,7 @@ pub(super) fn reads_have_places(history: &History, witness: &Witness) -> Result<
     Ok(())
 }
 
-/// The first place from `lowest` on where a read may stand.
+/// Returns the first position, at or after `lowest`, whose state matches the read's reply.
 fn place_of(
     id: RequestId,
     operation: &Operation,
@@ -78,7 +81,8 @@ fn place_of(
     };
     (lowest..=highest).find(fits).ok_or_else(|| {
         format!(
-            "{id} {:?} answered {answer:?}, which held nowhere from {lowest} to {highest}",
+            "{id} {:?} returned {answer:?}, which matches no state from position {lowest} to \
+             {highest}",
             operation.call
         )
     })
@@ -101,7 +105,8 @@ mod tests {
         RequestId { session, sequence }
     }
 
-    /// An operation on account 0, made and answered then, when this number was issued.
+    /// Builds an operation on account 0. `times` are those of the request and the reply, and
+    /// `committed` is the last committed log index at the time of the reply.
     fn operation(call: Call, times: (u64, u64), balance: i64, committed: u64) -> Operation {
         Operation {
             call,
@@ -115,9 +120,11 @@ mod tests {
         }
     }
 
-    /// Judges reads, given by when they were made and answered, what they showed, and what was
-    /// issued then. The account held 0, then 50 from the command on that was made at 10 and
-    /// answered at 20, then 0 again from the one made at 30 and answered at 40.
+    /// Checks reads, each given as (request and reply times, balance returned, committed log
+    /// index).
+    ///
+    /// The account starts at 0. A command made at 10 and answered at 20 sets it to 50, and a
+    /// command made at 30 and answered at 40 sets it back to 0.
     fn judge(reads: &[((u64, u64), i64, u64)]) -> Result<(), String> {
         let mut history = History::default();
         let deposit =
@@ -144,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_may_show_what_is_under_way_and_not_what_is_over() {
+    fn read_may_miss_a_concurrent_write_but_not_a_completed_one() {
         assert_eq!(judge(&[((12, 18), 0, 1)]), Ok(()));
         assert_eq!(judge(&[((12, 18), 50, 1)]), Ok(()));
         assert_eq!(judge(&[((22, 25), 50, 1)]), Ok(()));
@@ -153,13 +160,13 @@ mod tests {
     }
 
     #[test]
-    fn a_read_shows_nothing_that_is_not_committed() {
+    fn read_of_uncommitted_state_is_rejected() {
         assert!(judge(&[((12, 18), 50, 0)]).is_err());
         assert!(judge(&[((22, 35), 0, 1)]).is_err());
     }
 
     #[test]
-    fn what_one_read_showed_a_later_one_knows() {
+    fn read_must_not_be_older_than_an_earlier_read() {
         assert_eq!(judge(&[((12, 13), 0, 1), ((14, 15), 50, 1)]), Ok(()));
         assert!(judge(&[((12, 13), 50, 1), ((14, 15), 0, 1)]).is_err());
         assert_eq!(judge(&[((12, 16), 50, 1), ((14, 15), 0, 1)]), Ok(()));

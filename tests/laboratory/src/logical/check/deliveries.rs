@@ -1,5 +1,6 @@
-//! One history: what any device has ever delivered, an expelled one too, is a prefix of it. Its
-//! stamps rise, and each command is executed by the build that stamped it.
+//! One history: the batches that any replica has delivered, even an expelled replica, are a prefix
+//! of one common history. Stamps increase along that history, and each command is executed by the
+//! build that stamped it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,16 +8,16 @@ use std::sync::Arc;
 use cmsl_runtime::protocol::multicast::{Batch, Logical};
 use cmsl_runtime::protocol::{LogIndex, ReplicaId};
 
-/// The property, with the batch that was first delivered under each number.
+/// Remembers the first batch delivered at each log index.
 #[derive(Default)]
 pub struct Deliveries {
     batches: Vec<Arc<Batch>>,
-    /// Up to where each replica was looked at since it opened.
+    /// The highest log index checked for each replica since it was opened.
     seen: BTreeMap<ReplicaId, LogIndex>,
 }
 
 impl Deliveries {
-    /// The last command that anybody has delivered.
+    /// Returns the highest log index that any replica has delivered.
     pub fn last(&self) -> LogIndex {
         LogIndex(self.batches.len() as u64)
     }
@@ -25,7 +26,7 @@ impl Deliveries {
         self.seen.remove(&replica_id);
     }
 
-    /// What a device has delivered since the last look, in order.
+    /// Returns the batches that a replica has delivered since the last check, in order.
     pub(super) fn news(
         &self,
         replica_id: ReplicaId,
@@ -49,7 +50,7 @@ impl Deliveries {
         self.seen.insert(replica_id, number);
         let wrong = match (self.batches.get(number.0 as usize - 1), self.batches.last()) {
             (Some(first), _) if first == batch => return Ok(()),
-            (Some(first), _) => format!("which is {} elsewhere", first.stamp),
+            (Some(first), _) => format!("where another delivery was {}", first.stamp),
             (None, _) if number != self.last().next() => "after a gap".to_owned(),
             (None, Some(last)) if last.stamp >= batch.stamp => format!("after {}", last.stamp),
             (None, _) => {
@@ -58,17 +59,17 @@ impl Deliveries {
             }
         };
         Err(format!(
-            "device {replica_id} delivered {} as {number}, {wrong}",
+            "replica {replica_id} delivered {} at index {number}, {wrong}",
             batch.stamp
         ))
     }
 
-    /// A host with this build has executed a command.
+    /// Checks that the command at this log index was stamped by the build that executed it.
     pub fn executed(&self, number: LogIndex, build: u64) -> Result<(), String> {
         match self.batches.get(number.0 as usize - 1) {
             Some(batch) if batch.build == build => Ok(()),
             _ => Err(format!(
-                "build {build} executed {number}, and has stamped no such command"
+                "build {build} executed command {number}, which it did not stamp"
             )),
         }
     }

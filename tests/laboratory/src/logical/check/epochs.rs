@@ -1,20 +1,25 @@
-//! Epochs: each has a donor from the active one, and becomes active only as the latest, when all
-//! its members have the cut, which they keep. A device speaks only in an epoch that became active
-//! and has it as a member, and no more once it has restarted or has offered a cut of it.
+//! Epochs: the rules for membership changes.
+//!
+//! - The donor of a new epoch is a member of the active epoch. The new epoch starts from the
+//!   donor's history, which is called the *cut*.
+//! - Only the latest epoch can become active, and only when all its members have the cut. They must
+//!   not lose it afterwards.
+//! - A replica sends traffic only in an epoch that has become active and includes it. It sends no
+//!   more in that epoch after it has restarted or has offered a cut of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cmsl_runtime::protocol::ReplicaId;
 use cmsl_runtime::protocol::multicast::{Epoch, Group, Message};
 
-/// The property.
 pub struct Epochs {
     group: Group,
-    /// All that became active.
+    /// All epochs that have ever been active, by number.
     active: BTreeMap<u64, Epoch>,
-    /// Who has said that it has the cut of which epoch.
+    /// The epochs and replicas for which the replica has acknowledged the cut.
     installed: BTreeSet<(u64, ReplicaId)>,
-    /// The last epoch in which each device spoke, and the last in which it may speak no more.
+    /// `spoke` is the last epoch in which each replica sent traffic, and `sealed` is the last epoch
+    /// in which it must send no more.
     spoke: BTreeMap<ReplicaId, u64>,
     sealed: BTreeMap<ReplicaId, u64>,
 }
@@ -30,10 +35,10 @@ impl Epochs {
         }
     }
 
-    /// The epoch with this number, in which a device acts.
+    /// Returns the epoch with this number, or a violation if it has never been active.
     pub(super) fn active(&self, number: u64) -> Result<&Epoch, String> {
         let epoch = self.active.get(&number);
-        epoch.ok_or_else(|| format!("a device is in epoch {number}, which was never active"))
+        epoch.ok_or_else(|| format!("a replica is in epoch {number}, which was never active"))
     }
 
     pub(super) fn decided(&mut self, group: &Group) -> Result<(), String> {
@@ -43,7 +48,7 @@ impl Epochs {
             && before.active.place(donor).is_none()
         {
             return Err(format!(
-                "donor {donor} of epoch {number} was not in the active one"
+                "donor {donor} of epoch {number} is not a member of the active epoch"
             ));
         }
         let follows = match group.next {
@@ -51,7 +56,7 @@ impl Epochs {
             None => before.next.as_ref() == Some(&group.active),
         };
         if !follows {
-            return Err(format!("{group:?} follows {before:?}"));
+            return Err(format!("invalid transition from {before:?} to {group:?}"));
         }
         if group.next.is_some() {
             return Ok(());
@@ -60,7 +65,7 @@ impl Epochs {
         let lacks = |replica_id: &ReplicaId| !self.installed.contains(&(number, *replica_id));
         match group.active.replica_ids().skip(1).find(lacks) {
             Some(replica_id) => Err(format!(
-                "epoch {number} is active, and device {replica_id} lacks its cut"
+                "epoch {number} is active, but replica {replica_id} lacks its cut"
             )),
             None => Ok(()),
         }
@@ -87,7 +92,8 @@ impl Epochs {
                     || self.sealed.get(&from) >= Some(epoch)
                 {
                     return Err(format!(
-                        "device {from} speaks in epoch {epoch}, and is out of it"
+                        "replica {from} sent traffic in epoch {epoch}, which it has left or never \
+                         joined"
                     ));
                 }
                 self.spoke.insert(from, *epoch);

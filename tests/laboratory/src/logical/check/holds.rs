@@ -1,7 +1,8 @@
-//! Holds: nobody delivers what a member does not hold. A member says that it holds only what is on
-//! its disk, if it has one, and within an epoch none of its numbers falls.
+//! Holds: a batch is delivered only when all members hold it. A member with a disk acknowledges
+//! only batches that are durable. Within an epoch, no counter in a member's acknowledgements
+//! decreases.
 //!
-//! A batch is known here by its seed, since a stamp that no cut has may be used again.
+//! Batches are identified by their random seed, because a stamp that is in no cut may be reused.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -9,24 +10,24 @@ use cmsl_runtime::protocol::multicast::{Ack, Batch, Epoch, Record, Storage, Traf
 use cmsl_runtime::protocol::{Bytes, ReplicaId, WriteSequence};
 use cmsl_runtime::wire::{Reader, Wire};
 
-/// The property.
 #[derive(Default)]
 pub struct Holds {
     has_disks: bool,
-    /// By epoch and place.
+    /// Keyed by epoch and by the sender's position in that epoch.
     sources: BTreeMap<(u64, usize), Source>,
-    /// The last one of each member in each epoch.
+    /// The latest acknowledgement of each member in each epoch.
     acks: BTreeMap<(u64, ReplicaId), Ack>,
-    /// The batches on their way to each disk, and those that have got there.
+    /// `writing` has the batches that are being written to each disk, and `stored` the durable
+    /// ones.
     writing: BTreeMap<ReplicaId, VecDeque<(WriteSequence, u64)>>,
     stored: BTreeSet<(ReplicaId, u64)>,
 }
 
-/// What a member has sent in an epoch.
+/// The data that one member has sent in one epoch.
 #[derive(Default)]
 struct Source {
     fragments: u64,
-    /// The beginning of the next batch.
+    /// The fragments of the next batch that have been sent so far.
     bytes: Vec<u8>,
     batches: Vec<u64>,
 }
@@ -55,7 +56,7 @@ impl Holds {
         }
     }
 
-    /// The writes of a device up to this one are on its disk.
+    /// Records that a replica's writes up to `write_sequence` are durable.
     pub fn durable(&mut self, replica_id: ReplicaId, write_sequence: WriteSequence) {
         let writing = self.writing.entry(replica_id).or_default();
         while let Some((_, batch)) = writing.pop_front_if(|(written, _)| *written <= write_sequence)
@@ -109,7 +110,9 @@ impl Holds {
                     .zip(numbers(&ack))
                     .any(|(old, new)| old > new) =>
             {
-                return Err(format!("device {from} says {ack:?} after {before:?}"));
+                return Err(format!(
+                    "replica {from} went back from {before:?} to {ack:?}"
+                ));
             }
             _ => {}
         }
@@ -119,7 +122,7 @@ impl Holds {
                 source.and_then(|source| source.batches.get((*count as usize).checked_sub(1)?));
             if last.is_some_and(|batch| self.is_unwritten(from, *batch)) {
                 return Err(format!(
-                    "device {from} says {ack:?} before that is on its disk"
+                    "replica {from} sent {ack:?} before the batches were durable"
                 ));
             }
         }
@@ -127,7 +130,8 @@ impl Holds {
         Ok(())
     }
 
-    /// A device is the first to deliver a batch: one of this epoch, or of its cut.
+    /// Checks the first delivery of a batch by any replica. The batch belongs to `epoch` or to its
+    /// cut.
     pub(super) fn delivered(
         &self,
         replica_id: ReplicaId,
@@ -149,7 +153,7 @@ impl Holds {
         };
         match epoch.replica_ids().find(lacks) {
             Some(member) => Err(format!(
-                "device {replica_id} delivered {}, which {member} does not hold",
+                "replica {replica_id} delivered {}, which member {member} does not hold",
                 batch.stamp
             )),
             None => Ok(()),
