@@ -1,5 +1,5 @@
-//! Founding a cluster among crashes, cuts and lost data folders: hosts agree on one cluster, and
-//! one that lost its data never comes back as if it had not.
+//! Tests cluster bootstrap under crashes, link cuts and lost data folders. Hosts must agree on one
+//! cluster, and a host that lost its data must never rejoin as if it still had it.
 
 use std::collections::BTreeSet;
 
@@ -7,30 +7,30 @@ use cmsl_runtime::identity::{HostId, JoinState};
 use cmsl_runtime::kernel::bootstrap::Bootstrap;
 use cmsl_runtime::protocol::executive::Random;
 
-/// Steps with faults, and then without.
+/// Number of steps with faults, and then number of steps per host without faults.
 const FAULTY: u64 = 400;
 const HEALTHY: u64 = 400;
 
 struct Host {
-    /// What its data folder says.
+    /// The join state stored in the data folder.
     disk: JoinState,
-    /// The clusters that it was a member of with a folder that it lost.
+    /// The clusters of which the host was a member when it lost its data folder.
     forgotten: BTreeSet<u128>,
     running: Option<Bootstrap>,
-    /// What is on its way to the disk.
+    /// The write in progress.
     storing: Option<JoinState>,
 }
 
 struct World {
     hosts: Vec<Host>,
-    /// Pairs that do not hear each other.
+    /// Pairs of hosts that cannot reach each other.
     cut: BTreeSet<(usize, usize)>,
-    /// Heartbeats under way.
+    /// Heartbeats in flight.
     wires: Vec<(usize, usize, JoinState)>,
     random: Random,
-    /// How many members lost their data.
+    /// Number of members that lost their data.
     lost: u32,
-    /// Whether anybody lost what it had stored.
+    /// Whether any host has lost a stored join state.
     is_damaged: bool,
 }
 
@@ -58,14 +58,14 @@ impl World {
         self.random.below(self.hosts.len() as u64) as usize
     }
 
-    /// Something fails, or is whole again.
+    /// Injects a random fault, or repairs all links.
     fn fail(&mut self) {
         let (one, other) = (self.any(), self.any());
         match self.random.below(8) {
             0 | 1 => self.crash(one),
             2 => {
                 self.crash(one);
-                // More than a minority may lose its data only before there is any.
+                // Only a minority of members may lose their data. Non-members have no such limit.
                 let is_member = matches!(self.hosts[one].disk, JoinState::Member(_));
                 let may = (self.hosts.len() as u32 - 1) / 2;
                 if !is_member || self.lost < may {
@@ -94,7 +94,7 @@ impl World {
         self.wires.retain(|(from, to, _)| *from != at && *to != at);
         let host = &mut self.hosts[at];
         host.running = None;
-        // What was being written is there or not.
+        // The write in progress is atomic: it either completes or is lost.
         if let Some(join_state) = host.storing.take()
             && self.random.one_in(2)
         {
@@ -107,7 +107,7 @@ impl World {
         }
     }
 
-    /// A host starts, beats, hears or has written something.
+    /// Advances a random host: it starts, sends heartbeats, receives one, or completes a write.
     fn go_on(&mut self) {
         let (at, count) = (self.any(), self.hosts.len());
         let host = &mut self.hosts[at];
@@ -141,14 +141,14 @@ impl World {
         }
     }
 
-    /// Two hosts never vote in different clusters, and none votes again where it has forgotten that
-    /// it did.
+    /// Asserts that all members belong to the same cluster, and that no host has rejoined a cluster
+    /// whose data it lost.
     fn check(&self) {
         let members: BTreeSet<u128> = self.hosts.iter().filter_map(cluster).collect();
-        assert!(members.len() < 2, "two clusters");
+        assert!(members.len() < 2, "hosts are members of different clusters");
         for host in &self.hosts {
             let again = cluster(host).is_some_and(|id| host.forgotten.contains(&id));
-            assert!(!again, "a host without its data votes");
+            assert!(!again, "a host rejoined after losing its data");
         }
     }
 }
@@ -161,7 +161,7 @@ fn cluster(host: &Host) -> Option<u128> {
 }
 
 #[test]
-fn hosts_found_one_cluster_whatever_fails_meanwhile() {
+fn hosts_bootstrap_one_cluster_despite_faults() {
     let (mut bootstrapped, mut excluded) = (0, 0);
     for seed in 0..3_000 {
         let mut world = World::new(seed);
@@ -181,13 +181,16 @@ fn hosts_found_one_cluster_whatever_fails_meanwhile() {
             excluded += u32::from(is_out);
             assert!(
                 is_out || cluster(host).is_some(),
-                "seed {seed}: a host is neither in nor out"
+                "seed {seed}: a host is neither a member nor excluded"
             );
-            assert!(world.is_damaged || !is_out, "seed {seed}: nothing was lost");
+            assert!(
+                world.is_damaged || !is_out,
+                "seed {seed}: a host is excluded although no data was lost"
+            );
         }
     }
     assert!(
         bootstrapped > 5_000 && excluded > 100,
-        "{bootstrapped} {excluded}"
+        "too little coverage: {bootstrapped} hosts joined, {excluded} excluded"
     );
 }

@@ -1,15 +1,15 @@
-//! The short forms of a campaign: a quarter of an hour and a day of simulated time among faults,
-//! with the figures that must be reached.
+//! Runs 15 minutes and one day of simulated time with random faults, and checks that the runs reach
+//! minimum numbers of commands and faults.
 
 use std::time::Instant;
 
 use cmsl_laboratory::seeds::Seeds;
 
-/// So many seeds are a quarter of an hour, and a day.
+/// The numbers of seeds that add up to 15 minutes and to one day of simulated time.
 const SEEDS_OF_A_QUARTER: u64 = 56;
 const SEEDS_OF_A_DAY: u64 = 5_300;
 
-/// Runs these seeds on all processors.
+/// Runs the seeds `0..seeds` on all cores.
 fn run(seeds: u64) -> Seeds {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let begun = Instant::now();
@@ -31,7 +31,7 @@ fn run(seeds: u64) -> Seeds {
 }
 
 #[test]
-fn a_quarter_of_an_hour_among_faults_holds() {
+fn fifteen_simulated_minutes_have_no_violation() {
     let all = run(SEEDS_OF_A_QUARTER);
     assert_eq!(all.violations, [] as [&str; 0]);
     assert!(all.seconds >= 900.0);
@@ -41,7 +41,7 @@ fn a_quarter_of_an_hour_among_faults_holds() {
 
 #[test]
 #[ignore = "takes long"]
-fn a_day_among_faults_holds() {
+fn one_simulated_day_has_no_violation() {
     let all = run(SEEDS_OF_A_DAY);
     for [figure, reached, asked] in all.rows() {
         println!("| {figure} | {reached} | {asked} |");
@@ -55,7 +55,7 @@ fn a_day_among_faults_holds() {
     let [whole, by_account, undecided] = all.searched;
     assert!(
         (whole + by_account) * 20 >= all.count,
-        "{undecided} not decided"
+        "{undecided} histories are undecided"
     );
     assert!(whole >= by_account);
     let faults = all.faults;

@@ -1,20 +1,20 @@
-//! Scripted scenarios with a crash of each device before and after each of its effects.
+//! Runs scripted scenarios with a crash of each replica before and after each of its effects.
 
 use cmsl_laboratory::every_effect::crash_at_every_effect;
 use cmsl_laboratory::{Plan, Scenario, play, scenarios};
 use std::collections::BTreeSet;
 
 #[test]
-fn at_least_twenty_scenarios_have_names_of_their_own() {
+fn there_are_at_least_twenty_scenarios_with_unique_names() {
     let scenarios = scenarios::all();
     let names: BTreeSet<&str> = scenarios.iter().map(|scenario| scenario.name).collect();
     assert_eq!(names.len(), scenarios.len());
     assert!(names.len() >= 20);
 }
 
-/// What happens in a scenario happens while its clients ask, not before.
+/// Scripted faults must coincide with the clients' requests, so clients must start on time.
 #[test]
-fn clients_begin_when_their_scripts_say() {
+fn clients_start_at_their_scripted_time() {
     for scenario in scenarios::all() {
         let begins = scenario.clients.iter().map(|script| script.begins).min();
         let report = play(&scenario, &Plan::usual(3), None);
@@ -22,14 +22,18 @@ fn clients_begin_when_their_scripts_say() {
     }
 }
 
-/// Every `parts`th scenario from `part` on.
+/// Tests every `parts`th scenario, starting at index `part`.
 fn crash_in_part(part: usize, parts: usize) {
     let scenarios = scenarios::all().into_iter().skip(part).step_by(parts);
     let scenarios: Vec<Scenario> = scenarios.collect();
     let crashes = crash_at_every_effect(&scenarios);
     println!("{crashes:?}");
     assert_eq!(crashes.violations, [] as [&str; 0]);
-    assert_eq!(crashes.made, crashes.due(), "each planned crash happens");
+    assert_eq!(
+        crashes.made,
+        crashes.due(),
+        "not all planned crashes occurred"
+    );
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Every state that three devices can be in, up to so many of them: agreement, dependence, promises
-//! kept and exactly once hold in each.
+//! Model-checks three replicas up to a limit on the number of states. Agreement, dependence,
+//! promises and exactly-once execution must hold in every state.
 
 use cmsl_laboratory::exhaustive::{Bounds, Searched, search};
 
@@ -19,18 +19,18 @@ fn hold(states: usize) -> Searched {
 }
 
 #[test]
-fn thirty_thousand_states_hold() {
+fn thirty_thousand_states_have_no_violation() {
     assert!(!hold(30_000).reached.is_empty());
 }
 
 #[test]
 #[ignore = "takes long"]
-fn a_million_states_hold() {
+fn a_million_states_have_no_violation() {
     let all = [
         "a command is issued by two devices",
         "the second command is proposed again",
         "a device leads after another",
     ];
     let reached = hold(BOUNDS.states).reached;
-    assert_eq!(reached, all, "otherwise the search shows nothing");
+    assert_eq!(reached, all, "the search missed a coverage condition");
 }

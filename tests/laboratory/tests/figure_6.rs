@@ -1,8 +1,11 @@
-//! FIG. 6 of US 10,135,929 B2: which command a ballot must take.
+//! FIG. 6 of US 10,135,929 B2: the command that a new ballot must propose.
 //!
-//! Two numbers m and n = m + 1 after the issued command a: b and b′ depend on a, c on b, c′ on b′.
-//! The ballots and votes are the patent's; where its prose does not name a quorum, ours is one that
-//! fits it. Ballot 43 is where plain Paxos would take c.
+//! The committed command a is followed by the log indices m and n = m + 1. The commands b and b′
+//! depend on a, c depends on b, and c′ depends on b′. The ballots and votes are those of the
+//! patent. Where its text names no quorum, we use one that is consistent with it. In ballot 43,
+//! plain Paxos would choose c.
+//!
+//! The numbers in the comments are ballots, and the capital letters are the patent's replicas.
 
 use std::sync::Arc;
 
@@ -30,7 +33,7 @@ const fn id(round: u64, number: u64) -> CommandId {
     }
 }
 
-/// A vote in the ballot of this round.
+/// Returns a vote for `command` in the ballot of this round.
 fn vote(round: u64, command: CommandId) -> Vote {
     let precedent = match command {
         B | B_PRIME => A,
@@ -48,7 +51,8 @@ fn vote(round: u64, command: CommandId) -> Vote {
     }
 }
 
-/// What InitHistProc takes after `last` from the latest votes of a quorum.
+/// Returns the commands that InitHistProc selects to follow `last`, given the latest votes of a
+/// quorum.
 fn chosen(last: CommandId, votes: &[Vote]) -> Vec<CommandId> {
     let votes: Vec<&Vote> = votes.iter().collect();
     initial_history(last, &votes)
@@ -59,35 +63,35 @@ fn chosen(last: CommandId, votes: &[Vote]) -> Vec<CommandId> {
 
 #[test]
 fn ballots_for_m_follow_the_highest_vote() {
-    // 2 and 5: no device of the quorum has voted.
+    // 2 and 5: no replica in the quorum has voted.
     assert_eq!(chosen(A, &[]), []);
     // 14: D voted in 2.
     assert_eq!(chosen(A, &[vote(2, B)]), [B]);
-    // 36: E voted in 5, and nobody else of the quorum.
+    // 36: E voted in 5, and no other replica in the quorum has voted.
     assert_eq!(chosen(A, &[vote(5, B_PRIME)]), [B_PRIME]);
-    // 51: C voted in 36, the latest of the quorum's.
+    // 51: C voted in 36, which is the latest vote in the quorum.
     assert_eq!(chosen(A, &[vote(36, B_PRIME), vote(14, B)]), [B_PRIME]);
 }
 
 #[test]
 fn ballots_for_n_follow_the_command_chosen_for_m() {
-    // 27: D's b in 14 stands for m; nobody has voted for n.
+    // 27: D's vote for b in 14 determines m; no replica has voted for n.
     assert_eq!(chosen(A, &[vote(14, B)]), [B]);
-    // 29: E has b′.
+    // 29: E voted for b′.
     assert_eq!(chosen(A, &[vote(5, B_PRIME)]), [B_PRIME]);
-    // 32: A and D voted for c in 27, and b can still be issued.
+    // 32: A and D voted for c in 27, and b can still be committed.
     assert_eq!(chosen(A, &[vote(14, B), vote(27, C), vote(27, C)]), [B, C]);
 }
 
 #[test]
-fn ballot_43_takes_what_plain_paxos_would_not() {
-    // b′ is issued for m. D voted for c in 32, the latest; E for c′ in 29. c's precedent cannot be
-    // issued any more.
+fn ballot_43_chooses_differently_from_plain_paxos() {
+    // b′ is committed at m. The latest vote is D's for c in 32; E voted for c′ in 29. The precedent
+    // of c can no longer be committed.
     assert_eq!(
         chosen(B_PRIME, &[vote(32, C), vote(29, C_PRIME)]),
         [C_PRIME]
     );
-    // With votes for c alone, the number is free.
+    // If all votes are for c, the leader is free to propose any command at n.
     assert_eq!(chosen(B_PRIME, &[vote(32, C), vote(27, C)]), []);
     // 54: C and E voted for c′ in 43.
     let votes = [vote(43, C_PRIME), vote(43, C_PRIME), vote(32, C)];
@@ -95,7 +99,7 @@ fn ballot_43_takes_what_plain_paxos_would_not() {
 }
 
 #[test]
-fn of_several_anchored_votes_the_latest_is_taken() {
+fn latest_vote_with_a_matching_precedent_is_chosen() {
     let other = CommandId {
         ballot: ballot(40),
         log_index: LogIndex(3),
@@ -107,6 +111,6 @@ fn of_several_anchored_votes_the_latest_is_taken() {
 }
 
 #[test]
-fn nothing_is_taken_beyond_a_hole() {
+fn no_command_is_chosen_after_a_gap() {
     assert_eq!(chosen(A, &[vote(27, C), vote(29, C_PRIME)]), []);
 }

@@ -1,8 +1,9 @@
-//! FIG. 8 of US 10,135,929 B2: the supply chain on three devices p, q and r, step by step, each
-//! message compared.
+//! FIG. 8 of US 10,135,929 B2: the supply chain example on three replicas p, q and r. The tests
+//! follow it step by step and compare each message.
 //!
-//! The patent sends ballots to a chosen quorum; we send them to all, so here a message to the
-//! device outside its Q is lost. The steps' numbers are the patent's.
+//! The patent sends a ballot only to a chosen quorum Q. Our protocol sends it to all replicas, so
+//! the tests drop the message to the replica outside Q. The numbers in the comments are the
+//! patent's steps.
 
 use cmsl_runtime::protocol::executive::{Announce, Config, Message, Record};
 
@@ -13,7 +14,8 @@ fn settings(config: &mut Config) {
     config.batch_max = 1;
 }
 
-/// p leads first, and r when it is gone; their ballots are 17 and, as r is told of a 20, 21.
+/// Prepares the figure's ballots. p leads first, in ballot 17. After p crashes, r is informed of a
+/// ballot 20 and so leads in ballot 21.
 fn laboratory() -> Lab {
     let mut lab = Lab::new(&["p", "q", "r"], settings);
     lab.write("p", &Record::Tried(ballot(16, 0)));
@@ -23,7 +25,7 @@ fn laboratory() -> Lab {
     lab
 }
 
-/// Steps 1 to 19.
+/// Steps 1 to 8.
 fn until_p_recovers(lab: &mut Lab) {
     // 1, 2, 3
     lab.run_until_sends("p");
@@ -50,7 +52,7 @@ fn until_r_leads(lab: &mut Lab) {
     // 9, 10: g = transfer(A, B, 100), with Q = {p, q}
     lab.request("p", 2, "transfer A B 100");
     assert_eq!(lab.deliver("p", "q"), "BeginBallot(2, 17, <A=400 B=100>)");
-    // 11, 12: q votes, p crashes before it hears of it
+    // 11, 12: q votes, and p crashes before the vote arrives
     lab.crash("p");
     lab.lose_the_rest();
     assert_eq!(lab.goods("q"), [500, 0, 0]);
@@ -62,7 +64,7 @@ fn until_r_leads(lab: &mut Lab) {
     lab.tell("q", "r", &ballot_20);
     lab.run_until_sends("r");
     assert_eq!(lab.deliver("r", "q"), "NextBallot(21, 2)");
-    // 14: q has voted for g; h = transfer(A, B, 100) comes to r meanwhile
+    // 14: q has voted for g; r receives h = transfer(A, B, 100) during the election
     lab.request("r", 3, "transfer A B 100");
     assert_eq!(
         lab.deliver("q", "r"),
@@ -86,12 +88,12 @@ fn until_r_leads(lab: &mut Lab) {
 }
 
 #[test]
-fn the_supply_chain_goes_as_in_the_figure() {
+fn supply_chain_matches_the_figure() {
     let mut lab = laboratory();
     until_p_recovers(&mut lab);
     until_r_leads(&mut lab);
-    // 20, 21, 22: k = transfer(A, C, 500) fails before l = transfer(B, A, 200) and succeeds after
-    // it
+    // 20, 21, 22: k = transfer(A, C, 500) fails at first, and succeeds after l = transfer(B, A,
+    // 200)
     lab.request("r", 4, "transfer A C 500");
     lab.request("r", 5, "transfer B A 200");
     lab.pass_time();
@@ -119,11 +121,11 @@ fn a_transfer_is_never_committed_without_the_one_it_depends_on() {
     lab.request("r", 5, "transfer B A 200");
     lab.pass_time();
     lab.pass_time();
-    // r fails when the ballot for k = 5 has left and the one for l = 4 has not.
+    // r crashes after its proposal of k (index 5) is delivered, but not that of l (index 4).
     lab.deliver_matching("r", "q", |text| text.starts_with("BeginBallot(5"));
     lab.lose_the_rest();
     lab.crash("r");
-    // p takes over, and then whoever: k is not issued.
+    // p starts the next ballot. Whichever replica leads, k must not be committed.
     lab.run_until_sends("p");
     assert_eq!(lab.deliver("p", "q"), "NextBallot(22, 4)");
     lab.deliver("q", "p");

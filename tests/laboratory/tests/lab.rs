@@ -1,7 +1,7 @@
-//! Devices by name, between which a test delivers or loses each message, with the supply chain of
-//! the patent as their service.
+//! A test harness with named replicas that run the patent's supply chain service.
 //!
-//! Heartbeats flow by themselves between the devices that run; every other message waits.
+//! Heartbeats between running replicas are delivered automatically. Every other message waits until
+//! the test delivers or drops it.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -15,16 +15,16 @@ use cmsl_runtime::wire::Wire;
 /// Amounts of goods in the warehouses A, B and C.
 pub type Goods = [i64; 3];
 
-/// The devices, in the order of their names.
+/// A group of replicas, indexed in the order of `names`.
 pub struct Lab {
     names: &'static [&'static str],
     group: Group<Warehouses>,
-    /// Devices that do not run: their clocks stand still.
+    /// Whether each replica is paused. A paused replica gets no ticks or heartbeats.
     paused: Vec<bool>,
 }
 
 impl Lab {
-    /// Devices with these names.
+    /// Creates a replica for each name, without starting it.
     pub fn new(names: &'static [&'static str], settings: impl Fn(&mut Config)) -> Lab {
         let group = Group::new(names.len(), 7, |_, config| settings(config));
         Lab {
@@ -34,7 +34,7 @@ impl Lab {
         }
     }
 
-    /// Lets a device have this on its disk before it starts.
+    /// Writes a record to a replica's disk before the replica starts.
     pub fn write(&mut self, name: &str, record: &Record) {
         let (index, now) = (self.index(name), self.group.now);
         let disk = &mut self.group.replicas[index].disk;
@@ -42,7 +42,7 @@ impl Lab {
         disk.sync(now);
     }
 
-    /// Starts all devices.
+    /// Starts all replicas.
     pub fn start(&mut self) {
         (0..self.names.len()).for_each(|index| self.group.start(index));
     }
@@ -51,26 +51,26 @@ impl Lab {
         self.names.iter().position(|known| *known == name).unwrap()
     }
 
-    /// A device crashes; what it has written stays.
+    /// Crashes a replica. Its disk keeps all writes.
     pub fn crash(&mut self, name: &str) {
         let index = self.index(name);
         self.group.replicas[index].stop();
     }
 
-    /// A device comes back.
+    /// Restarts a replica from its disk.
     pub fn restart(&mut self, name: &str) {
         let index = self.index(name);
         self.group.start(index);
     }
 
-    /// A device stands still from now on, though messages can still be delivered to it by name.
+    /// Pauses a replica for the rest of the test. Messages can still be delivered to it explicitly.
     pub fn pause(&mut self, name: &str) {
         let index = self.index(name);
         self.paused[index] = true;
     }
 
-    /// Lets time pass, with heartbeats between the devices that run, until this device has sent
-    /// something else. Only this one may stand.
+    /// Advances time until this replica sends a message other than a heartbeat. No other replica
+    /// may campaign.
     pub fn run_until_sends(&mut self, name: &str) {
         let index = self.index(name);
         for other in 0..self.names.len() {
@@ -90,10 +90,10 @@ impl Lab {
             }
             self.pass_time();
         }
-        panic!("{name} never sends anything");
+        panic!("{name} sent nothing but heartbeats");
     }
 
-    /// Lets a moment pass.
+    /// Advances time by one millisecond and exchanges heartbeats.
     pub fn pass_time(&mut self) {
         self.group.now = self.group.now + Duration::from_millis(1);
         for index in 0..self.names.len() {
@@ -101,7 +101,7 @@ impl Lab {
                 self.group.step(index, Input::Tick);
             }
         }
-        // Some are answered at once.
+        // Two rounds, because some heartbeats get an immediate response.
         for _ in 0..2 {
             for beat in self.take(is_heartbeat) {
                 if !self.paused[beat.from] && !self.paused[beat.to] {
@@ -112,7 +112,7 @@ impl Lab {
         self.take(is_heartbeat);
     }
 
-    /// Takes the messages that are accepted off their way.
+    /// Removes and returns the messages in flight that match `accept`.
     fn take(&mut self, accept: impl Fn(&Wired) -> bool) -> Vec<Wired> {
         let wires = std::mem::take(&mut self.group.wires);
         let (taken, rest) = wires.into_iter().partition(accept);
@@ -120,12 +120,13 @@ impl Lab {
         taken
     }
 
-    /// Delivers the messages that wait from one device to another; gives them as text.
+    /// Delivers all messages in flight from one replica to another, and returns them formatted as a
+    /// string.
     pub fn deliver(&mut self, from: &str, to: &str) -> String {
         self.deliver_matching(from, to, |_| true)
     }
 
-    /// Delivers those whose text is accepted.
+    /// Like `deliver`, but only for messages whose formatted string matches `accept`.
     pub fn deliver_matching(
         &mut self,
         from: &str,
@@ -143,7 +144,7 @@ impl Lab {
         texts.join(", ")
     }
 
-    /// Delivers this message, whoever would send it.
+    /// Delivers a fabricated message.
     pub fn tell(&mut self, from: &str, to: &str, message: &Message) {
         let wired = Wired {
             from: self.index(from),
@@ -153,45 +154,45 @@ impl Lab {
         self.group.deliver(&wired);
     }
 
-    /// Loses every message that waits.
+    /// Drops all messages in flight.
     pub fn lose_the_rest(&mut self) {
         self.group.wires.clear();
     }
 
-    /// Loses every message that waits, but those from one device to another.
+    /// Drops all messages in flight except those from `from` to `to`.
     pub fn lose_the_rest_but(&mut self, from: &str, to: &str) {
         let (from, to) = (self.index(from), self.index(to));
         self.take(|wired| (wired.from, wired.to) != (from, to));
     }
 
-    /// Loses every message that waits, but those of one device.
+    /// Drops all messages in flight except those sent by `from`.
     pub fn lose_the_rest_from_others(&mut self, from: &str) {
         let from = self.index(from);
         self.take(|wired| wired.from != from);
     }
 
-    /// A client's request reaches a device; each session makes one.
+    /// Delivers the only request of a session to a replica.
     pub fn request(&mut self, name: &str, session: u128, call: &str) {
         let index = self.index(name);
         self.group.request(index, session, 1, call.as_bytes());
     }
 
-    /// The amounts at a device, unissued executions included.
+    /// Returns the amounts at a replica, including uncommitted executions.
     pub fn goods(&self, name: &str) -> Goods {
         self.group.replicas[self.index(name)].service.goods
     }
 
-    /// What a device has issued.
+    /// Returns the commands that a replica has committed since its last start.
     pub fn committed(&self, name: &str) -> &[Command] {
         &self.group.committed[self.index(name)]
     }
 
-    /// The number of the last command that it knows issued.
+    /// Returns a replica's commit index.
     pub fn last(&self, name: &str) -> LogIndex {
         self.group.status(self.index(name)).unwrap().committed
     }
 
-    /// How many requests were answered.
+    /// Returns the number of replies sent to clients, excluding refusals.
     pub fn answers(&self) -> usize {
         let answers = self.group.answers.iter();
         answers.filter(|(_, answer)| answer.is_ok()).count()
@@ -202,7 +203,7 @@ fn is_heartbeat(wired: &Wired) -> bool {
     wired.message.first() == Some(&Message::HEARTBEAT)
 }
 
-/// A message as the patent writes it.
+/// Formats a message in the patent's notation.
 fn show(wired: &Wired) -> String {
     let message = Message::from_bytes(&wired.message).unwrap();
     match &message {
@@ -268,7 +269,7 @@ fn show(wired: &Wired) -> String {
     }
 }
 
-/// What a command sets.
+/// Formats the assignments in a command's deltas.
 fn show_command(command: &Command) -> String {
     let sets: Vec<String> = command
         .done()
@@ -277,7 +278,6 @@ fn show_command(command: &Command) -> String {
     format!("<{}>", sets.join("; "))
 }
 
-/// The ballot of this round that a device owns.
 pub fn ballot(round: u64, replica_id: u16) -> Ballot {
     Ballot {
         round,
@@ -285,7 +285,7 @@ pub fn ballot(round: u64, replica_id: u16) -> Ballot {
     }
 }
 
-/// The service: runs `inbound A 500` or `transfer A B 100`.
+/// The supply chain service. It executes calls such as `inbound A 500` and `transfer A B 100`.
 #[derive(Debug, Clone, Default)]
 pub struct Warehouses {
     goods: Goods,
@@ -346,11 +346,11 @@ impl Service for Warehouses {
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        panic!("nothing is compacted here")
+        panic!("these tests take no snapshots")
     }
 
     fn restore(&mut self, _: &[u8]) -> Result<(), Damaged> {
-        panic!("nothing is compacted here")
+        panic!("these tests take no snapshots")
     }
 
     fn hash(&self) -> [u8; 32] {

@@ -1,5 +1,6 @@
-//! The protocol `logical`: some seeds, the traces that define it, and what seeds do not try, which
-//! is other results, other builds and the loss of all members.
+//! Tests of `protocol logical`: some random seeds, the example traces that define the protocol, and
+//! the cases that seeds do not cover (diverging results, different builds, and the loss of all
+//! members).
 
 use std::time::Duration;
 
@@ -11,14 +12,15 @@ use cmsl_runtime::wire::Wire;
 
 const SEEDS: u64 = 40;
 
-/// Hosts that have heard each other, between two heartbeats.
+/// Returns a cluster whose hosts have exchanged heartbeats, at a time between two heartbeats.
 fn cluster(hosts: usize, members: usize, storage: Storage) -> Cluster {
     let mut cluster = Cluster::new(Setup::calm(hosts, members, storage), 1);
     cluster.pass(120);
     cluster
 }
 
-/// What a host has delivered: number, session as a hexadecimal digit, and stamp.
+/// Formats a host's delivered batches, each as its log index, its session in hexadecimal, and its
+/// stamp.
 fn delivered(cluster: &Cluster, host: usize) -> String {
     let history = cluster.hosts[host]
         .replica
@@ -46,7 +48,7 @@ fn members(cluster: &Cluster) -> Vec<u16> {
     members
 }
 
-/// Deposits 1 through a host; the new balance, if it answers within 10 ms.
+/// Deposits 1 through a host. Returns the new balance if the host replies within 10 ms.
 fn deposit(cluster: &mut Cluster, host: usize, session: u128) -> Option<i64> {
     cluster.request(host, session, Call::Deposit(0, 1));
     cluster.pass(10);
@@ -67,7 +69,7 @@ fn waits_for_build(cluster: &Cluster, host: usize) -> bool {
 }
 
 #[test]
-fn seeds_hold_among_all_kinds_of_faults() {
+fn seeds_cover_all_kinds_of_fault_without_a_violation() {
     let mut all = Figures::default();
     for seed in 0..SEEDS {
         let report = run(seed);
@@ -94,12 +96,12 @@ fn seeds_hold_among_all_kinds_of_faults() {
 }
 
 #[test]
-fn a_seed_gives_the_same_run_again() {
+fn same_seed_gives_the_same_run() {
     assert_eq!(run(1), run(1));
 }
 
 #[test]
-fn what_all_hold_waits_for_a_missing_message_with_a_smaller_stamp() {
+fn delivery_waits_for_a_missing_message_with_a_smaller_stamp() {
     let mut cluster = cluster(3, 3, Storage::Volatile);
     cluster.network.cut(0, 2);
     cluster.request(0, 0xa, Call::Deposit(0, 1));
@@ -107,7 +109,7 @@ fn what_all_hold_waits_for_a_missing_message_with_a_smaller_stamp() {
     cluster.request(1, 0xb, Call::Deposit(0, 1));
     cluster.pass(2);
     (0..3).for_each(|host| assert_eq!(delivered(&cluster, host), ""));
-    // The gap is asked for 2 ms after it was seen.
+    // A replica requests a missing message 2 ms after it detects the gap.
     cluster.pass(1);
     (0..3).for_each(|host| assert_eq!(delivered(&cluster, host), "1=a(1,0) 2=b(1,1)"));
     assert_eq!(deposit(&mut cluster, 2, 0xc), Some(3));
@@ -115,11 +117,11 @@ fn what_all_hold_waits_for_a_missing_message_with_a_smaller_stamp() {
 }
 
 #[test]
-fn of_two_that_suspect_each_other_the_first_goes_on_with_the_spare() {
+fn first_of_two_mutually_suspecting_members_continues_with_the_spare() {
     let mut cluster = cluster(3, 2, Storage::Volatile);
     assert_eq!(deposit(&mut cluster, 0, 0xa), Some(1));
     cluster.network.cut_both(0, 1);
-    // So the spare cannot enter as a third member.
+    // This cut prevents the spare from joining as a third member.
     cluster.network.cut_both(0, 2);
     cluster.want(&[0, 1, 2]);
     assert_eq!(deposit(&mut cluster, 0, 0xb), None);
@@ -143,7 +145,7 @@ fn of_two_that_suspect_each_other_the_first_goes_on_with_the_spare() {
     assert_eq!(delivered(&cluster, 0), "1=a(1,0)");
 }
 
-/// A group in which this host has drawn another amount in the second command.
+/// Returns a cluster in which `host` computes a different lottery amount in the second command.
 fn differing(members: usize, host: usize, storage: Storage) -> Cluster {
     let mut cluster = cluster(members, members, storage);
     assert_eq!(deposit(&mut cluster, 0, 1), Some(1));
@@ -165,7 +167,7 @@ fn assert_equal_members(cluster: &Cluster) {
 }
 
 #[test]
-fn a_minority_with_other_results_is_expelled_and_begins_anew() {
+fn diverged_minority_is_expelled_and_rejoins() {
     for storage in [Storage::Volatile, Storage::Whole] {
         for host in 0..3 {
             let mut cluster = differing(3, host, storage);
@@ -178,7 +180,7 @@ fn a_minority_with_other_results_is_expelled_and_begins_anew() {
 }
 
 #[test]
-fn two_with_other_results_name_the_call_and_wait_until_one_is_restarted() {
+fn two_diverged_members_report_the_call_and_wait_for_a_restart() {
     for storage in [Storage::Volatile, Storage::Whole] {
         let mut cluster = differing(2, 1, storage);
         cluster.pass(10_000);
@@ -192,7 +194,7 @@ fn two_with_other_results_name_the_call_and_wait_until_one_is_restarted() {
         cluster.pass(5_000);
         assert_eq!(deposit(&mut cluster, 0, 3), None);
         cluster.start(1);
-        // Its own snapshot has the other amount.
+        // With a disk, the host restarts from its own snapshot, which has the diverged amount.
         cluster.hosts[1].miscounts = storage == Storage::Whole;
         cluster.pass(1_000);
         assert_equal_members(&cluster);
@@ -201,7 +203,7 @@ fn two_with_other_results_name_the_call_and_wait_until_one_is_restarted() {
 }
 
 #[test]
-fn a_host_with_another_build_waits() {
+fn host_with_a_different_build_waits() {
     for storage in [Storage::Volatile, Storage::Whole] {
         let mut cluster = cluster(2, 2, storage);
         assert_eq!(deposit(&mut cluster, 0, 1), Some(1));
@@ -216,7 +218,7 @@ fn a_host_with_another_build_waits() {
 }
 
 #[test]
-fn hosts_get_another_build_one_by_one() {
+fn hosts_are_upgraded_one_by_one() {
     let mut cluster = cluster(3, 3, Storage::Whole);
     for (host, count) in (0..3).zip(1..) {
         assert_eq!(deposit(&mut cluster, 2, count as u128), Some(count));
@@ -230,7 +232,7 @@ fn hosts_get_another_build_one_by_one() {
 }
 
 #[test]
-fn all_hosts_get_another_build_at_once() {
+fn all_hosts_are_upgraded_at_once() {
     for under_way in 0..3 {
         let mut cluster = cluster(3, 3, Storage::Whole);
         assert_eq!(deposit(&mut cluster, 0, 9), Some(1));
@@ -246,7 +248,7 @@ fn all_hosts_get_another_build_at_once() {
 }
 
 #[test]
-fn after_a_crash_another_build_waits_until_the_former_has_stopped_in_order() {
+fn new_build_waits_after_a_crash_until_the_old_build_stops_gracefully() {
     let mut cluster = cluster(2, 2, Storage::Whole);
     assert_eq!(deposit(&mut cluster, 0, 1), Some(1));
     (0..2).for_each(|host| cluster.kill(host, Unsynced::Lost));
@@ -264,13 +266,13 @@ fn after_a_crash_another_build_waits_until_the_former_has_stopped_in_order() {
 }
 
 #[test]
-fn a_state_in_memory_is_lost_with_its_last_member() {
+fn volatile_state_is_lost_with_its_last_member() {
     let mut cluster = cluster(2, 2, Storage::Volatile);
     assert_eq!(deposit(&mut cluster, 0, 1), Some(1));
     (0..2).for_each(|host| cluster.kill(host, Unsynced::Lost));
     cluster.start(0);
     cluster.pass(5_000);
-    // The other one may merely be cut off.
+    // The state is not declared lost yet, because host 1 may only be unreachable.
     cluster.request(0, 2, Call::Balance(0));
     assert_eq!(
         cluster.outcome(2),
@@ -285,7 +287,7 @@ fn a_state_in_memory_is_lost_with_its_last_member() {
 }
 
 #[test]
-fn nobody_who_was_expelled_stands_in_for_the_last_member() {
+fn expelled_replica_does_not_replace_the_last_member() {
     for (storage, outcome) in [
         (Storage::Volatile, Err(Refusal::StateLost)),
         (Storage::Whole, Ok(Answer::Balance(2))),
@@ -306,13 +308,13 @@ fn nobody_who_was_expelled_stands_in_for_the_last_member() {
 }
 
 #[test]
-fn a_host_with_old_news_of_the_directory_does_not_call_the_state_lost() {
+fn host_with_a_stale_directory_entry_does_not_declare_the_state_lost() {
     const DIRECTORY: usize = 2;
     let mut cluster = cluster(2, 2, Storage::Volatile);
     cluster.suspect(0, 1, Duration::from_secs(1));
     cluster.pass(500);
     assert_eq!(members(&cluster), [0]);
-    // Its replica learns the rest from the other replica, and forgets it with the restart.
+    // Replica 0 now gets group changes only from replica 1, and loses them when it restarts.
     cluster.network.cut(DIRECTORY, 0);
     cluster.pass(3_000);
     assert_eq!(members(&cluster), [0, 1]);

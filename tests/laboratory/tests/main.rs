@@ -1,4 +1,5 @@
-//! The replication protocol among simulated faults, and against the examples that define it.
+//! Tests of the replication protocols, under simulated faults and against the examples that define
+//! them.
 
 mod bootstrap;
 mod campaign;

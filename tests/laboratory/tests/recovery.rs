@@ -1,8 +1,8 @@
-//! How soon a group answers again, whichever links between its devices are cut, as long as one
-//! device has a quorum of them.
+//! Tests that a group soon answers again after any set of link cuts, provided that some replica is
+//! still connected to a quorum.
 //!
-//! Device 0 leads when links are cut, so that all ways of cutting are all that may happen to a
-//! leader. A message takes a millisecond, disks none.
+//! Replica 0 leads when the links are cut, so enumerating all cuts covers every partition that a
+//! leader can be in. A message takes one millisecond, and disk writes are instantaneous.
 
 use std::time::Duration;
 
@@ -11,23 +11,23 @@ use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::{Config, Configuration, Random};
 use cmsl_runtime::protocol::{ReplicaId, Role};
 
-/// What a message takes, and a step of time.
+/// The message latency, and the time step of the simulation.
 const STEP: Duration = Duration::from_millis(1);
-/// A group that answers goes on answering for so long.
+/// The group must keep answering for this long after the links are cut.
 const AFTERWARDS: Duration = Duration::from_millis(1500);
-/// An answer comes within so many of the longest times that an election may take to begin.
+/// The time limit for a reply, as a multiple of the maximum election timeout.
 const ELECTIONS: u32 = 4;
 
-/// The devices, and the links that are whole.
+/// A group and the state of its links.
 struct Linked {
     group: Group<Echo>,
     links: Links,
     election_max: Duration,
-    /// The last request that was made.
+    /// The sequence number of the latest request.
     sequence: u64,
 }
 
-/// Which devices hear which, by the positions of who speaks and who hears.
+/// Whether each link is intact, indexed by sender and then by receiver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Links(Vec<Vec<bool>>);
 
@@ -61,7 +61,7 @@ impl Links {
         pairs.all(|(one, other)| self.hold(one, other) == self.hold(other, one))
     }
 
-    /// Whether some device and those that it hears and that hear it are a quorum.
+    /// Whether some replica forms a quorum with the replicas to which it has two-way links.
     fn connect_a_quorum(&self) -> bool {
         let replica_ids = self.0.len();
         (0..replica_ids).any(|one| {
@@ -72,7 +72,7 @@ impl Links {
     }
 }
 
-/// All ways in which links may be cut in both directions.
+/// Returns all combinations of two-way link cuts.
 fn cuts(replica_ids: usize) -> impl Iterator<Item = Links> {
     let pairs: Vec<(usize, usize)> = (0..replica_ids)
         .flat_map(|one| (one + 1..replica_ids).map(move |other| (one, other)))
@@ -99,7 +99,7 @@ impl Linked {
         }
     }
 
-    /// Lets a moment pass: what was sent before it arrives, where there is a link.
+    /// Advances time by one step, and delivers the messages in flight over intact links.
     fn pass(&mut self) {
         let wires = std::mem::take(&mut self.group.wires);
         self.group.pass(STEP);
@@ -119,8 +119,8 @@ impl Linked {
         answers.any(|(id, answer)| id.sequence == self.sequence && answer.is_ok())
     }
 
-    /// The next request is asked of whoever leads until it is answered; says how long that takes,
-    /// if it is not too long.
+    /// Sends a new request to every replica that acts as leader until it is answered. Returns the
+    /// time taken, or `None` on timeout.
     fn answers(&mut self) -> Option<Duration> {
         let begun = self.now();
         self.sequence += 1;
@@ -141,8 +141,8 @@ impl Linked {
     }
 }
 
-/// How long a group is without an answer after links are cut; `behind` was cut off while something
-/// was issued before. Nothing if it is too long.
+/// Returns the longest wait for a reply after the links are cut, or `None` on timeout. The replica
+/// `behind`, if given, is isolated beforehand so that it misses some commands.
 fn away(links: &Links, behind: Option<usize>, seed: u64) -> Option<Duration> {
     let mut group = Linked::new(links.0.len(), seed);
     for _ in 0..20 {
@@ -162,15 +162,15 @@ fn away(links: &Links, behind: Option<usize>, seed: u64) -> Option<Duration> {
         let statuses = (0..links.0.len()).filter_map(|index| group.group.status(index));
         let highest = statuses.map(|status| status.round).max();
         if group.now().since(begun) > AFTERWARDS / 2 && links.are_two_way() {
-            // Whoever leads then is not disturbed by those who do not hear it.
+            // By now the leader must be stable: replicas that cannot reach it must not depose it.
             let before = round.replace(highest).unwrap_or(highest);
-            assert_eq!(before, highest, "another leads: {links:?}");
+            assert_eq!(before, highest, "a new ballot started with {links:?}");
         }
     }
     Some(longest)
 }
 
-/// Links of which chance cuts some, at most so many, each with `cut`.
+/// Returns a generator of links with up to `most` random cuts, each made by `cut`.
 fn some_cuts(
     replica_ids: usize,
     most: u64,
@@ -187,8 +187,8 @@ fn some_cuts(
     }
 }
 
-/// In each of these cases that leave a quorum connected, links and who is behind, there is an
-/// answer soon.
+/// Asserts that the group answers in time in every case that leaves a quorum connected. A case
+/// consists of the links and an optional lagging replica.
 fn answer_soon(cases: impl Iterator<Item = (Links, Option<usize>)>) {
     let connected = cases.filter(|(links, _)| links.connect_a_quorum());
     let times: Vec<Duration> = connected
@@ -196,13 +196,13 @@ fn answer_soon(cases: impl Iterator<Item = (Links, Option<usize>)>) {
         .map(|((links, behind), seed)| {
             let time = away(&links, behind, seed);
             time.unwrap_or_else(|| {
-                panic!("seed {seed}: too long without {links:?}, {behind:?} behind")
+                panic!("seed {seed}: timed out with {links:?}, lagging replica {behind:?}")
             })
         })
         .collect();
     let longest = times.iter().max().unwrap();
     let count = times.len();
-    println!("{count} ways of cutting, at most {longest:?} without an answer");
+    println!("{count} partitions, longest wait for a reply {longest:?}");
 }
 
 fn three_replicas(times: usize) {
@@ -218,8 +218,8 @@ fn five_replicas(one_in: usize) {
     answer_soon(cuts(5).step_by(one_in).map(|links| (links, None)));
 }
 
-/// Each of those that do not lead lacks, in turn, what was issued last, and may be the one that has
-/// the links.
+/// Each follower in turn lacks the latest commands, and may be the only replica that is connected
+/// to a quorum.
 fn five_replicas_of_which_one_is_behind(one_in: usize) {
     let cases = cuts(5).zip((1..5).cycle()).step_by(one_in);
     answer_soon(cases.map(|(links, behind)| (links, Some(behind))));
@@ -230,14 +230,14 @@ fn seven_replicas(ways: usize) {
     answer_soon((0..ways).map(|_| (links(), None)));
 }
 
-/// Links that are cut in one direction only.
+/// Tests links that are cut in one direction only.
 fn five_replicas_of_which_some_are_deaf_or_mute(ways: usize) {
     let mut links = some_cuts(5, 12, Links::cut);
     answer_soon((0..ways).map(|_| (links(), None)));
 }
 
 #[test]
-fn groups_answer_soon_whatever_is_cut() {
+fn groups_recover_quickly_from_any_partition() {
     three_replicas(1);
     five_replicas(37);
     five_replicas_of_which_one_is_behind(41);
@@ -247,25 +247,25 @@ fn groups_answer_soon_whatever_is_cut() {
 
 #[test]
 #[ignore = "takes long"]
-fn three_and_seven_replicas_answer_soon_whatever_is_cut() {
+fn three_and_seven_replicas_recover_from_any_partition() {
     three_replicas(20);
     seven_replicas(300);
 }
 
 #[test]
 #[ignore = "takes long"]
-fn five_replicas_answer_soon_whatever_is_cut() {
+fn five_replicas_recover_from_any_partition() {
     five_replicas(1);
 }
 
 #[test]
 #[ignore = "takes long"]
-fn five_replicas_answer_soon_although_one_is_behind() {
+fn five_replicas_recover_with_a_lagging_replica() {
     five_replicas_of_which_one_is_behind(1);
 }
 
 #[test]
 #[ignore = "takes long"]
-fn five_replicas_answer_soon_although_some_are_deaf_or_mute() {
+fn five_replicas_recover_from_one_way_cuts() {
     five_replicas_of_which_some_are_deaf_or_mute(1_000);
 }

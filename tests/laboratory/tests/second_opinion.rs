@@ -1,5 +1,5 @@
-//! The search for an order finds what it is there for, in histories that are made up; and what it
-//! cannot decide, it does not pass.
+//! Tests the black-box linearizability search on constructed histories. It must detect typical
+//! anomalies, and must not accept a history that it cannot decide.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ fn unanswered(call: Call, made: u64) -> Asked {
 }
 
 #[test]
-fn a_stale_read_is_found() {
+fn stale_read_is_detected() {
     let fresh = [deposit(0, 10, 5, 5), read(11, 20, 5)];
     assert_eq!(search(&fresh), Verdict::Linearizable);
     let stale = [deposit(0, 10, 5, 5), read(11, 20, 0)];
@@ -49,7 +49,7 @@ fn a_stale_read_is_found() {
 }
 
 #[test]
-fn a_lost_write_is_found() {
+fn lost_write_is_detected() {
     let kept = [deposit(0, 10, 5, 5), deposit(11, 20, 7, 12)];
     assert_eq!(search(&kept), Verdict::Linearizable);
     let lost = [deposit(0, 10, 5, 5), deposit(11, 20, 7, 7)];
@@ -57,13 +57,13 @@ fn a_lost_write_is_found() {
 }
 
 #[test]
-fn a_doubled_write_is_found() {
+fn duplicated_write_is_detected() {
     let doubled = [deposit(0, 10, 5, 5), read(11, 20, 10)];
     assert_eq!(search(&doubled), Verdict::Impossible);
 }
 
 #[test]
-fn two_readers_do_not_see_a_change_come_and_go() {
+fn later_read_must_not_miss_a_write_that_an_earlier_read_saw() {
     let meanwhile = deposit(0, 50, 5, 5);
     let forth = [meanwhile, read(10, 15, 0), read(20, 25, 5)];
     assert_eq!(search(&forth), Verdict::Linearizable);
@@ -72,7 +72,7 @@ fn two_readers_do_not_see_a_change_come_and_go() {
 }
 
 #[test]
-fn what_was_not_answered_may_have_happened_at_any_later_time_or_never() {
+fn unanswered_request_may_take_effect_at_any_later_time_or_never() {
     let silent = unanswered(Call::Deposit(0, 5), 10);
     for (from, balance) in [(20, 0), (20, 5), (90, 0), (90, 5)] {
         let seen = read(from, from + 5, balance);
@@ -85,7 +85,7 @@ fn what_was_not_answered_may_have_happened_at_any_later_time_or_never() {
 }
 
 #[test]
-fn an_unknown_draw_is_any_draw_and_stays_the_same_one() {
+fn unanswered_lottery_may_have_any_amount_but_only_one() {
     let drawn = unanswered(Call::Lottery(0), 0);
     let same = [drawn, read(10, 15, 321), read(20, 25, 321)];
     assert_eq!(search(&same), Verdict::Linearizable);
@@ -96,7 +96,7 @@ fn an_unknown_draw_is_any_draw_and_stays_the_same_one() {
 }
 
 #[test]
-fn an_unknown_transfer_moves_the_amount_or_nothing() {
+fn unanswered_transfer_moves_the_whole_amount_or_nothing() {
     let account = |made, of, balance| {
         let answer = Answer::Balance(balance);
         answered(Call::Balance(of), made, made + 5, answer)
@@ -105,7 +105,7 @@ fn an_unknown_transfer_moves_the_amount_or_nothing() {
     for (left, there, verdict) in [
         (6, 4, Verdict::Linearizable),
         (10, 0, Verdict::Linearizable),
-        // Between the two reads.
+        // The transfer takes effect between the two reads.
         (10, 4, Verdict::Linearizable),
         (6, 0, Verdict::Impossible),
     ] {
@@ -120,8 +120,8 @@ fn an_unknown_transfer_moves_the_amount_or_nothing() {
 }
 
 #[test]
-fn a_search_without_an_end_in_sight_does_not_pass() {
-    // Each may come anywhere between the others, and none after the last.
+fn search_that_exceeds_its_budget_is_undecided() {
+    // The 40 deposits can occur in any order, and no order explains a balance of 41.
     let comes = (0..40).map(|_| unanswered(Call::Deposit(0, 1), 0));
     let asked: Vec<Asked> = comes.chain([read(50, 60, 41)]).collect();
     assert_eq!(search(&asked), Verdict::Undecided);

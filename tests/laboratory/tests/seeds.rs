@@ -1,20 +1,21 @@
-//! A few seeds, for those who change something and want to know soon; and what scenarios and seeds
-//! cost.
+//! Runs a few seeds for quick feedback on a change, and snapshots the cost of scenarios and seeds.
 
 use cmsl_laboratory::{Plan, Report, Scenario, play, run, scenarios};
 use std::env;
 use std::time::Duration;
 
-/// So many seeds, unless `CMSL_SEEDS` says otherwise.
+/// Default number of seeds. The environment variable `CMSL_SEEDS` overrides it.
 const SEEDS: u64 = 12;
 
 fn seeds() -> u64 {
     let asked = env::var("CMSL_SEEDS").ok();
-    asked.map_or(SEEDS, |asked| asked.parse().expect("a number of seeds"))
+    asked.map_or(SEEDS, |asked| {
+        asked.parse().expect("CMSL_SEEDS must be a number")
+    })
 }
 
 #[test]
-fn seeds_hold() {
+fn seeds_have_no_violation() {
     for seed in 0..seeds() {
         let replica_ids = if seed % 2 == 0 { 3 } else { 5 };
         let report = run(seed, &Plan::usual(replica_ids));
@@ -22,20 +23,20 @@ fn seeds_hold() {
     }
 }
 
-/// A group whose devices change all the time, among the same faults.
+/// Runs the usual faults together with continual membership changes.
 #[test]
-fn groups_change() {
+fn seeds_with_membership_changes_have_no_violation() {
     let mut changes = 0;
     for seed in 0..seeds() {
         let report = run(seed, &Plan::changing());
         assert_eq!(report.violation, None, "seed {seed}");
         changes += report.faults.changes;
     }
-    assert!(changes >= 2 * seeds(), "{changes} changes");
+    assert!(changes >= 2 * seeds(), "only {changes} membership changes");
 }
 
-/// What a scenario costs: messages with the heartbeats, effects of each device, commands, and the
-/// time until all is answered and everywhere.
+/// Formats the cost of a scenario: messages including heartbeats, effects per replica, commands,
+/// and the time until all requests are answered and all replicas have caught up.
 fn cost(scenario: &Scenario) -> String {
     let report = play(scenario, &Plan::usual(3), None);
     assert_eq!(report.violation, None, "{}", scenario.name);
@@ -50,7 +51,8 @@ fn cost(scenario: &Scenario) -> String {
     )
 }
 
-/// What seeds cost all together, with faults and a network that loses, doubles and delays.
+/// Formats the total cost of some seeds, with faults and a network that loses, duplicates and
+/// delays messages.
 fn cost_among_faults(replica_ids: usize) -> String {
     let reports: Vec<Report> = (0..SEEDS)
         .map(|seed| run(seed, &Plan::usual(replica_ids)))
@@ -67,8 +69,8 @@ fn cost_among_faults(replica_ids: usize) -> String {
     )
 }
 
-/// Nothing here is right or wrong; but what makes the protocol say more, write more or wait longer
-/// shall be seen when it is made.
+/// This snapshot does not test correctness. It makes a change visible in review if the change
+/// causes the protocol to send more, write more or wait longer.
 #[test]
 fn the_costs() {
     let mut costs: Vec<String> = scenarios::all().iter().map(cost).collect();

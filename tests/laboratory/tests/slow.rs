@@ -1,8 +1,8 @@
-//! Slow disks, far hosts and thin links: a leader is found all the same, and is kept while it is
-//! the right one.
+//! Tests elections with slow disks, high latency and low bandwidth. The group must still elect a
+//! leader, and keep it unless another replica would do better.
 //!
-//! Other tests of the protocol have messages and writes that take milliseconds. Here they take as
-//! long as a test says, and a client asks one thing after the other.
+//! In the other protocol tests, messages and writes take milliseconds. Here each test sets their
+//! duration, and one client makes one request at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,9 +16,9 @@ use cmsl_runtime::protocol::{
     Bytes, Input, Output, Protocol, ReplicaId, Request, RequestId, Role, Status,
 };
 
-/// What each message needs on a wire besides its own bytes.
+/// Overhead of each message on the wire, in bytes.
 const HEADERS: usize = 70;
-/// The client looks so often whether it is answered, and who leads.
+/// Interval at which the client looks for the leader and sends its current request.
 const LOOK: Duration = Duration::from_millis(10);
 
 const fn ms(milliseconds: u64) -> Duration {
@@ -26,7 +26,7 @@ const fn ms(milliseconds: u64) -> Duration {
 }
 
 enum Event {
-    /// It has come as far as the receiver's link.
+    /// A message has reached the receiver's link, and still has to pass through it.
     Comes(usize, usize, Bytes),
     Message(usize, usize, Bytes),
     Synced(usize),
@@ -34,14 +34,14 @@ enum Event {
     Client,
 }
 
-/// What is slow at one device.
+/// The speed of one replica's disk and link.
 #[derive(Debug, Clone, Copy)]
 struct Pace {
-    /// A write takes this long, and waits for the one before.
+    /// Duration of a sync. A sync starts only after the previous one has finished.
     sync: Duration,
-    /// Half of what a message to another such device takes.
+    /// One-way latency to the network. A message takes the sum of the sender's and the receiver's.
     distance: Duration,
-    /// So many bytes go through its link in a second, either way.
+    /// Bandwidth of the link in each direction.
     bytes_a_second: u64,
 }
 
@@ -57,17 +57,17 @@ struct World {
     count: u64,
     replicas: Vec<Replica<Echo>>,
     paces: Vec<Pace>,
-    /// When each device's link is free, out and in.
+    /// The times at which each replica's link becomes idle: outbound, then inbound.
     free: Vec<[Time; 2]>,
-    /// When each disk has done what it began.
+    /// The time at which each disk finishes its pending writes.
     disks: Vec<Time>,
     wakes: Vec<Time>,
-    /// A device that stands still or is cut off: nothing reaches it or leaves it.
+    /// An isolated replica, which can neither send nor receive.
     away: Option<usize>,
     call: Bytes,
     sequence: u64,
     answered: u64,
-    /// Who led, in this order.
+    /// The successive leaders.
     leaders: Vec<usize>,
 }
 
@@ -150,11 +150,11 @@ impl World {
         }
     }
 
-    /// When what is written now is durable.
+    /// Schedules the sync of a write that starts now, and returns its completion time.
     fn write(&mut self, index: usize) -> Time {
         let sync = self.paces[index].sync;
         let busy = self.disks[index];
-        // What comes while the disk is busy is written together.
+        // Writes that arrive while the disk is busy share the next sync.
         let done = if busy > self.now + sync {
             busy
         } else {
@@ -174,7 +174,8 @@ impl World {
         self.at(sent + distance, Event::Comes(from, to, message));
     }
 
-    /// When a message that now enters a device's link, in this direction, has gone through it.
+    /// Queues a message on a replica's link (`way` 0 is outbound, 1 is inbound), and returns the
+    /// time at which its transmission ends.
     fn through(&mut self, replica_id: usize, way: usize, message: &[u8]) -> Time {
         let bytes = (message.len() + HEADERS) as u64;
         let takes =
@@ -205,7 +206,7 @@ impl World {
         self.step(leader, Input::Request(request));
     }
 
-    /// Lets so much time pass.
+    /// Runs the simulation for the given time.
     fn pass(&mut self, time: Duration) {
         let until = self.now + time;
         while let Some(entry) = self.events.first_entry()
@@ -244,13 +245,13 @@ impl World {
         self.replicas[index].replica_id.as_ref().unwrap().status()
     }
 
-    /// The highest ballot.
+    /// Returns the round of the highest ballot.
     fn round(&self) -> u64 {
         let rounds = (0..self.replicas.len()).map(|index| self.status(index).round);
         rounds.max().unwrap()
     }
 
-    /// How long it takes until something is answered.
+    /// Runs until the first reply, and returns the time taken.
     fn first_answer(&mut self) -> Duration {
         let before = self.now;
         while self.answered == 0 {
@@ -260,7 +261,8 @@ impl World {
         self.now.since(before)
     }
 
-    /// Nobody else leads for this time, no ballot is begun, and so many requests are answered.
+    /// Asserts that during `time` the leader does not change, no ballot starts, and at least
+    /// `least` requests are answered.
     fn keeps_its_leader(&mut self, time: Duration, least: u64) {
         let before = (self.round(), self.leaders.len(), self.answered);
         self.pass(time);
@@ -271,7 +273,8 @@ impl World {
     }
 }
 
-/// The longest time to a first answer among some groups that are as slow as this.
+/// Returns the longest time to the first reply among several groups with this pace. Also asserts
+/// that each group then keeps its leader.
 fn longest(pace: Pace, least: u64) -> Duration {
     let groups = [3, 5]
         .into_iter()
@@ -279,13 +282,13 @@ fn longest(pace: Pace, least: u64) -> Duration {
     let times = groups.map(|(replica_ids, seed)| {
         let mut world = World::new(&vec![pace; replica_ids], seed);
         let took = world.first_answer();
-        // Whoever else stood at the beginning has given up by then.
+        // Let the other initial candidates give up.
         world.pass(ms(3_000));
         world.keeps_its_leader(ms(30_000), least);
         took
     });
     let longest = times.max().unwrap();
-    println!("{pace:?}: the first answer after {longest:?} at most");
+    println!("{pace:?}: first reply within {longest:?}");
     longest
 }
 
@@ -312,9 +315,10 @@ fn far_replicas_with_slow_disks_find_a_leader_and_keep_it() {
     assert!(longest(pace, 10) < ms(10_000));
 }
 
-/// Who is away for a while does not hear of the leader, and would stand. Nobody notices.
+/// An isolated follower times out and tries to campaign. This must not affect the leader, even
+/// after the follower reconnects.
 #[test]
-fn who_comes_back_deposes_nobody() {
+fn reconnecting_follower_does_not_depose_the_leader() {
     for seed in 0..4 {
         let mut world = World::new(&[FAST; 3], seed);
         world.first_answer();
@@ -328,9 +332,9 @@ fn who_comes_back_deposes_nobody() {
     }
 }
 
-/// A link that is much too thin for all that the leader sends.
+/// The follower's link has far too little bandwidth for the leader's traffic.
 #[test]
-fn a_slow_follower_deposes_nobody() {
+fn a_slow_follower_does_not_depose_the_leader() {
     for seed in 0..2 {
         let mut world = World::new(&[FAST; 3], seed);
         world.first_answer();
@@ -340,9 +344,10 @@ fn a_slow_follower_deposes_nobody() {
     }
 }
 
-/// 256 kbit/s: another leads soon, and goes on leading, also when the link is whole again.
+/// The leader's link drops to 256 kbit/s. Another replica soon takes over, and remains the leader
+/// even after the link recovers.
 #[test]
-fn a_leader_behind_a_thin_link_gives_way_once() {
+fn leader_with_a_slow_link_hands_over_once() {
     for seed in 0..2 {
         let mut world = World::new(&[FAST; 3], seed);
         world.first_answer();
@@ -357,7 +362,7 @@ fn a_leader_behind_a_thin_link_gives_way_once() {
     }
 }
 
-/// Where all links are equally thin, nobody is better placed.
+/// If all links are equally slow, no replica would be a better leader.
 #[test]
 fn equally_slow_replicas_keep_their_leader() {
     let pace = Pace {

@@ -1,15 +1,20 @@
-//! The schedule of two leaders that step 4's rule, to vote only in order, forbids.
+//! Tests a schedule that would commit two commands at one log index without the rule of the
+//! patent's step 4, that replicas vote only in log order.
 //!
-//! p, in ballot 1, gets q's vote for number 1 and, without the rule, those of r, s and t for
-//! number 2. s, in ballot 2, sees a 2 without a 1 and drops it; its own 2 overwrites those votes
-//! while its 1 reaches nobody. q, in ballot 3, finds p's 1, drops s's 2 and issues a 2 of its own.
-//! Then p learns that its 1 is issued, and still holds a quorum for its own 2.
+//! 1. In ballot 1, p gets q's vote for index 1. Without the rule, it also gets the votes of r, s
+//!    and t for index 2.
+//! 2. In ballot 2, s finds a command at index 2 but none at index 1, and discards it. Its own
+//!    proposal for index 2 overwrites those votes, while its proposal for index 1 is lost.
+//! 3. In ballot 3, q finds p's command at index 1, discards the command of s at index 2, and
+//!    commits its own command there.
+//! 4. p is notified that its command at index 1 is committed, and still has a quorum for its own
+//!    command at index 2.
 
 use cmsl_runtime::protocol::executive::{Announce, Config};
 
 use crate::lab::Lab;
 
-/// Plays the schedule; gives what p and q issued as number 2, if they did.
+/// Runs the schedule. Returns the ids of the commands that p and q committed at index 2, if any.
 fn play() -> (Option<String>, Option<String>) {
     let settings = |config: &mut Config| {
         config.announce = Announce::InFull;
@@ -57,7 +62,7 @@ fn play() -> (Option<String>, Option<String>) {
     (second("p"), second("q"))
 }
 
-/// Lets a device become leader by these others' promises.
+/// Elects `leader` with the promises of `others`.
 fn elect(lab: &mut Lab, leader: &str, others: &[&str]) {
     lab.run_until_sends(leader);
     for other in others {
@@ -70,7 +75,7 @@ fn elect(lab: &mut Lab, leader: &str, others: &[&str]) {
 }
 
 #[test]
-fn with_the_rule_no_second_command_is_committed() {
+fn voting_in_order_prevents_conflicting_commits() {
     let (p, q) = play();
     assert_eq!(p, None);
     assert!(q.is_some());
