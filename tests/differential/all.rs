@@ -1,8 +1,8 @@
-//! Two ways to run a program that must agree: the compiler and an interpreter that shares nothing
-//! with it but the parser.
+//! Differential testing of the compiler against a reference interpreter. The two share only the
+//! parser.
 //!
-//! [`generator`] writes random programs, [`interpreter`] says what they print, [`compare`] builds
-//! and runs them, [`shrink`] makes smaller what differs.
+//! [`generator`] writes random programs, [`interpreter`] computes their expected output,
+//! [`compare`] builds and runs them, and [`shrink`] minimises a program whose output differs.
 
 pub mod compare;
 pub mod generator;
@@ -13,20 +13,21 @@ use compare::{Subject, differences};
 use std::fmt::Write as _;
 use std::ops::Range;
 
-/// What became of some seeds.
+/// Results for a range of seeds.
 pub struct Judged {
-    /// How many programs were run in each way.
+    /// Number of programs that were run and compared.
     pub compared: usize,
-    /// Why the others were not.
+    /// For each skipped program, the reason why it was skipped.
     pub passed_over: Vec<String>,
-    /// How many do not do what they should.
+    /// Number of programs whose behaviour differs from the interpreter's.
     pub differences: usize,
-    /// What differs, and how to make the first of them smaller; empty if nothing does.
+    /// Description of the differences, with a command that shrinks the first one. Empty if there
+    /// are none.
     pub report: String,
 }
 
-/// Compares the programs of these seeds; if told so, makes the first that differs smaller, which
-/// takes its time.
+/// Compares the programs generated from `seeds`. If `shrinks` is set, also minimises the first
+/// program that differs, which is slow.
 #[must_use]
 pub fn judge(krate: &str, seeds: Range<u64>, shrinks: bool) -> Judged {
     let mut subjects = Vec::new();
@@ -49,10 +50,14 @@ pub fn judge(krate: &str, seeds: Range<u64>, shrinks: bool) -> Judged {
         let seed = first.name.trim_start_matches("seed_").to_owned();
         if shrinks {
             let small = shrink::shrink(first);
-            let _ = writeln!(report, "smallest:\n{}\n{}", small.text, small.report);
+            let _ = writeln!(
+                report,
+                "smallest failing program:\n{}\n{}",
+                small.text, small.report
+            );
         }
         let again = "cargo run -p cmsl-tests --bin differential --";
-        let _ = writeln!(report, "smaller: {again} --from {seed} --shrink");
+        let _ = writeln!(report, "to shrink it, run: {again} --from {seed} --shrink");
     }
     Judged {
         compared,

@@ -1,13 +1,17 @@
-//! `cargo run -p cmsl-tests --bin differential -- --seeds 5000` compares so many random programs;
-//! `--from 17` says with which seed to begin, `--shrink` makes the first that differs smaller,
-//! `--show 17` prints the program of a seed.
+//! Command-line driver for long runs of the differential test.
+//!
+//! `cargo run -p cmsl-tests --bin differential -- --seeds 5000` compares 5,000 random programs.
+//!
+//! - `--from 17` sets the first seed.
+//! - `--shrink` minimises the first program that differs.
+//! - `--show 17` prints the program generated from a seed.
 
 use std::process::ExitCode;
 
 use cmsl_tests::differential::{generator, judge};
 use cmsl_tests::same_command;
 
-/// Seeds whose programs are built at a time.
+/// Number of seeds whose programs are built in one batch.
 const AT_A_TIME: u64 = 150;
 
 fn main() -> ExitCode {

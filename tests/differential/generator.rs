@@ -1,10 +1,12 @@
-//! Random programs without mistakes, each decided by a seed.
+//! Generates random valid programs, deterministically from a seed.
 //!
-//! A program has a server class, classes whose objects it keeps and passes, and a main that makes
-//! the same calls of a local object or of a replicated server, as its argument says, and prints all
-//! state after each. Loops and the depth of calls are bounded; most of what can be raised is raised
-//! somewhere, and caught somewhere or not at all. A statement stands on a line of its own, so that
-//! a line is a position.
+//! A program has a server class (the "store"), classes of objects that the store keeps and passes,
+//! and a `main`. Depending on its argument, `main` creates the store as a local object or as a
+//! replicated server. It makes the same calls in both cases and prints the whole state after each
+//! call.
+//!
+//! Loops and call depth are bounded. Most kinds of exception are raised somewhere, and some are
+//! never caught. Each statement is on its own line, so that a line number identifies it.
 
 mod class;
 mod expr;
@@ -28,22 +30,22 @@ struct Signature {
     name: String,
     parameters: Vec<Ty>,
     result: Ty,
-    /// Whether it changes nothing.
+    /// Whether it modifies nothing but its local variables.
     pure: bool,
 }
 
-/// What is known of a class of objects.
+/// The generator's description of a class.
 #[derive(Clone, Debug)]
 struct Shape {
     name: String,
     base: Option<usize>,
-    /// All that its objects have.
+    /// All attributes, including inherited ones.
     fields: Vec<(String, Ty)>,
     constructors: Vec<Vec<Ty>>,
     methods: Vec<Signature>,
 }
 
-/// A program in the making.
+/// The source code generated so far, and the context of the code that comes next.
 struct Generator {
     random: Random,
     seed: u64,
@@ -52,29 +54,30 @@ struct Generator {
     enums: Vec<(String, Vec<String>)>,
     classes: Vec<Shape>,
     functions: Vec<Signature>,
-    /// Functions that give an empty collection, and that show one.
+    /// Types that need a helper function: `empties` for one that returns an empty collection,
+    /// `shown` for one that formats a value.
     empties: Vec<Ty>,
     shown: Vec<Ty>,
     scope: Vec<Variable>,
     names: usize,
     /// The methods of `this` that may be called.
     own: Vec<Signature>,
-    /// Methods of objects with this number or a greater one may not be called, so that calls end.
+    /// Only methods with an index below this limit may be called, which rules out recursion.
     limit: usize,
-    /// Whether nothing but locals may change.
+    /// Whether the current code may modify only local variables.
     pure: bool,
-    /// How many loops are around, and whether they may be left.
+    /// Number of enclosing loops. `leaves` is true where `break` and `continue` are allowed.
     loops: usize,
     leaves: bool,
     catches: usize,
     result: Ty,
-    /// Whether there are servers beside the one that main calls, and whether one may be called
-    /// here.
+    /// Whether the program has ledgers, which are servers other than the store. `books` is true
+    /// where the current code may call a ledger.
     has_ledgers: bool,
     books: bool,
 }
 
-/// The program of a seed.
+/// Returns the source code of the program for `seed`.
 #[must_use]
 pub fn program(seed: u64) -> String {
     let mut generator = Generator {
@@ -112,7 +115,7 @@ impl Generator {
         self.text.push('\n');
     }
 
-    /// A line that opens a block.
+    /// Writes a line that opens a block.
     fn open(&mut self, text: &str) {
         self.line(&format!("{text} {{"));
         self.indent += 1;

@@ -1,9 +1,10 @@
-//! An interpreter of the syntax tree: what `language.md` says, done the plain way.
+//! A reference interpreter: a direct implementation of the language specification on the syntax
+//! tree.
 //!
-//! It resolves names while it runs and shares nothing with the compiler but the parser, so that a
-//! fault would have to be made twice to stay unseen. It takes programs that the compiler has found
-//! right, and what it does not know (dates, hosts, names of servers, embedding code) it abandons.
-//! Replies come in the order of the `invoke`s.
+//! It resolves names at run time and shares only the parser with the compiler, so a bug stays
+//! hidden only if both contain it. It assumes that the compiler has accepted the program. It
+//! abandons programs that use unsupported features: dates, hosts, named servers and embedded Rust.
+//! Replies always arrive in the order of the `invoke`s.
 
 mod builtin;
 mod call;
@@ -27,39 +28,40 @@ use heap::Object;
 use value::{Ty, Value};
 use world::World;
 
-/// How a program ended.
+/// The way in which a program terminated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
-    /// With this exit status.
+    /// The program exited with this status.
     Status(i32),
-    /// By an exception that nobody caught: its class, and the line of the source that raised it.
+    /// The program was terminated by an uncaught exception.
     Uncaught {
-        /// Its class.
+        /// Class of the exception.
         class: String,
-        /// The line.
+        /// Source line that raised the exception.
         line: u32,
     },
-    /// Not at all: it uses what the interpreter does not know, or does not end.
+    /// The interpreter gave up for the given reason: the program uses an unsupported feature or
+    /// exceeds a limit.
     Abandoned(String),
 }
 
-/// What a program did.
+/// The result of interpreting a program.
 #[derive(Clone, Debug)]
 pub struct Run {
-    /// What it printed.
+    /// Standard output of `main`.
     pub output: String,
-    /// How it ended.
+    /// The way in which the program terminated.
     pub end: End,
 }
 
-/// An exception on its way.
+/// An exception that is propagating.
 #[derive(Clone, Debug)]
 pub(crate) struct Raised {
     object: usize,
     span: Span,
 }
 
-/// Why an evaluation has no value.
+/// The reason why an evaluation produced no value.
 enum Stop {
     Raised(Raised),
     Abandoned(String),
@@ -67,13 +69,13 @@ enum Stop {
 
 type Step<T> = Result<T, Stop>;
 
-/// The most steps of a program that is expected to end.
+/// Maximum number of evaluation steps before a program is abandoned as non-terminating.
 const STEPS_MAX: u64 = 20_000_000;
 
-/// The deepest nesting of calls.
+/// Maximum call depth.
 const DEPTH_MAX: u32 = 2000;
 
-/// Enough stack for so many calls.
+/// Stack size of the interpreter's thread, sufficient for `DEPTH_MAX` nested calls.
 const STACK_BYTES: usize = 1 << 30;
 
 struct Interpreter<'a> {
@@ -83,24 +85,26 @@ struct Interpreter<'a> {
     heap: Vec<Object>,
     globals: Vec<Value>,
     output: String,
-    /// What each command that runs has changed: object, attribute and the value before.
+    /// One undo log for each server call in progress. An entry holds an object, an attribute and
+    /// its previous value.
     undo: Vec<Vec<(usize, usize, Value)>>,
-    /// The servers that wait for the one that runs, which is the last.
+    /// Stack of servers with a call in progress. The last is running; the others wait for nested
+    /// calls.
     busy: Vec<usize>,
-    /// The next object is a server.
+    /// Whether the next object to be allocated is a server.
     expects_server: bool,
     steps: u64,
     depth: u32,
 }
 
-/// What a body sees.
+/// The local variables and context of a running function or method.
 struct Frame<'a> {
     locals: Vec<(&'a str, Ty, Value)>,
     this: Option<usize>,
     class: Option<usize>,
     module: Rc<str>,
     result: Ty,
-    /// The exceptions whose catches are around.
+    /// Exceptions handled by the enclosing `catch` blocks, innermost last.
     caught: Vec<Raised>,
 }
 
@@ -121,7 +125,7 @@ impl<'a> Frame<'a> {
     }
 }
 
-/// Runs a program without mistakes.
+/// Interprets a program, which must be free of compile errors.
 #[must_use]
 pub fn run(sources: &Sources, files: &[File], args: &[String]) -> Run {
     std::thread::scope(|scope| {
@@ -189,10 +193,10 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    /// An exception of a predefined class.
+    /// Creates an exception of a predefined class.
     fn raise(&mut self, class: &str, message: &str, span: Span) -> Stop {
         let Some(class) = self.world.class_named(class, "") else {
-            return Stop::Abandoned(format!("no class {class}"));
+            return Stop::Abandoned(format!("unknown class {class}"));
         };
         let object = self.allocate(class);
         self.heap[object].fields[0] = Value::text(message);
@@ -203,23 +207,24 @@ impl<'a> Interpreter<'a> {
         self.world.classes[self.heap[object].class].name
     }
 
-    /// Servers print where they run, which is not where main does.
+    /// Records the output of `main`. Output of servers is dropped, because they print on their own
+    /// hosts.
     fn print(&mut self, text: &str) {
         if self.undo.is_empty() {
             self.output += text;
         }
     }
 
-    /// Counts a step of the program.
+    /// Counts one evaluation step, and abandons the program after `STEPS_MAX` steps.
     fn tick(&mut self) -> Step<()> {
         self.steps += 1;
         if self.steps > STEPS_MAX {
-            return Err(Stop::Abandoned("it takes too many steps".to_owned()));
+            return Err(Stop::Abandoned("step limit exceeded".to_owned()));
         }
         Ok(())
     }
 
-    /// The text of a part of the program.
+    /// Returns the source code of a span.
     fn text(&self, span: Span) -> &'a str {
         let text = self.sources.source(span.file).text();
         text.get(span.start as usize..span.end as usize)

@@ -1,5 +1,5 @@
-//! The interpreter prints what is written beside the programs that people wrote: it is judged
-//! before it judges.
+//! Validates the reference interpreter against the expected output of `tests/programs`, so that it
+//! can be trusted to check the compiler.
 
 use cmsl_parser::Sources;
 use cmsl_tests::differential::interpreter::{End, run};
@@ -7,7 +7,8 @@ use cmsl_tests::repository;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
-/// Programs that show what no page fixes: the texts of messages, and on how many hosts they run.
+/// Programs that are skipped because their output depends on unspecified details: the wording of
+/// messages, or the number of hosts.
 const OWN_TEXTS: [&str; 5] = [
     "classes",
     "collections",
@@ -16,7 +17,7 @@ const OWN_TEXTS: [&str; 5] = [
     "too_few_hosts",
 ];
 
-/// At least so many programs must be within what the interpreter knows.
+/// Minimum number of programs that the interpreter must support.
 const KNOWN_MIN: usize = 100;
 
 fn sources() -> Vec<PathBuf> {
@@ -35,7 +36,7 @@ fn sources() -> Vec<PathBuf> {
 }
 
 #[test]
-fn the_interpreter_prints_what_is_written_beside_each_program() {
+fn interpreter_matches_expected_output_of_test_programs() {
     let mut report = String::new();
     let mut known = 0;
     for path in sources() {
@@ -77,7 +78,7 @@ fn the_interpreter_prints_what_is_written_beside_each_program() {
             );
         }
     }
-    println!("{known} known");
+    println!("{known} programs were interpreted");
     assert!(report.is_empty(), "{report}");
-    assert!(known >= KNOWN_MIN, "only {known} programs");
+    assert!(known >= KNOWN_MIN, "only {known} programs were interpreted");
 }

@@ -1,4 +1,4 @@
-//! The compiler and an interpreter of the syntax tree must agree.
+//! Tests that the compiler agrees with a reference interpreter of the syntax tree.
 
 mod known;
 mod random;

@@ -1,19 +1,20 @@
-//! Random programs do what the interpreter says, as local objects and as replicated servers.
+//! Tests that compiled random programs match the interpreter, both with local objects and with
+//! replicated servers.
 
 use cmsl_tests::differential::judge;
 use std::ops::Range;
 
-/// So many are built at a time.
+/// Number of programs built in one batch.
 const AT_A_TIME: u64 = 150;
 
-/// At least so many of a hundred must have been compared.
+/// Minimum percentage of programs that must be compared rather than skipped.
 const COMPARED_MIN: usize = 90;
 
-fn do_what_the_interpreter_says(seeds: Range<u64>) {
+fn assert_match_interpreter(seeds: Range<u64>) {
     let count = seeds.end - seeds.start;
     let mut compared = 0;
     let mut passed_over = Vec::new();
-    // Tests run at the same time, so each has executables of its own.
+    // Tests run in parallel, so each needs its own executables.
     let name = format!("differential-programs-from-{}", seeds.start);
     for first in seeds.clone().step_by(AT_A_TIME as usize) {
         let end = seeds.end.min(first + AT_A_TIME);
@@ -24,17 +25,17 @@ fn do_what_the_interpreter_says(seeds: Range<u64>) {
     }
     assert!(
         compared * 100 >= COMPARED_MIN * count as usize,
-        "only {compared} were compared: {passed_over:?}"
+        "only {compared} programs were compared; skipped: {passed_over:?}"
     );
 }
 
 #[test]
-fn random_programs_do_what_the_interpreter_says() {
-    do_what_the_interpreter_says(0..12);
+fn random_programs_match_the_interpreter() {
+    assert_match_interpreter(0..12);
 }
 
 #[test]
 #[ignore = "takes long"]
-fn more_random_programs_do_what_the_interpreter_says() {
-    do_what_the_interpreter_says(12..62);
+fn more_random_programs_match_the_interpreter() {
+    assert_match_interpreter(12..62);
 }

@@ -1,18 +1,18 @@
-//! Smaller programs that still differ: parts are left out as long as the compiler has nothing
-//! against what remains.
+//! Minimises a program that differs from the interpreter, by removing declarations and statements
+//! as long as the rest still compiles and still differs.
 
 use cmsl_parser::Span;
 use cmsl_parser::ast::{Block, File, ItemKind, MemberKind, Stmt, StmtKind};
 
 use super::compare::{Difference, Subject, differences, load};
 
-/// Candidates that are built at a time.
+/// Number of candidates built in one round.
 const AT_ONCE: usize = 12;
 
-/// The most rounds of building.
+/// Maximum number of build rounds.
 const ROUNDS_MAX: usize = 12;
 
-/// A small program with a difference, made of one.
+/// Returns the smallest variant of the program that was found to still differ.
 #[must_use]
 pub fn shrink(mut found: Difference) -> Difference {
     let mut from = 0;
@@ -27,14 +27,14 @@ pub fn shrink(mut found: Difference) -> Difference {
             next += 1;
             let name = format!("less_{round}_{next}");
             let text = without(&found.text, *span);
-            // Servers of one cluster have different names.
+            // The candidates share a cluster, so their server classes need distinct names.
             let text = renamed(&text, &name);
             candidates.extend(Subject::of_text(name, text));
         }
         if candidates.is_empty() && next >= parts.len() {
             break;
         }
-        // The largest part that can be missed comes first.
+        // Candidates are ordered by the size of the removed part, largest first.
         let smaller = differences("differential-less", candidates)
             .into_iter()
             .next();
@@ -54,7 +54,7 @@ fn without(text: &str, span: Span) -> String {
     [before.unwrap_or(""), after.unwrap_or("")].concat()
 }
 
-/// The text with another name for its server class.
+/// Returns the source code with its server class renamed.
 fn renamed(text: &str, name: &str) -> String {
     let Some(at) = text.find("server class store_") else {
         return text.to_owned();
@@ -67,7 +67,7 @@ fn renamed(text: &str, name: &str) -> String {
     text.replace(&old, &format!("store_{name}"))
 }
 
-/// Everything that could be left out.
+/// Returns the spans of all parts that are candidates for removal.
 fn parts(text: &str) -> Vec<Span> {
     let loaded = load("less.cmsl", text);
     let mut found = Vec::new();

@@ -1,11 +1,12 @@
-//! Classes of objects: a root with a tag, classes that derive from it, and two that are related.
+//! Generates ordinary classes: a root class with a `tag` attribute, classes derived from it, and a
+//! pair of classes linked by an inverse relation.
 
 use super::scope::Variable;
 use super::ty::Ty;
 use super::{Generator, Shape, Signature};
 use std::rc::Rc;
 
-/// How a pair of classes is related: the types of both sides, by class.
+/// Possible types for the two sides of the inverse relation: `owner::pets` and `pet::owners`.
 const RELATIONS: [(&str, &str); 4] = [
     ("list<pet>", "owner"),
     ("pet", "owner"),
@@ -66,7 +67,7 @@ impl Generator {
         }
     }
 
-    /// Makes attributes of `this` visible.
+    /// Adds the attributes of `this` to the scope.
     pub fn enter(&mut self, fields: &[(String, Ty)]) {
         for (name, ty) in fields {
             self.scope.push(Variable {
@@ -140,7 +141,7 @@ impl Generator {
         });
     }
 
-    /// The methods of a class, and its end.
+    /// Writes the methods of a class and closes its declaration.
     fn members(&mut self, mut shape: Shape) {
         let inherited = std::mem::take(&mut shape.methods);
         let is_root = shape.base.is_none();
@@ -208,13 +209,13 @@ impl Generator {
             let call = format!("{base}::{} ({})", signature.name, names.join(", "));
             self.line(&format!("{call};"));
         }
-        // A method that changes nothing is `const` by itself, and then checks no invariant.
+        // A method that modifies nothing is implicitly `const` and would skip the invariant check.
         self.line("tag = tag;");
         let size = 1 + self.random.below(2);
         self.routine(signature, &names, size);
     }
 
-    /// `show`, which writes the simple attributes of the class and its bases.
+    /// Writes the method `show`, which formats the attributes of the class and its bases.
     fn show_method(&mut self, shape: &Shape, is_root: bool) {
         let inherited = match shape.base {
             Some(base) => self.classes[base].fields.len(),
@@ -241,7 +242,7 @@ impl Generator {
         ));
     }
 
-    /// Two classes with a relation that the compiler keeps.
+    /// Writes the classes `owner` and `pet`, whose inverse relation is maintained automatically.
     fn pair(&mut self) {
         let (pets, owners) = *self.random.of(&RELATIONS);
         let first = self.classes.len();
@@ -290,7 +291,7 @@ impl Generator {
         }
     }
 
-    /// The name of one of the pair, which may not be there yet.
+    /// Returns the name of a class of the pair, which may not be in `classes` yet.
     fn name_of_future(&self, of: &Ty, first: usize) -> &'static str {
         match of {
             Ty::Class(id) if *id == first => "owner",

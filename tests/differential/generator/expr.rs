@@ -1,4 +1,4 @@
-//! Expressions of a type that is asked for.
+//! Generates expressions of a given type.
 
 use super::Generator;
 use super::ty::{INTEGERS, Ty};
@@ -7,7 +7,7 @@ const WORDS: [&str; 8] = ["", "a", "bc", "grün", "x-y", "Zoo", "ümlaut", "0"];
 const CHARS: [char; 6] = ['a', 'z', 'Q', 'ö', '0', '-'];
 
 impl Generator {
-    /// An expression of the type, or of one that widens to it.
+    /// Returns an expression of type `ty`, or of a type that widens to `ty`.
     pub fn expr(&mut self, ty: &Ty, depth: usize) -> String {
         if depth == 0 || self.random.percent(25) {
             return self.leaf(ty);
@@ -44,7 +44,7 @@ impl Generator {
         }
     }
 
-    /// An expression of exactly the type.
+    /// Returns an expression of exactly the type `ty`.
     fn exact(&mut self, ty: &Ty, depth: usize) -> String {
         let value = self.expr(ty, depth);
         if ty.is_number() {
@@ -56,7 +56,7 @@ impl Generator {
         }
     }
 
-    /// A small index, which is mostly in range.
+    /// Returns a small index that is usually in range.
     pub fn index(&mut self) -> String {
         if self.random.percent(30)
             && let Some(name) = self.variable(&Ty::Int)
@@ -102,7 +102,7 @@ impl Generator {
         (*self.random.of(&all)).to_owned()
     }
 
-    /// A variable, a part of one, or a literal.
+    /// Returns a variable, an element or attribute of a variable, or a literal.
     pub fn leaf(&mut self, ty: &Ty) -> String {
         if self.random.percent(65)
             && let Some(name) = self.stored(ty)
@@ -137,7 +137,7 @@ impl Generator {
                 }
                 self.new_object(*id, 0)
             }
-            // A collection has no literal: an empty one is a function's.
+            // Collections have no literals, so call a helper that returns an empty one.
             other => {
                 let name = self.empty_of(other);
                 format!("{name} ()")
@@ -145,7 +145,7 @@ impl Generator {
         }
     }
 
-    /// A binary operator on whole numbers, and what else gives one.
+    /// Returns an integer expression: an operator, a cast or a call of a predefined function.
     fn integer(&mut self, ty: &Ty, depth: usize) -> String {
         let depth = depth - 1;
         match self.random.below(16) {
@@ -203,7 +203,7 @@ impl Generator {
         }
     }
 
-    /// An operand that meets the others in a type that widens to this one.
+    /// Returns an operand whose common type with any other such operand widens to `ty`.
     fn operand(&mut self, ty: &Ty, depth: usize) -> String {
         let narrower = ty.narrower();
         if !narrower.is_empty() && self.random.percent(30) {
@@ -221,7 +221,8 @@ impl Generator {
             0..5 => {
                 let op = *self.random.of(&["+", "-", "*", "/"]);
                 let (a, b) = (self.expr(ty, depth), self.operand(ty, depth));
-                // Whole numbers alone would divide as such, and meet in what does not widen.
+                // Cast both operands. Two integers would use integer division, and their common
+                // type might not widen to `ty`.
                 let name = self.name_of(ty);
                 format!("(({name}) ({a}) {op} ({name}) ({b}))")
             }

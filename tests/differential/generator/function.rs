@@ -1,9 +1,9 @@
-//! Control flow, and bodies of functions.
+//! Generates control flow and function bodies.
 
 use super::ty::Ty;
 use super::{Generator, Signature};
 
-/// The exceptions that catches name, most of them predefined.
+/// Exception classes for `catch` clauses. All but `worse` and `failure` are predefined.
 const CAUGHT: [&str; 9] = [
     "arithmetic_error",
     "index_out_of_range",
@@ -35,7 +35,7 @@ impl Generator {
         }
     }
 
-    /// A body that is repeated; what leaves loops may stand in it.
+    /// Writes a loop body, which may contain `break` and `continue`, and closes it.
     fn repeated(&mut self, depth: usize) {
         let leaves = std::mem::replace(&mut self.leaves, true);
         self.loops += 1;
@@ -46,7 +46,7 @@ impl Generator {
         self.close();
     }
 
-    /// Declares a variable that must not change.
+    /// Declares a variable that generated statements must not modify.
     fn fixed(&mut self, name: &str, ty: &Ty) {
         self.declare(name, ty);
         if let Some(variable) = self.scope.last_mut() {
@@ -207,7 +207,8 @@ impl Generator {
         self.line(&format!("if ({condition}) throw new {class} ({argument});"));
     }
 
-    /// `break`, `continue` or `return`, in some cases only, so that what follows can be reached.
+    /// Writes a `break`, `continue` or `return` under a condition, so that the following code stays
+    /// reachable.
     pub fn leave(&mut self) {
         let condition = self.expr(&Ty::Boolean, 1);
         let what = match self.random.below(3) {
@@ -222,7 +223,8 @@ impl Generator {
         self.line(&format!("if ({condition}) {what};"));
     }
 
-    /// A routine with a body; the line that opens it is written already.
+    /// Writes the body of a function or method and closes it. The caller has written the opening
+    /// line.
     pub fn routine(&mut self, signature: &Signature, names: &[String], size: usize) {
         let outer = self.scope.len();
         let pure = std::mem::replace(&mut self.pure, signature.pure);
@@ -244,7 +246,7 @@ impl Generator {
         self.close();
     }
 
-    /// `int f (int p, string q)`, with the names of the parameters.
+    /// Returns a function header such as `int f (int p, string q)`, and the parameter names.
     pub fn head(&mut self, signature: &Signature) -> (String, Vec<String>) {
         let names: Vec<String> = signature
             .parameters
@@ -261,7 +263,7 @@ impl Generator {
         (head, names)
     }
 
-    /// A condition of a contract that mostly holds.
+    /// Returns a `pre` or `post` clause that usually holds, or an empty string for no clause.
     pub fn contract(&mut self, kind: &str) -> String {
         if !self.random.percent(25) {
             return String::new();

@@ -1,5 +1,5 @@
-//! Servers beside the one that main calls: one that it calls itself, and an array of them with
-//! several calls at a time.
+//! Generates ledgers, the servers other than the store. The store makes nested calls to one ledger,
+//! and `main` makes concurrent calls to an array of ledgers.
 
 use super::Generator;
 use super::ty::Ty;
@@ -9,7 +9,7 @@ impl Generator {
         format!("ledger_{}", self.seed)
     }
 
-    /// A server class, and one that derives from it.
+    /// Writes the ledger server class and, for odd seeds, a class derived from it.
     pub fn ledgers(&mut self) {
         let name = self.ledger();
         let thing = self.name_of(&Ty::Class(0));
@@ -32,8 +32,8 @@ impl Generator {
         ));
         self.line("return total;");
         self.close();
-        // Loops that are split call what never raises: calls behind one that raises may have been
-        // sent.
+        // Loops that the compiler may split call `tally`, which never raises. If it did, the calls
+        // of later iterations might already have been sent.
         self.line("int tally (int by) { if (total < 60) total += by; return total; }");
         self.open(&format!("{thing} keep ({thing} given)"));
         self.line(&format!("{thing} former = kept;"));
@@ -82,7 +82,8 @@ impl Generator {
         self.close();
     }
 
-    /// A statement or two of a method with one parameter, of whose type it returns a value.
+    /// Writes one or two statements for a method whose only parameter and result both have type
+    /// `ty`.
     fn own_statements(&mut self, parameter: &str, ty: &Ty) {
         let result = std::mem::replace(&mut self.result, ty.clone());
         let outer = self.scope.len();
@@ -93,7 +94,7 @@ impl Generator {
         self.result = result;
     }
 
-    /// A statement of the store that calls the server it knows.
+    /// Writes a statement in which the store calls its ledger.
     pub fn nested_call(&mut self) {
         let value = self.expr(&Ty::Int, 1);
         match self.random.below(6) {
@@ -129,7 +130,7 @@ impl Generator {
         }
     }
 
-    /// `array`, which makes several calls at a time.
+    /// Writes the function `array`, which calls an array of ledgers concurrently.
     pub fn array_calls(&mut self) {
         let ledger = self.ledger();
         let add = self.random.between(0, 9);
@@ -147,7 +148,7 @@ impl Generator {
         self.close();
     }
 
-    /// Futures of all, accepted in whatever order they come.
+    /// Writes code that invokes every ledger and accepts the replies in any order.
     fn all_then_each(&mut self, add: i64) {
         let (all, order) = (self.fresh("all"), self.fresh("order"));
         self.line(&format!("future<int> {all}[3];"));
@@ -171,7 +172,8 @@ impl Generator {
         self.close();
     }
 
-    /// A loop that the compiler may split into calls and replies.
+    /// Writes a loop that the compiler may split, so that it sends all calls before it awaits the
+    /// replies.
     fn every_server(&mut self) {
         let (sum, by) = (self.fresh("sum"), self.random.between(1, 6));
         self.line(&format!("int {sum} = 0;"));
@@ -191,7 +193,7 @@ impl Generator {
         self.line(&format!("println (\"{{}}\", {sum});"));
     }
 
-    /// An object that each server gets a copy of.
+    /// Writes code that passes one object to every ledger, each of which must receive its own copy.
     fn objects_to_each(&mut self) {
         let object = self.fresh("o");
         let class = self.name_of(&Ty::Class(0));

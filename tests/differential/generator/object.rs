@@ -1,10 +1,10 @@
-//! Objects and calls in expressions.
+//! Generates expressions that create objects, call functions and format values.
 
 use super::ty::Ty;
 use super::{Generator, Signature};
 
 impl Generator {
-    /// `new C (…)` with one of its constructors.
+    /// Returns `new C (…)` for a random constructor of the class.
     pub fn new_object(&mut self, id: usize, depth: usize) -> String {
         let name = self.classes[id].name.clone();
         let constructors = self.classes[id].constructors.clone();
@@ -26,7 +26,7 @@ impl Generator {
         }
     }
 
-    /// The classes that derive from one, itself included.
+    /// Returns the class `id` and all classes derived from it.
     fn derived(&self, id: usize) -> Vec<usize> {
         let mut found = vec![id];
         for (candidate, shape) in self.classes.iter().enumerate() {
@@ -37,7 +37,7 @@ impl Generator {
         found
     }
 
-    /// A reference to an object, or to several.
+    /// Returns an expression that refers to one or more objects.
     pub fn object(&mut self, ty: &Ty, depth: usize) -> String {
         let Ty::Class(id) = ty else {
             return self.leaf(ty);
@@ -54,7 +54,7 @@ impl Generator {
                 format!("{} [{count}]", self.new_object(class, 0))
             }
             4 => {
-                // A cast to a class that the object may not have.
+                // A downcast, which may fail at run time.
                 let mut root = *id;
                 while let Some(base) = self.classes[root].base {
                     root = base;
@@ -77,7 +77,8 @@ impl Generator {
         }
     }
 
-    /// A call with the result, if there is something to call.
+    /// Returns a call with result type `ty`, or `None` if no suitable function or method may be
+    /// called here.
     pub fn call_of(&mut self, ty: &Ty, depth: usize) -> Option<String> {
         if self.loops > 1 {
             return None;
@@ -107,7 +108,7 @@ impl Generator {
         Some(format!("{object}{}", self.call(&signature, depth)))
     }
 
-    /// `f (a, b)`
+    /// Returns a call such as `f (a, b)`, with random arguments.
     pub fn call(&mut self, signature: &Signature, depth: usize) -> String {
         let is_overloaded = signature.name.starts_with("over");
         let arguments: Vec<String> = signature
@@ -127,7 +128,7 @@ impl Generator {
         format!("{} ({})", signature.name, arguments.join(", "))
     }
 
-    /// The function that gives an empty value of a type.
+    /// Returns the name of the helper function that returns an empty value of type `ty`.
     pub fn empty_of(&mut self, ty: &Ty) -> String {
         let known = self.empties.iter().position(|known| known == ty);
         let index = known.unwrap_or_else(|| {
@@ -137,7 +138,7 @@ impl Generator {
         format!("empty_{index}")
     }
 
-    /// What shows a value.
+    /// Returns a printable expression that represents `value`.
     pub fn show(&mut self, value: &str, ty: &Ty) -> String {
         if ty.is_simple() || *ty == Ty::Boolean {
             return value.to_owned();
@@ -160,7 +161,8 @@ impl Generator {
         format!("show_{index} ({value})")
     }
 
-    /// The functions that were asked for; showing one collection may need another's.
+    /// Writes the helper functions that the program uses. The helper that formats a collection may
+    /// request further helpers for its elements.
     pub fn helpers(&mut self) {
         for index in 0..self.empties.len() {
             let name = self.name_of(&self.empties[index].clone());

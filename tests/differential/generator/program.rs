@@ -1,9 +1,10 @@
-//! The parts of a program in their order.
+//! Generates the top-level structure of a program.
 
 use super::ty::{INTEGERS, Ty};
 use super::{Generator, Signature};
 
-/// Says which class an exception has.
+/// Source code of the program's own exception classes, and of `kind_of`, which describes the class
+/// of an exception.
 const KIND_OF: &str = r#"string kind_of (exception e)
 {
     try { throw e; }
@@ -101,7 +102,7 @@ impl Generator {
         self.functions.push(signature.clone());
     }
 
-    /// Functions of one name, told apart by types.
+    /// Writes overloads of one function name with different parameter types.
     fn overloads(&mut self) {
         let name = self.fresh("over");
         let first = self.random.of(&INTEGERS).clone();
@@ -157,13 +158,14 @@ impl Generator {
         self.close();
     }
 
-    /// The server that the store knows, and an array.
+    /// Writes the creation of the store's ledger and of the array of ledgers. `word` is `new` or
+    /// `server`.
     fn other_servers(&mut self, word: &str) {
         if !self.has_ledgers {
             return;
         }
         let seed = self.seed;
-        // The same for both ways to run.
+        // Derive these choices from the seed, so that the `new` and `server` branches agree.
         let class = if seed.is_multiple_of(2) {
             "ledger"
         } else {

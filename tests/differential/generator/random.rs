@@ -1,6 +1,5 @@
-//! Choices that a seed decides.
+//! A seeded pseudo-random number generator (SplitMix64).
 
-/// A sequence of choices.
 pub struct Random(u64);
 
 impl Random {
@@ -16,18 +15,18 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// A number below `count`.
+    /// Returns a number in `0..count`.
     pub fn below(&mut self, count: usize) -> usize {
         (self.next() % count.max(1) as u64) as usize
     }
 
-    /// A number of the range, its ends included.
+    /// Returns a number in `least..=greatest`.
     pub fn between(&mut self, least: i64, greatest: i64) -> i64 {
         let count = (greatest - least + 1) as u64;
         least + (self.next() % count) as i64
     }
 
-    /// True so many times out of a hundred.
+    /// Returns true with a probability of `of_hundred` percent.
     pub fn percent(&mut self, of_hundred: usize) -> bool {
         self.below(100) < of_hundred
     }

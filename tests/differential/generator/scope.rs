@@ -1,4 +1,4 @@
-//! What can be named where an expression stands.
+//! Tracks the variables in scope and picks random ones for use in expressions.
 
 use super::Generator;
 use super::ty::Ty;
@@ -22,7 +22,7 @@ impl Generator {
         });
     }
 
-    /// The variables that are not hidden by inner ones.
+    /// Returns the variables that are not shadowed.
     fn visible(&self) -> Vec<Variable> {
         let mut visible: Vec<Variable> = Vec::new();
         for variable in self.scope.iter().rev() {
@@ -38,13 +38,13 @@ impl Generator {
         (!fitting.is_empty()).then(|| self.random.of(&fitting).clone())
     }
 
-    /// A variable of exactly the type.
+    /// Picks a variable of exactly the type `ty`.
     pub fn variable(&mut self, ty: &Ty) -> Option<String> {
         self.pick(|variable| variable.ty == *ty)
             .map(|found| found.name)
     }
 
-    /// A variable that may be changed here.
+    /// Picks a variable that the current code may modify.
     pub fn changeable(&mut self, fits: impl Fn(&Ty) -> bool) -> Option<Variable> {
         let pure = self.pure;
         self.pick(|one| {
@@ -53,7 +53,7 @@ impl Generator {
         })
     }
 
-    /// A variable of the type, or a part of one.
+    /// Picks a variable, element or attribute of type `ty`.
     pub fn stored(&mut self, ty: &Ty) -> Option<String> {
         let mut ways: Vec<(String, Option<Ty>)> = Vec::new();
         let mut fields: Vec<String> = Vec::new();
@@ -109,7 +109,8 @@ impl Generator {
         variable.is_some_and(|one| matches!(one.ty, Ty::List(_)))
     }
 
-    /// A key that a map may have: no part of anything, so that this ends.
+    /// Returns a key that a map is likely to contain. The key is a plain variable or a literal, so
+    /// that the recursion through `stored` terminates.
     pub fn leaf_of_key(&mut self, ty: &Ty) -> String {
         match self.variable(ty) {
             Some(name) if self.random.percent(50) => name,
@@ -126,7 +127,7 @@ impl Generator {
         }
     }
 
-    /// Something that `length` counts.
+    /// Picks a variable that `length` accepts.
     pub fn countable(&mut self) -> Option<String> {
         let found = self.pick(|one| {
             matches!(
@@ -137,7 +138,8 @@ impl Generator {
         found.map(|found| found.name)
     }
 
-    /// Something that `contains`, and what of.
+    /// Picks a collection that has a `contains` method. Returns its name and its element or key
+    /// type.
     pub fn holder(&mut self) -> Option<(String, Ty)> {
         let found =
             self.pick(|one| matches!(one.ty, Ty::List(_) | Ty::Set(_) | Ty::Bag(_) | Ty::Map(..)))?;
@@ -149,7 +151,7 @@ impl Generator {
         Some((found.name, of))
     }
 
-    /// A variable with a class.
+    /// Picks a variable of a class type. Returns its name and the index of the class.
     pub fn class_variable(&mut self) -> Option<(String, usize)> {
         let found = self.pick(|one| matches!(one.ty, Ty::Class(_)))?;
         match found.ty {
@@ -158,7 +160,8 @@ impl Generator {
         }
     }
 
-    /// Something a loop may go through, and what of.
+    /// Picks a variable that a loop can iterate over. Returns its name and the type of the loop
+    /// variable.
     pub fn iterable(&mut self) -> Option<(String, Ty)> {
         let found = self.pick(|one| {
             matches!(

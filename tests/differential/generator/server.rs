@@ -1,10 +1,10 @@
-//! The server class, and the calls that main makes of it.
+//! Generates the store, which is the main server class, and the calls that `main` makes to it.
 
 use super::ty::Ty;
 use super::{Generator, Signature};
 
 impl Generator {
-    /// The class; gives its public methods.
+    /// Writes the store's class and returns its public methods.
     pub fn server_class(&mut self) -> Vec<Signature> {
         let name = format!("store_{}", self.seed);
         self.open(&format!("server class {name}"));
@@ -29,7 +29,8 @@ impl Generator {
         }
         self.constructor(&name);
         self.books = self.has_ledgers;
-        // Helpers come first, so that methods may call them; they stand behind `private:`.
+        // Choose the helpers' signatures first, so that public methods can call them. Their bodies
+        // are written later, under `private:`.
         let mut private = Vec::new();
         for _ in 0..self.random.below(2) {
             private.push(self.server_signature("helper"));
@@ -74,7 +75,7 @@ impl Generator {
             self.open(&format!("{name} (int start)"));
         }
         self.line("count = start;");
-        // One that raises leaves nothing to call.
+        // Usually catch all exceptions: if the constructor raises, there is no store left to test.
         let size = if self.random.percent(10) { 2 } else { 0 };
         if size == 0 {
             let outer = self.scope.len();
@@ -138,7 +139,8 @@ impl Generator {
         self.close();
     }
 
-    /// `use`, which makes the same calls whatever the variable holds.
+    /// Writes the function `use`, which makes the same calls whether the store is a local object or
+    /// a server.
     pub fn calls(&mut self, public: &[Signature]) {
         let outer = self.scope.len();
         let book = match self.has_ledgers {
@@ -167,7 +169,8 @@ impl Generator {
         self.close();
     }
 
-    /// A call whose outcome is shown, be it an exception, and then the state of the server.
+    /// Writes a call, followed by code that prints its result or exception and then the state of
+    /// the server.
     fn guarded(&mut self, number: usize, signature: &Signature) {
         self.open("try");
         let outer = self.scope.len();

@@ -1,13 +1,13 @@
-//! Statements.
+//! Generates statements.
 
 use super::Generator;
 use super::ty::Ty;
 
-/// The most elements that a collection gets.
+/// Maximum length to which a collection may grow.
 const LENGTH_MAX: usize = 9;
 
 impl Generator {
-    /// Some statements in a scope of their own.
+    /// Writes `count` statements in a new scope.
     pub fn body(&mut self, count: usize, depth: usize) {
         let outer = self.scope.len();
         for _ in 0..count {
@@ -20,7 +20,7 @@ impl Generator {
         1 + self.random.below(2)
     }
 
-    /// One statement, with so many more levels below it.
+    /// Writes one statement that contains at most `depth` levels of nested statements.
     pub fn stmt(&mut self, depth: usize) {
         if self.books && !self.pure && self.loops < 2 && self.random.percent(9) {
             return self.nested_call();
@@ -48,7 +48,7 @@ impl Generator {
         }
     }
 
-    /// A statement without others below it.
+    /// Writes a statement that contains no block.
     fn plain(&mut self) {
         match self.random.below(22) {
             0..5 => self.declaration(),
@@ -66,7 +66,7 @@ impl Generator {
         }
     }
 
-    /// A condition that mostly holds.
+    /// Returns `true` most of the time, otherwise `false`.
     fn random_truth(&mut self) -> &'static str {
         if self.random.percent(85) {
             "true"
@@ -78,7 +78,7 @@ impl Generator {
     fn declaration(&mut self) {
         let ty = self.any();
         let name = match self.variable(&ty) {
-            // Inner blocks may hide outer variables.
+            // Inside a loop or `catch`, sometimes derive the name from that of a visible variable.
             Some(name) if self.random.percent(8) && self.loops + self.catches > 0 => {
                 self.fresh(&format!("{name}_"))
             }
@@ -103,7 +103,7 @@ impl Generator {
         let compound = self.random.percent(40);
         match &ty {
             Ty::Text => {
-                // What grows is kept short.
+                // Limit the length, so that strings cannot grow without bound.
                 let value = self.expr(&ty, 2);
                 let op = if compound { "+=" } else { "=" };
                 self.line(&format!("if (length ({name}) < 30) {name} {op} {value};"));
@@ -158,7 +158,7 @@ impl Generator {
         }
     }
 
-    /// A change of a collection or of an element.
+    /// Writes a statement that modifies a collection or one of its elements.
     fn mutation(&mut self) {
         let found = self.changeable(|ty| {
             matches!(

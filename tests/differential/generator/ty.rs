@@ -1,9 +1,8 @@
-//! The types that programs are made of.
+//! The types of generated programs, and random choices among them.
 
 use super::Generator;
 use std::rc::Rc;
 
-/// A type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ty {
     Void,
@@ -26,7 +25,7 @@ pub enum Ty {
     Set(Rc<Ty>),
     Bag(Rc<Ty>),
     Map(Rc<Ty>, Rc<Ty>),
-    /// A variable of so many elements.
+    /// An array with the given element type and length.
     Array(Rc<Ty>, usize),
 }
 
@@ -49,13 +48,13 @@ impl Ty {
         self.is_integer() || matches!(self, Ty::Float | Ty::Double)
     }
 
-    /// Whether it can be printed and compared with `<`.
+    /// Returns whether values of the type can be printed and compared with `<`.
     pub fn is_simple(&self) -> bool {
         self.is_number() || matches!(self, Ty::Char | Ty::Text | Ty::Enum(_))
     }
 
-    /// The types whose numbers may stand where one of this type is needed, so that no two of them
-    /// meet in a type that may not.
+    /// Returns number types that widen to this type, chosen so that the common type of any two of
+    /// them also widens to it.
     pub fn narrower(&self) -> &'static [Ty] {
         match self {
             Ty::Int => &[Ty::Octet, Ty::Short, Ty::UnsignedShort],
@@ -68,7 +67,7 @@ impl Ty {
         }
     }
 
-    /// The least and greatest value.
+    /// Returns the minimum and maximum value of an integer type.
     pub fn range(&self) -> (i128, i128) {
         match self {
             Ty::Octet => (0, 255),
@@ -83,7 +82,7 @@ impl Ty {
 }
 
 impl Generator {
-    /// The type as it is written, without the size of an array.
+    /// Returns the type's name in source code, without the length of an array.
     pub fn name_of(&self, ty: &Ty) -> String {
         match ty {
             Ty::Void => "void".to_owned(),
@@ -110,7 +109,7 @@ impl Generator {
         }
     }
 
-    /// A variable of the type as it is declared.
+    /// Returns the declaration of a variable of type `ty`, such as `int name[3]`.
     pub fn declared(&self, ty: &Ty, name: &str) -> String {
         match ty {
             Ty::Array(of, size) => format!("{} {name}[{size}]", self.name_of(of)),
@@ -118,7 +117,7 @@ impl Generator {
         }
     }
 
-    /// A type without parts.
+    /// Picks a number, string, character or enumeration type.
     pub fn simple(&mut self) -> Ty {
         match self.random.below(20) {
             0..5 => Ty::Int,
@@ -132,7 +131,7 @@ impl Generator {
         }
     }
 
-    /// A type of elements of sets and keys of maps.
+    /// Picks a type for set elements and map keys.
     fn key(&mut self) -> Ty {
         match self.random.below(8) {
             0..3 => Ty::Int,
@@ -143,7 +142,7 @@ impl Generator {
         }
     }
 
-    /// Any type of values or references.
+    /// Picks any value or reference type.
     pub fn any(&mut self) -> Ty {
         match self.random.below(20) {
             0..9 => self.simple(),
@@ -161,7 +160,7 @@ impl Generator {
         }
     }
 
-    /// A type of what is passed and returned.
+    /// Picks a type for a parameter or result, which excludes arrays.
     pub fn passed(&mut self) -> Ty {
         match self.any() {
             Ty::Array(..) => Ty::Int,
@@ -178,7 +177,7 @@ impl Generator {
         }
     }
 
-    /// A class that is no exception.
+    /// Picks one of the generated classes, which excludes exceptions.
     pub fn class_type(&mut self) -> Ty {
         Ty::Class(self.random.below(self.classes.len()))
     }

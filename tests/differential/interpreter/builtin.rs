@@ -11,7 +11,7 @@ use super::value::{Ty, Value};
 use super::{Frame, Interpreter, Step, abandon, number};
 
 impl<'a> Interpreter<'a> {
-    /// A call of a predefined function.
+    /// Evaluates a call of a predefined function.
     pub(super) fn predefined(
         &mut self,
         name: &str,
@@ -46,7 +46,7 @@ impl<'a> Interpreter<'a> {
             }
             ("is_nan", [value]) => match number::as_type(value, &Ty::Double) {
                 Some(Value::Double(x)) => Ok(Value::Boolean(x.is_nan())),
-                _ => abandon("no number"),
+                _ => abandon("argument of `is_nan` is not a number"),
             },
             ("parse_int", [Value::Text(text)]) => match text.trim().parse::<i64>() {
                 Ok(n) => Ok(Value::Integer(super::value::Width::Long, n.into())),
@@ -73,7 +73,7 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    /// `min (a, b)`, `max (a, b)`: of a number and a NaN, the number.
+    /// Evaluates `min (a, b)` or `max (a, b)`. If one operand is NaN, the result is the other.
     fn extreme(&mut self, greater: bool, a: &Value, b: &Value, of: &[Expr]) -> Step<Value> {
         let (mut a, mut b) = (a.clone(), b.clone());
         if a.ty().is_number() && b.ty().is_number() {
@@ -103,17 +103,17 @@ impl<'a> Interpreter<'a> {
                 return Err(self.raise("null_reference", "", span));
             }
             Value::Reference(items) => items.len(),
-            _ => return abandon("the length of what has none"),
+            _ => return abandon("`length` of a value that has no length"),
         } as i128))
     }
 
-    /// A template with its `{}` filled in.
+    /// Evaluates a format string, replacing each `{}` with the next argument.
     fn template(&mut self, arguments: &'a [Expr], frame: &mut Frame<'a>) -> Step<String> {
         let Some((template, values)) = arguments.split_first() else {
-            return abandon("no template");
+            return abandon("missing format string");
         };
         let ExprKind::Literal(Literal::String(template)) = &template.kind else {
-            return abandon("a template is no literal");
+            return abandon("format string is not a literal");
         };
         let values = self.values(values, frame)?;
         let mut values = values.iter();
@@ -137,7 +137,7 @@ impl<'a> Interpreter<'a> {
         Ok(text)
     }
 
-    /// A value as `{}` writes it.
+    /// Formats a value as `{}` does.
     fn show(&self, value: &Value) -> String {
         match value {
             Value::Boolean(b) => b.to_string(),
@@ -155,7 +155,7 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    /// A method that changes the collection in a place.
+    /// Evaluates a method call that modifies the collection denoted by `object`.
     pub(super) fn change(
         &mut self,
         object: &'a Expr,
@@ -170,7 +170,7 @@ impl<'a> Interpreter<'a> {
         let last = values.len();
         for (position, value) in (1..).zip(values) {
             let ty = match (method, &place.ty) {
-                // The index of a list.
+                // A list index is not converted to the element type.
                 ("insert", Ty::List(_)) if position < last => None,
                 ("remove", Ty::List(_)) => None,
                 ("set", map) if position == last => Some(map.element()),
@@ -185,11 +185,11 @@ impl<'a> Interpreter<'a> {
         match collection::change(&before, method, &fitted) {
             Some(Change::Done(after)) => self.write(&place, after, frame, span),
             Some(Change::Index) => Err(self.raise("index_out_of_range", "", span)),
-            None => abandon("an unknown method"),
+            None => abandon("unknown method"),
         }
     }
 
-    /// A method of a predefined type that changes nothing.
+    /// Evaluates a read-only method of a predefined type.
     pub(super) fn value_method(
         &mut self,
         value: &Value,
@@ -231,7 +231,7 @@ impl<'a> Interpreter<'a> {
             (Value::Text(text), name, arguments) => {
                 return self.text_method(text, name, arguments, span);
             }
-            _ => return abandon("an unknown method"),
+            _ => return abandon("unknown method"),
         })
     }
 
@@ -274,7 +274,7 @@ impl<'a> Interpreter<'a> {
             ("trim", []) => Value::text(text.trim()),
             ("upper", []) => Value::text(&text.to_uppercase()),
             ("lower", []) => Value::text(&text.to_lowercase()),
-            _ => return abandon("an unknown method of strings"),
+            _ => return abandon("unknown string method"),
         })
     }
 }
@@ -288,7 +288,8 @@ fn show_float(x: f64, digits: &str) -> String {
     }
 }
 
-/// Functions of real numbers whose result IEEE 754 determines.
+/// Evaluates a floating-point function. Only functions whose result is fully specified by IEEE 754
+/// are supported.
 fn real_function(name: &str, values: &[Value]) -> Step<Value> {
     let reals: Vec<f64> = values
         .iter()
@@ -304,6 +305,6 @@ fn real_function(name: &str, values: &[Value]) -> Step<Value> {
         ("round", [x]) => x.round(),
         ("trunc", [x]) => x.trunc(),
         ("fmod", [x, y]) => x % y,
-        _ => return abandon(&format!("the function {name}")),
+        _ => return abandon(&format!("unsupported function {name}")),
     }))
 }

@@ -1,4 +1,4 @@
-//! Calls: which routine is meant, and what runs around its body.
+//! Calls: overload resolution, virtual dispatch, contracts, invariants and constructors.
 
 use cmsl_parser::Span;
 use cmsl_parser::ast::{ContractKind, Expr, Function, New, Path};
@@ -21,7 +21,8 @@ impl<'a> Interpreter<'a> {
             .collect()
     }
 
-    /// How well an argument fits a parameter; smaller is better.
+    /// Ranks how well an argument matches a parameter type. Lower is better, and `None` means no
+    /// match.
     fn fit(&self, argument: &Expr, frame: &Frame<'a>, to: &Ty) -> Option<u8> {
         let from = self.ty_of(argument, frame);
         if from == *to {
@@ -42,7 +43,7 @@ impl<'a> Interpreter<'a> {
         (from.is_number() && to.is_number() && is_constant(argument)).then_some(2)
     }
 
-    /// Which of several routines of a name a call means.
+    /// Selects the overload that best matches the arguments.
     pub(super) fn choose(
         &self,
         candidates: &[&Routine<'a>],
@@ -76,7 +77,7 @@ impl<'a> Interpreter<'a> {
         pairs.map(|(value, ty)| self.converted(value, ty)).collect()
     }
 
-    /// `f (a)`
+    /// Evaluates `f (a)`.
     pub(super) fn call(
         &mut self,
         path: &'a Path,
@@ -94,12 +95,12 @@ impl<'a> Interpreter<'a> {
             let methods = owner.map_or(Vec::new(), |owner| self.world.methods(owner, name));
             if !methods.is_empty() {
                 let Some(routine) = self.choose(&methods, arguments, frame) else {
-                    return abandon("no method fits");
+                    return abandon("no matching method");
                 };
                 let values = self.values(arguments, frame)?;
                 let values = self.fit_all(values, &routine)?;
                 let Some(this) = frame.this else {
-                    return abandon("a method without an object");
+                    return abandon("method call without an object");
                 };
                 return match exact {
                     Some(_) => self.run_routine(&routine, Some(this), values),
@@ -110,7 +111,7 @@ impl<'a> Interpreter<'a> {
         if let Some(functions) = self.world.functions(path, &frame.module) {
             let functions: Vec<&Routine> = functions.iter().collect();
             let Some(routine) = self.choose(&functions, arguments, frame) else {
-                return abandon("no function fits");
+                return abandon("no matching function");
             };
             let values = self.values(arguments, frame)?;
             let values = self.fit_all(values, &routine)?;
@@ -125,7 +126,7 @@ impl<'a> Interpreter<'a> {
         self.predefined(name, arguments, frame, span)
     }
 
-    /// `x->m (a)`, `x.m (a)`
+    /// Evaluates `x->m (a)` or `x.m (a)`.
     pub(super) fn method_call(
         &mut self,
         object: &'a Expr,
@@ -142,18 +143,19 @@ impl<'a> Interpreter<'a> {
         let item = self.used(object, frame, span)?;
         let methods = self.world.methods(class, name);
         let Some(routine) = self.choose(&methods, arguments, frame) else {
-            return abandon("no method fits");
+            return abandon("no matching method");
         };
         let values = self.values(arguments, frame)?;
         let values = self.fit_all(values, &routine)?;
         match item {
             Item::Server(id) => self.command(id, &routine, &values, span),
             Item::Object(id) => self.dispatch(id, &routine, values),
-            Item::Null => abandon("null has a method"),
+            Item::Null => abandon("method call on null"),
         }
     }
 
-    /// The object that a method is called of, which is used before the arguments are evaluated.
+    /// Evaluates the receiver of a method call. A null receiver raises before the arguments are
+    /// evaluated.
     pub(super) fn used(
         &mut self,
         object: &'a Expr,
@@ -161,7 +163,7 @@ impl<'a> Interpreter<'a> {
         span: Span,
     ) -> Step<Item> {
         let Value::Reference(items) = self.eval(object, frame)? else {
-            return abandon("a method of what is no reference");
+            return abandon("receiver is not a reference");
         };
         match items.first() {
             Some(Item::Null) | None => Err(self.raise("null_reference", "", span)),
@@ -169,7 +171,7 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    /// The method that the object's own class has in the place of one.
+    /// Runs `method`, or its override in the dynamic class of `this`.
     pub(super) fn dispatch(
         &mut self,
         this: usize,
@@ -184,7 +186,7 @@ impl<'a> Interpreter<'a> {
         self.run_routine(&own, Some(this), arguments)
     }
 
-    /// Runs a body with its contract.
+    /// Runs a function or method, and checks its contracts and the object's invariants.
     pub(super) fn run_routine(
         &mut self,
         routine: &Routine<'a>,
@@ -195,7 +197,7 @@ impl<'a> Interpreter<'a> {
         let mut frame = self.frame(routine, this, arguments);
         self.contracts(ContractKind::Pre, routine, &mut frame)?;
         let Some(body) = &routine.defined.body else {
-            return abandon("no body");
+            return abandon("function has no body");
         };
         let value = match self.block(body, &mut frame)? {
             Flow::Return(value) => value,
@@ -212,7 +214,7 @@ impl<'a> Interpreter<'a> {
         Ok(value)
     }
 
-    /// Counts a call that runs inside of those that run.
+    /// Increments the call depth, and abandons the program beyond `DEPTH_MAX`.
     fn descend(&mut self) -> Step<()> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
@@ -282,7 +284,7 @@ impl<'a> Interpreter<'a> {
         Err(self.raise(class, &text, condition.span))
     }
 
-    /// What must hold of an object as one of a class.
+    /// Checks the invariants of `class` and its bases on the object `this`.
     fn invariants(&mut self, this: usize, class: usize) -> Step<()> {
         if let Some(base) = self.world.classes[class].base {
             self.invariants(this, base)?;
@@ -299,7 +301,8 @@ impl<'a> Interpreter<'a> {
         Ok(())
     }
 
-    /// The constructor of a class that a creation means; none for the empty one.
+    /// Selects the constructor that matches the arguments. Returns `None` if the class declares no
+    /// constructor.
     pub(super) fn constructor(
         &self,
         class: usize,
@@ -312,11 +315,11 @@ impl<'a> Interpreter<'a> {
         }
         match self.choose(&all, arguments, frame) {
             Some(routine) => Ok(Some(routine)),
-            None => abandon("no constructor fits"),
+            None => abandon("no matching constructor"),
         }
     }
 
-    /// A new object of a class.
+    /// Allocates, initialises and constructs an object.
     pub(super) fn create(
         &mut self,
         class: usize,
@@ -336,7 +339,7 @@ impl<'a> Interpreter<'a> {
         Ok(object)
     }
 
-    /// Runs the constructor of a class for an object of it or of a class that derives from it.
+    /// Runs a constructor of `class` on an object of that class or of a derived class.
     fn construct(
         &mut self,
         object: usize,
@@ -347,7 +350,7 @@ impl<'a> Interpreter<'a> {
         self.descend()?;
         let base = self.world.classes[class].base;
         let Some(constructor) = constructor else {
-            // The predefined classes have one with a message.
+            // Predefined exception classes have an implicit constructor that takes a message.
             if let (true, Some(message)) = (self.world.is_predefined(class), arguments.first()) {
                 self.depth -= 1;
                 return self.set_field(object, 0, message.clone());
@@ -387,7 +390,7 @@ impl<'a> Interpreter<'a> {
         all.find(|one| one.parameters.is_empty()).cloned()
     }
 
-    /// `new C (a) [n]`
+    /// Evaluates `new C (a) [n]`.
     pub(super) fn new_objects(
         &mut self,
         new: &'a New,
@@ -395,7 +398,7 @@ impl<'a> Interpreter<'a> {
         span: Span,
     ) -> Step<Value> {
         let Some(Ty::Class(class)) = self.world.ty_named(&new.class, &frame.module) else {
-            return abandon("a class of the embedding code");
+            return abandon("classes of embedded Rust code are not supported");
         };
         let constructor = self.constructor(class, &new.arguments, frame)?;
         let mut values = self.values(&new.arguments, frame)?;
@@ -415,7 +418,7 @@ impl<'a> Interpreter<'a> {
         Ok(Value::Reference(items.into()))
     }
 
-    /// How many objects or servers are asked for.
+    /// Evaluates the `[n]` of `new` or `server`, which must be positive.
     pub(super) fn length_of(
         &mut self,
         size: &'a Expr,
@@ -423,7 +426,7 @@ impl<'a> Interpreter<'a> {
         span: Span,
     ) -> Result<usize, Stop> {
         let Value::Integer(_, length) = self.eval(size, frame)? else {
-            return abandon("a size is no number");
+            return abandon("size is not an integer");
         };
         match usize::try_from(length) {
             Ok(length) if length > 0 => Ok(length),

@@ -1,19 +1,21 @@
-//! Collections: what their methods do to them.
+//! Operations on lists, arrays, sets, bags and maps.
 
 use std::cmp::Ordering;
 use std::rc::Rc;
 
 use super::value::Value;
 
-/// How a method of a collection ends.
+/// Outcome of a method that modifies a collection.
 pub enum Change {
     Done(Value),
-    /// There is no element at the index.
+    /// The index is out of range.
     Index,
 }
 
-/// Where an element is or belongs: in ascending order, a NaN last, and at the end if it has no
-/// order.
+/// Returns `Ok` with the position of `key`, or `Err` with the position at which to insert it.
+///
+/// Elements are in ascending order with NaN last. Values of unordered types are inserted at the
+/// end.
 fn place<T>(all: &[T], key: &Value, of: impl Fn(&T) -> &Value) -> Result<usize, usize> {
     if let Some(found) = all.iter().position(|one| of(one).equals(key)) {
         return Ok(found);
@@ -32,7 +34,8 @@ fn index(of: &Value, length: usize) -> Option<usize> {
     usize::try_from(*index).ok().filter(|index| *index < length)
 }
 
-/// A method that changes a collection; none if it has no such method.
+/// Applies a modifying method to a copy of the collection. Returns `None` if there is no such
+/// method.
 pub fn change(collection: &Value, method: &str, arguments: &[Value]) -> Option<Change> {
     let first = arguments.first();
     Some(Change::Done(match (collection, method) {
@@ -75,7 +78,7 @@ pub fn change(collection: &Value, method: &str, arguments: &[Value]) -> Option<C
     }))
 }
 
-/// A set or bag with an element more or less.
+/// Returns a set or bag with `element` inserted or removed. `again` allows duplicates, as in a bag.
 fn element(
     all: &Rc<Vec<Value>>,
     method: &str,
@@ -95,7 +98,7 @@ fn element(
     Some(Rc::new(all))
 }
 
-/// A map in which a key has a value.
+/// Returns a copy of the map with `key` set to `value`.
 pub fn with_key(
     all: &Rc<Vec<(Value, Value)>>,
     key: &Value,
@@ -109,18 +112,18 @@ pub fn with_key(
     Rc::new(all)
 }
 
-/// The value of a key.
 pub fn get(all: &[(Value, Value)], key: &Value) -> Option<Value> {
     let (_, value) = all.iter().find(|(known, _)| known.equals(key))?;
     Some(value.clone())
 }
 
-/// A list, array or group's element.
+/// Returns the element at an index, or `None` if the index is out of range.
 pub fn at(all: &[Value], at: &Value) -> Option<Value> {
     all.get(index(at, all.len())?).cloned()
 }
 
-/// A list or array with another element at an index.
+/// Returns a copy of the list or array with one element replaced, or `None` if the index is out of
+/// range.
 pub fn with_index(all: &Rc<Vec<Value>>, at: &Value, value: Value) -> Option<Rc<Vec<Value>>> {
     let mut all = (**all).clone();
     let at = index(at, all.len())?;

@@ -1,4 +1,4 @@
-//! Expressions: operands from left to right.
+//! Evaluates expressions. Operands are evaluated from left to right.
 
 use cmsl_parser::Span;
 use cmsl_parser::ast::{BinaryOp, Expr, ExprKind, Fixity, Literal, StepOp, UnaryOp};
@@ -6,10 +6,11 @@ use cmsl_parser::ast::{BinaryOp, Expr, ExprKind, Fixity, Literal, StepOp, UnaryO
 use super::value::{Ty, Value, Width};
 use super::{Frame, Interpreter, Step, abandon, number};
 
-/// The longest string that a program makes.
+/// Maximum size of a string that a program builds, in bytes.
 const TEXT_BYTES_MAX: usize = 64 << 20;
 
-/// Whether an expression is made of literals only, which take the type that is needed.
+/// Returns whether an expression consists only of literals, in which case it adapts to the required
+/// type.
 pub(super) fn is_constant(expr: &Expr) -> bool {
     match &expr.kind {
         ExprKind::Literal(_) => true,
@@ -81,9 +82,9 @@ impl<'a> Interpreter<'a> {
             ExprKind::Server(server) => self.new_servers(server, frame, expr.span),
             ExprKind::Invoke(call) => self.invoke(call, frame),
             ExprKind::Accept(accept) => self.accept(accept, frame, expr.span),
-            ExprKind::Chain { .. } => abandon("a chain of very many operators"),
-            ExprKind::Find { .. } => abandon("names of servers"),
-            ExprKind::Error => abandon("a mistake"),
+            ExprKind::Chain { .. } => abandon("very long operator chains are not supported"),
+            ExprKind::Find { .. } => abandon("named servers are not supported"),
+            ExprKind::Error => abandon("syntax error"),
         }
     }
 
@@ -111,26 +112,26 @@ impl<'a> Interpreter<'a> {
             return Ok(self.heap[this].fields[field].clone());
         }
         let ExprKind::Path(path) = &expr.kind else {
-            return abandon("no name");
+            return abandon("expression is not a name");
         };
         if let Some(global) = self.world.global(path, &frame.module) {
             return match self.globals.get(global) {
                 Some(value) => Ok(value.clone()),
-                None => abandon("a variable before it is initialised"),
+                None => abandon("variable is read before it is initialised"),
             };
         }
         match self.world.enum_value(path, &frame.module) {
             Some((id, number)) => Ok(Value::Enum(id, number)),
             None if name == "ok" => Ok(Ty::Error.zero()),
-            None => abandon("an unknown name"),
+            None => abandon("unknown name"),
         }
     }
 
-    /// A condition.
+    /// Evaluates a condition.
     pub(super) fn holds(&mut self, expr: &'a Expr, frame: &mut Frame<'a>) -> Step<bool> {
         match self.eval(expr, frame)? {
             Value::Boolean(holds) => Ok(holds),
-            _ => abandon("a condition is not boolean"),
+            _ => abandon("condition is not boolean"),
         }
     }
 
@@ -147,7 +148,7 @@ impl<'a> Interpreter<'a> {
             (UnaryOp::Not, Value::Boolean(b)) => Value::Boolean(!b),
             (UnaryOp::Minus, Value::Float(x)) => Value::Float(-x),
             (UnaryOp::Minus, Value::Double(x)) => Value::Double(-x),
-            // The sign belongs to the literal.
+            // The sign is part of the literal, so choose the type after negating.
             (UnaryOp::Minus, Value::Integer(_, n)) if is_constant(operand) => {
                 let mut widths = [Width::Int, Width::Long].into_iter();
                 match widths.find(|width| width.holds(-n)) {
@@ -162,7 +163,7 @@ impl<'a> Interpreter<'a> {
             (UnaryOp::Complement, Value::Integer(width, n)) => {
                 Value::Integer(width, number::cut(!n, width))
             }
-            _ => return abandon("an operator does not fit"),
+            _ => return abandon("operator does not apply to its operand"),
         })
     }
 
@@ -209,8 +210,10 @@ impl<'a> Interpreter<'a> {
         self.operate(op, &a, &b, is_constant(right), span)
     }
 
-    /// An operator on values; `right` says whether the right one is a constant, which takes the
-    /// left one's type if nothing else fits.
+    /// Applies a binary operator to two values.
+    ///
+    /// `right` is true if the right operand is a constant. If the operands have no common type,
+    /// such a constant takes the type of the left operand.
     pub(super) fn operate(
         &mut self,
         op: BinaryOp,
@@ -243,7 +246,8 @@ impl<'a> Interpreter<'a> {
         }))
     }
 
-    /// A string that the program has put together.
+    /// Returns a string that the program has built, or raises `resource_exhausted` if it is too
+    /// long.
     pub(super) fn made(&mut self, text: &str, span: Span) -> Step<Value> {
         if text.len() > TEXT_BYTES_MAX {
             return Err(self.raise("resource_exhausted", "", span));
@@ -266,7 +270,7 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    /// `(T) value`
+    /// Evaluates `(T) value`.
     pub(super) fn cast(&mut self, value: Value, ty: &Ty, span: Span) -> Step<Value> {
         let numbers: Vec<i64> = match ty {
             Ty::Class(class) => return self.cast_reference(value, *class, span),
@@ -286,7 +290,7 @@ impl<'a> Interpreter<'a> {
     fn cast_reference(&mut self, value: Value, class: usize, span: Span) -> Step<Value> {
         let value = self.converted(value, &Ty::Class(class))?;
         let Value::Reference(items) = &value else {
-            return abandon("a cast of what is no reference");
+            return abandon("operand of a class cast is not a reference");
         };
         for item in items.iter() {
             if let super::value::Item::Object(id) | super::value::Item::Server(id) = item
@@ -323,10 +327,10 @@ impl<'a> Interpreter<'a> {
                 let object = self.object(value, span)?;
                 match self.world.attribute(self.heap[object].class, name) {
                     Some(field) => Ok(self.heap[object].fields[field].clone()),
-                    None => abandon("an unknown attribute"),
+                    None => abandon("unknown attribute"),
                 }
             }
-            _ => abandon("what has no attributes"),
+            _ => abandon("value has no attributes"),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Objects: their state, how relations are kept, what is undone, copies by value.
+//! The object heap: attribute updates, inverse relations, rollback, and deep copies for messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -6,27 +6,27 @@ use std::rc::Rc;
 use super::value::{Item, Value};
 use super::{Interpreter, Step, Stop};
 
-/// An object.
 pub struct Object {
     pub class: usize,
     pub fields: Vec<Value>,
-    /// Whether it was a server that is no more.
+    /// Whether the object is a server that has been deleted.
     pub deleted: bool,
-    /// Whether it is a server: in messages it is never copied, but named.
+    /// Whether the object is a server. Messages pass servers by reference instead of copying them.
     pub is_server: bool,
 }
 
-/// The objects of a message: what they were copied to, and those whose state is not copied yet.
+/// State of a deep copy: the copy of each object seen so far, and the objects whose attributes
+/// remain to be copied.
 #[derive(Default)]
 struct Message {
-    /// The server that it goes to; none for main, and for a server that is not made yet.
+    /// The receiving server, or `None` for `main` and for a server that is being created.
     to: Option<usize>,
     has_future: bool,
     copies: BTreeMap<usize, usize>,
     pending: Vec<(usize, usize)>,
 }
 
-/// The objects that one side of a relation holds.
+/// Returns the objects on one side of a relation.
 fn members(value: &Value) -> BTreeSet<usize> {
     let mut found = BTreeSet::new();
     let mut add = |value: &Value| {
@@ -45,7 +45,7 @@ fn members(value: &Value) -> BTreeSet<usize> {
     found
 }
 
-/// One side of a relation with an object more.
+/// Returns one side of a relation with `member` added.
 fn with(value: &Value, member: usize) -> Value {
     let one = Value::one(Item::Object(member));
     let more = |all: &Rc<Vec<Value>>| {
@@ -63,7 +63,7 @@ fn with(value: &Value, member: usize) -> Value {
     }
 }
 
-/// One side of a relation with an object less.
+/// Returns one side of a relation with `member` removed.
 fn without(value: &Value, member: usize) -> Value {
     let one = Value::one(Item::Object(member));
     let less = |all: &Rc<Vec<Value>>| {
@@ -83,7 +83,7 @@ fn without(value: &Value, member: usize) -> Value {
 }
 
 impl Interpreter<'_> {
-    /// A new object with nothing in it.
+    /// Allocates an object whose attributes have their default values.
     pub(super) fn allocate(&mut self, class: usize) -> usize {
         let attributes = &self.world.classes[class].attributes;
         let fields = attributes
@@ -99,7 +99,7 @@ impl Interpreter<'_> {
         self.heap.len() - 1
     }
 
-    /// Changes an attribute, in a way that can be undone.
+    /// Sets an attribute and records its previous value in the undo log.
     fn put(&mut self, object: usize, field: usize, value: Value) {
         let before = std::mem::replace(&mut self.heap[object].fields[field], value);
         if let Some(log) = self.undo.last_mut() {
@@ -107,14 +107,14 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Takes back what the command that runs has changed.
+    /// Undoes the changes of the current server call.
     pub(super) fn roll_back(&mut self) {
         for (object, field, before) in self.undo.pop().into_iter().flatten().rev() {
             self.heap[object].fields[field] = before;
         }
     }
 
-    /// Changes an attribute, and the other sides of a relation.
+    /// Sets an attribute and, if it has an inverse, updates the other side of the relation.
     pub(super) fn set_field(
         &mut self,
         object: usize,
@@ -128,7 +128,7 @@ impl Interpreter<'_> {
             return Ok(());
         };
         let Some(inverse) = self.world.attribute(other, inverse) else {
-            return super::abandon("an inverse without a class");
+            return super::abandon("unknown inverse attribute");
         };
         let before = members(&self.heap[object].fields[field]);
         let after = members(&value);
@@ -139,7 +139,7 @@ impl Interpreter<'_> {
         }
         for &member in after.difference(&before) {
             let side = self.heap[member].fields[inverse].clone();
-            // Who can be with one only leaves the one it was with.
+            // If the inverse is a single reference, remove the member from its previous partner.
             if let Value::Reference(_) = side {
                 for former in members(&side) {
                     if former != object {
@@ -154,8 +154,7 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// Copies of values with all objects that they lead to, which share what the originals share. A
-    /// server is not copied.
+    /// Returns deep copies of the values, preserving sharing among them. Servers are not copied.
     pub(super) fn copies(&mut self, values: &[Value], to: Option<usize>) -> Step<Vec<Value>> {
         let mut message = Message {
             to,
@@ -165,7 +164,7 @@ impl Interpreter<'_> {
             .iter()
             .map(|value| self.copy(value, &mut message))
             .collect();
-        // Objects wait here, so that a chain of them is not descended into.
+        // Use a work list, so that a long chain of objects cannot overflow the stack.
         while let Some((original, copy)) = message.pending.pop() {
             for field in 0..self.heap[original].fields.len() {
                 let value = self.heap[original].fields[field].clone();
@@ -173,12 +172,12 @@ impl Interpreter<'_> {
             }
         }
         if message.has_future {
-            return super::abandon("a future in a message");
+            return super::abandon("futures in messages are not supported");
         }
         Ok(copies)
     }
 
-    /// A copy of an object and of all that it leads to.
+    /// Returns a deep copy of an object.
     pub(super) fn copy_of_object(&mut self, id: usize, to: Option<usize>) -> Step<usize> {
         let copies = self.copies(&[Value::one(Item::Object(id))], to)?;
         Ok(match copies.first() {

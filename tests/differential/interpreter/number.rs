@@ -1,4 +1,4 @@
-//! Numbers: how they meet, what operators make of them, casts, and their text.
+//! Numbers: common types, arithmetic, casts and formatting.
 
 use cmsl_parser::ast::BinaryOp;
 
@@ -14,13 +14,14 @@ const BY_SIZE: [Width; 7] = [
     Width::UnsignedLong,
 ];
 
-/// How many bits a number of the type takes at most, in the fraction of a floating-point number.
+/// Returns whether every value of the integer type is exactly representable with a significand of
+/// `bits` bits.
 fn exact_in(bits: i128, width: Width) -> bool {
     let (least, greatest) = width.range();
     -least <= 1 << bits && greatest <= 1 << bits
 }
 
-/// Whether all values of one number type are values of another.
+/// Returns whether the number type `to` can represent every value of `from`.
 pub fn widens(from: &Ty, to: &Ty) -> bool {
     match (from, to) {
         (Ty::Integer(from), Ty::Integer(to)) => {
@@ -34,7 +35,7 @@ pub fn widens(from: &Ty, to: &Ty) -> bool {
     }
 }
 
-/// The smallest type that holds all values of both.
+/// Returns the smallest type that can represent every value of both types.
 pub fn meet(a: &Ty, b: &Ty) -> Option<Ty> {
     let integers = BY_SIZE.map(Ty::Integer);
     let all = integers.into_iter().chain([Ty::Float, Ty::Double]);
@@ -42,7 +43,8 @@ pub fn meet(a: &Ty, b: &Ty) -> Option<Ty> {
     holding.next()
 }
 
-/// A number as one of another type, if that type has it.
+/// Converts a number to another type. Returns `None` if the target is an integer type that cannot
+/// hold it.
 pub fn as_type(value: &Value, to: &Ty) -> Option<Value> {
     Some(match (value, to) {
         (Value::Integer(_, n), Ty::Integer(width)) if width.holds(*n) => Value::Integer(*width, *n),
@@ -56,7 +58,7 @@ pub fn as_type(value: &Value, to: &Ty) -> Option<Value> {
     })
 }
 
-/// An operator on two numbers of one type; none raises `arithmetic_error`.
+/// Applies an operator to two numbers of the same type. `None` means `arithmetic_error`.
 pub fn compute(op: BinaryOp, a: &Value, b: &Value) -> Option<Value> {
     match (a, b) {
         (Value::Integer(width, a), Value::Integer(_, b)) => {
@@ -87,7 +89,7 @@ fn whole(op: BinaryOp, width: Width, a: i128, b: i128) -> Option<i128> {
         BinaryOp::Subtract => a - b,
         BinaryOp::Multiply => a * b,
         BinaryOp::Divide if b != 0 => a / b,
-        // The quotient must exist for the remainder to.
+        // The remainder is an error if the quotient overflows.
         BinaryOp::Remainder if b != 0 && width.holds(a / b) => a % b,
         BinaryOp::BitAnd => a & b,
         BinaryOp::BitOr => a | b,
@@ -98,7 +100,7 @@ fn whole(op: BinaryOp, width: Width, a: i128, b: i128) -> Option<i128> {
     })
 }
 
-/// The low bits of a number, as one of the type.
+/// Truncates `value` to the given width, wrapping as in two's complement.
 pub fn cut(value: i128, width: Width) -> i128 {
     let modulus = 1_i128 << width.bits();
     let rest = value.rem_euclid(modulus);
@@ -110,8 +112,9 @@ pub fn cut(value: i128, width: Width) -> i128 {
     }
 }
 
-/// A cast between numbers, chars and enumerations of so many values; none raises
-/// `arithmetic_error`.
+/// Casts between numbers, characters and enumerations. `None` means `arithmetic_error`.
+///
+/// `numbers` holds the valid values if the target is an enumeration.
 pub fn cast(value: &Value, to: &Ty, numbers: &[i64]) -> Option<Value> {
     let whole = match value {
         Value::Integer(_, n) => *n,
@@ -147,9 +150,9 @@ fn truncated(value: &Value) -> Option<i128> {
     (real.is_finite() && real.abs() < 2e19).then(|| real.trunc() as i128)
 }
 
-/// The shortest text that reads back the same.
+/// Formats a floating-point number with the fewest digits that parse back to the same value.
 pub fn show_real(digits: &str) -> String {
-    // `digits` is scientific, `-1.25e-7`: what Rust prints with the fewest digits.
+    // `digits` is Rust's shortest scientific notation, such as `-1.25e-7`.
     let (sign, digits) = match digits.strip_prefix('-') {
         Some(rest) => ("-", rest),
         None => ("", digits),

@@ -1,4 +1,4 @@
-//! Variables of all kinds: declared, converted to, read and changed.
+//! Variables and other assignable locations: initialisation, implicit conversion, reads and writes.
 
 use std::rc::Rc;
 
@@ -8,7 +8,7 @@ use cmsl_parser::ast::{Declarator, Expr, ExprKind};
 use super::value::{Item, Ty, Value};
 use super::{Frame, Interpreter, Step, abandon, collection, number};
 
-/// Where a value stands.
+/// An assignable location: a variable or attribute, and a path to a part of its value.
 pub(super) struct Place {
     root: Root,
     steps: Vec<Part>,
@@ -18,7 +18,7 @@ pub(super) struct Place {
 enum Root {
     Local(usize),
     Global(usize),
-    /// An attribute of what a reference names.
+    /// The named attribute of the referenced object.
     Field(Value, String),
 }
 
@@ -29,7 +29,7 @@ enum Part {
 }
 
 impl<'a> Interpreter<'a> {
-    /// What a variable of the type holds at first.
+    /// Returns the default value of a type.
     pub(super) fn zero(&self, ty: &Ty) -> Value {
         match ty {
             Ty::Enum(id) => {
@@ -40,7 +40,7 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    /// The first value of a variable.
+    /// Evaluates the initial value of a declared variable.
     pub(super) fn initial(
         &mut self,
         ty: &Ty,
@@ -50,7 +50,7 @@ impl<'a> Interpreter<'a> {
         let mut value = self.zero(ty);
         if let Some(size) = &declared.size {
             let Value::Integer(_, length) = self.eval(size, frame)? else {
-                return abandon("the length of an array is no number");
+                return abandon("array length is not an integer");
             };
             let Ok(length) = usize::try_from(length) else {
                 return Err(self.raise("index_out_of_range", "", size.span));
@@ -66,7 +66,7 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    /// A value as one of the type that is needed, in the place of another.
+    /// Converts `value` for assignment over `old`. Raises if they are arrays of different lengths.
     pub(super) fn fitted(&mut self, value: Value, ty: &Ty, old: &Value, span: Span) -> Step<Value> {
         let value = self.converted(value, ty)?;
         if let (Value::Array(new), Value::Array(old)) = (&value, old)
@@ -77,13 +77,13 @@ impl<'a> Interpreter<'a> {
         Ok(value)
     }
 
-    /// A value as one of the type that is needed.
+    /// Applies the implicit conversion to `ty`.
     pub(super) fn converted(&mut self, value: Value, ty: &Ty) -> Step<Value> {
         match (&value, ty) {
             (Value::Integer(..) | Value::Float(_) | Value::Double(_), ty) if ty.is_number() => {
                 match number::as_type(&value, ty) {
                     Some(value) => Ok(value),
-                    None => abandon("a number is not of its type"),
+                    None => abandon("number does not fit its type"),
                 }
             }
             (Value::Array(all), Ty::Class(_)) => {
@@ -103,7 +103,7 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    /// The place that an expression reads.
+    /// Evaluates an expression as an assignable location.
     pub(super) fn place(&mut self, expr: &'a Expr, frame: &mut Frame<'a>) -> Step<Place> {
         let (root, ty) = match &expr.kind {
             ExprKind::Path(path) => {
@@ -118,7 +118,7 @@ impl<'a> Interpreter<'a> {
                 } else if let Some(global) = self.world.global(path, &frame.module) {
                     (Root::Global(global), self.world.globals[global].ty.clone())
                 } else {
-                    return abandon("an unknown name is assigned to");
+                    return abandon("assignment to an unknown name");
                 }
             }
             ExprKind::Field { object, field, .. } => {
@@ -147,13 +147,13 @@ impl<'a> Interpreter<'a> {
                 place.ty = place.ty.element();
                 return Ok(place);
             }
-            _ => return abandon("what is no variable is assigned to"),
+            _ => return abandon("assignment target is not a variable"),
         };
         let steps = Vec::new();
         Ok(Place { root, steps, ty })
     }
 
-    /// An attribute of `this`.
+    /// Looks up an attribute of `this`. Returns the object and the attribute's index.
     pub(super) fn own_field(&self, name: &str, frame: &Frame<'a>) -> Option<(usize, usize)> {
         let this = frame.this?;
         let field = self.world.attribute(self.heap[this].class, name)?;
@@ -166,14 +166,14 @@ impl<'a> Interpreter<'a> {
             .clone()
     }
 
-    /// The object that a reference means where one is used.
+    /// Dereferences a reference. If it refers to several objects, returns the first.
     pub(super) fn object(&mut self, reference: &Value, span: Span) -> Step<usize> {
         let Value::Reference(items) = reference else {
-            return abandon("what is no reference is used as one");
+            return abandon("dereferenced value is not a reference");
         };
         match items.first() {
             Some(Item::Object(id)) => Ok(*id),
-            Some(Item::Server(_)) => abandon("an attribute of a server"),
+            Some(Item::Server(_)) => abandon("attributes of a server are not accessible"),
             Some(Item::Null) | None => Err(self.raise("null_reference", "", span)),
         }
     }
@@ -185,7 +185,7 @@ impl<'a> Interpreter<'a> {
             Root::Field(reference, name) => {
                 let object = self.object(reference, span)?;
                 let Some(field) = self.world.attribute(self.heap[object].class, name) else {
-                    return abandon("an unknown attribute");
+                    return abandon("unknown attribute");
                 };
                 self.heap[object].fields[field].clone()
             }
@@ -205,11 +205,11 @@ impl<'a> Interpreter<'a> {
             (Part::Code, Value::Error(code, _)) => Ok(Value::int(*code)),
             (Part::Message, Value::Error(_, message)) => Ok(Value::Text(message.clone())),
             (Part::Index(index), value) => self.element(value, index, span),
-            _ => abandon("no such part of a value"),
+            _ => abandon("value has no such part"),
         }
     }
 
-    /// `value[index]`
+    /// Evaluates `value[index]`.
     pub(super) fn element(&mut self, value: &Value, index: &Value, span: Span) -> Step<Value> {
         let found = match value {
             Value::List(all) | Value::Array(all) => collection::at(all, index),
@@ -230,7 +230,7 @@ impl<'a> Interpreter<'a> {
                 let all: Vec<Value> = items.iter().map(|item| Value::one(*item)).collect();
                 collection::at(&all, index)
             }
-            _ => return abandon("what has no elements is indexed"),
+            _ => return abandon("value cannot be indexed"),
         };
         match found {
             Some(value) => Ok(value),
@@ -260,12 +260,12 @@ impl<'a> Interpreter<'a> {
         Ok(())
     }
 
-    /// A value in which a part is another.
+    /// Returns `whole` with the part at the path `parts` replaced by `new`.
     fn replaced(&mut self, whole: &Value, parts: &[Part], new: Value, span: Span) -> Step<Value> {
         let Some((part, rest)) = parts.split_first() else {
             return Ok(new);
         };
-        // The key of a map need not be there, if its value is what changes.
+        // Assignment to a map entry does not require the key to exist.
         let new = if let (Value::Map(_), true) = (whole, rest.is_empty()) {
             new
         } else {
@@ -286,7 +286,7 @@ impl<'a> Interpreter<'a> {
             (Value::Array(all), Part::Index(index), new) => {
                 Value::Array(collection::with_index(all, index, new).unwrap_or_default())
             }
-            _ => return abandon("no such part of a value"),
+            _ => return abandon("value has no such part"),
         })
     }
 }

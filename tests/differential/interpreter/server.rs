@@ -1,5 +1,5 @@
-//! Servers: commands whose arguments, replies and exceptions are copies, and that complete or
-//! change nothing.
+//! Servers and futures. A call to a server copies its arguments, result and exception, and either
+//! completes or has no effect on the server.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -12,7 +12,7 @@ use super::world::Routine;
 use super::{Frame, Interpreter, Raised, Step, Stop, abandon};
 
 impl<'a> Interpreter<'a> {
-    /// Runs something at a server, undone if it raises.
+    /// Runs `run` as a call on a server, and rolls back its changes if it raises.
     fn at_server<T>(
         &mut self,
         server: Option<usize>,
@@ -42,7 +42,7 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    /// `s->m (a)` of a running server.
+    /// Evaluates `s->m (a)` where `s` is a server.
     pub(super) fn command(
         &mut self,
         server: usize,
@@ -54,7 +54,7 @@ impl<'a> Interpreter<'a> {
             return Err(self.raise("server_failed", "", span));
         }
         if self.busy.last() == Some(&server) {
-            // Its own method calls it: no message travels.
+            // A server's call to itself is a local call, so nothing is copied.
             return self.dispatch(server, method, arguments.to_vec());
         }
         if self.busy.contains(&server) {
@@ -68,7 +68,7 @@ impl<'a> Interpreter<'a> {
         Ok(reply.pop().unwrap_or(Value::Void))
     }
 
-    /// `server C (a) [n] …`
+    /// Evaluates `server C (a) [n] …`.
     pub(super) fn new_servers(
         &mut self,
         server: &'a Server,
@@ -76,7 +76,7 @@ impl<'a> Interpreter<'a> {
         span: Span,
     ) -> Step<Value> {
         let Some(Ty::Class(class)) = self.world.ty_named(&server.class, &frame.module) else {
-            return abandon("a class of the embedding code");
+            return abandon("classes of embedded Rust code are not supported");
         };
         let constructor = self.constructor(class, &server.arguments, frame)?;
         let mut values = self.values(&server.arguments, frame)?;
@@ -95,10 +95,10 @@ impl<'a> Interpreter<'a> {
                 | PropertyKind::Tolerance(value)
                 | PropertyKind::Priority(value) => drop(self.eval(value, frame)?),
                 PropertyKind::Model(FailureModel::Byzantine) => {
-                    return abandon("a model that no protocol serves yet");
+                    return abandon("the Byzantine failure model is not supported");
                 }
                 PropertyKind::Model(_) | PropertyKind::Disjoint | PropertyKind::Durable(None) => {}
-                _ => return abandon("a property of a server"),
+                _ => return abandon("unsupported server property"),
             }
         }
         let mut items = Vec::new();
@@ -113,10 +113,10 @@ impl<'a> Interpreter<'a> {
         Ok(Value::Reference(items.into()))
     }
 
-    /// `delete s;`
+    /// Executes `delete s;`.
     pub(super) fn delete(&mut self, reference: &Value, span: Span) -> Step<()> {
         let Value::Reference(items) = reference else {
-            return abandon("what is no server is deleted");
+            return abandon("operand of `delete` is not a server");
         };
         for item in items.iter() {
             match item {
@@ -131,7 +131,7 @@ impl<'a> Interpreter<'a> {
         Ok(())
     }
 
-    /// `invoke s->m (a)`: the reply is there at once.
+    /// Evaluates `invoke s->m (a)`. The call runs immediately, so the future is already complete.
     pub(super) fn invoke(&mut self, call: &'a Expr, frame: &mut Frame<'a>) -> Step<Value> {
         let ExprKind::MethodCall {
             object,
@@ -140,15 +140,15 @@ impl<'a> Interpreter<'a> {
             ..
         } = &call.kind
         else {
-            return abandon("invoke of what is no call");
+            return abandon("operand of `invoke` is not a method call");
         };
         let Ty::Class(class) = self.ty_of(object, frame) else {
-            return abandon("invoke of what is no server");
+            return abandon("receiver of `invoke` is not a server");
         };
         let item = self.used(object, frame, call.span)?;
         let methods = self.world.methods(class, method.as_str());
         let Some(routine) = self.choose(&methods, arguments, frame) else {
-            return abandon("no method fits");
+            return abandon("no matching method");
         };
         let mut values = self.values(arguments, frame)?;
         for (value, ty) in values.iter_mut().zip(&routine.parameters) {
@@ -157,7 +157,7 @@ impl<'a> Interpreter<'a> {
         let reply = match item {
             Item::Server(id) => self.command(id, &routine, &values, call.span),
             Item::Object(id) => self.dispatch(id, &routine, values),
-            Item::Null => abandon("null has a method"),
+            Item::Null => abandon("method call on null"),
         };
         let reply = match reply {
             Ok(value) => Ok(value),
@@ -169,7 +169,7 @@ impl<'a> Interpreter<'a> {
         Ok(Value::Future(Some(Rc::new(RefCell::new(ticket)))))
     }
 
-    /// `f->result`
+    /// Evaluates `f->result`.
     pub(super) fn result(&mut self, future: &Value, span: Span) -> Step<Value> {
         let Value::Future(Some(ticket)) = future else {
             return Err(self.raise("null_reference", "", span));
@@ -180,7 +180,8 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    /// `accept (futures, n)`: all replies are there, and come in order.
+    /// Evaluates `accept (futures, n)`. All futures are complete, so they are accepted in index
+    /// order.
     pub(super) fn accept(
         &mut self,
         accept: &'a Accept,
@@ -193,7 +194,7 @@ impl<'a> Interpreter<'a> {
             one => vec![one.clone()],
         };
         let Value::Integer(_, count) = self.eval(&accept.count, frame)? else {
-            return abandon("a count is no number");
+            return abandon("count of `accept` is not an integer");
         };
         if let Some(timeout) = &accept.timeout {
             let _ = self.eval(&timeout.seconds, frame)?;

@@ -1,4 +1,4 @@
-//! Statements.
+//! Executes statements.
 
 use std::rc::Rc;
 
@@ -10,7 +10,7 @@ use super::expr::is_constant;
 use super::value::{Item, Ty, Value};
 use super::{Frame, Interpreter, Raised, Step, Stop, abandon, number};
 
-/// How a statement ended.
+/// Control flow after a statement.
 pub(super) enum Flow {
     Next,
     Break,
@@ -18,7 +18,7 @@ pub(super) enum Flow {
     Return(Value),
 }
 
-/// What a loop does after a turn.
+/// Handles the control flow after one iteration of a loop.
 macro_rules! turn {
     ($flow:expr) => {
         match $flow {
@@ -34,7 +34,7 @@ impl<'a> Interpreter<'a> {
         self.statements(&block.statements, frame)
     }
 
-    /// Statements with a scope of their own.
+    /// Executes statements in a new scope.
     fn statements(&mut self, statements: &'a [Stmt], frame: &mut Frame<'a>) -> Step<Flow> {
         let outer = frame.locals.len();
         let mut flow = Ok(Flow::Next);
@@ -48,7 +48,7 @@ impl<'a> Interpreter<'a> {
         flow
     }
 
-    /// A statement below another, with a scope of its own.
+    /// Executes the body of a branch or loop in a new scope.
     fn body(&mut self, stmt: &'a Stmt, frame: &mut Frame<'a>) -> Step<Flow> {
         self.statements(std::slice::from_ref(stmt), frame)
     }
@@ -98,7 +98,7 @@ impl<'a> Interpreter<'a> {
             StmtKind::Try { body, catches } => return self.attempt(body, catches, frame),
             StmtKind::Throw(None) => match frame.caught.last() {
                 Some(raised) => return Err(Stop::Raised(raised.clone())),
-                None => return abandon("nothing to throw on"),
+                None => return abandon("`throw;` outside a catch block"),
             },
             StmtKind::Throw(Some(value)) => {
                 let reference = self.eval(value, frame)?;
@@ -117,7 +117,7 @@ impl<'a> Interpreter<'a> {
                 self.delete(&server, stmt.span)?;
             }
             StmtKind::Empty => {}
-            StmtKind::Error => return abandon("a mistake"),
+            StmtKind::Error => return abandon("syntax error"),
         }
         Ok(Flow::Next)
     }
@@ -134,7 +134,7 @@ impl<'a> Interpreter<'a> {
         Ok(())
     }
 
-    /// An expression as a statement: also what changes a collection.
+    /// Executes an expression statement. Methods that modify a collection are handled here.
     fn effect(&mut self, expr: &'a Expr, frame: &mut Frame<'a>) -> Step<()> {
         if let ExprKind::MethodCall {
             object,
@@ -209,7 +209,7 @@ impl<'a> Interpreter<'a> {
         Ok(Flow::Next)
     }
 
-    /// One turn of a loop with a variable of its own.
+    /// Executes one iteration of a loop with a fresh loop variable.
     fn with_variable(
         &mut self,
         name: &'a str,
@@ -238,7 +238,7 @@ impl<'a> Interpreter<'a> {
                 return Err(self.raise("null_reference", "", item.collection.span));
             }
             Value::Reference(items) => items.iter().map(|item| Value::one(*item)).collect(),
-            _ => return abandon("a loop over what has no elements"),
+            _ => return abandon("loop over a value that has no elements"),
         };
         for element in elements {
             let element = self.converted(element, &ty)?;
@@ -256,10 +256,10 @@ impl<'a> Interpreter<'a> {
             None => high.ty(),
         };
         let (Value::Integer(_, low), Value::Integer(_, high)) = (low, high) else {
-            return abandon("a bound is no number");
+            return abandon("loop bound is not an integer");
         };
         let Ty::Integer(width) = ty else {
-            return abandon("a bound is no whole number");
+            return abandon("loop bounds have no common integer type");
         };
         let first = if item.low.inclusive { low } else { low + 1 };
         let last = if item.high.inclusive { high } else { high - 1 };
@@ -327,7 +327,7 @@ impl<'a> Interpreter<'a> {
                 None => Ty::Class(0),
             };
             let Ty::Class(wanted) = ty else {
-                return abandon("a catch of what is no class");
+                return abandon("type in `catch` is not a class");
             };
             if !self.world.derives(class, wanted) {
                 continue;

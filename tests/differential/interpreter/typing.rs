@@ -1,4 +1,4 @@
-//! The type that an expression has before it is evaluated: what overloads and `?:` go by.
+//! Computes the static types of expressions, which overload resolution and `?:` depend on.
 
 use cmsl_parser::ast::{BinaryOp, Expr, ExprKind, Literal, Path, UnaryOp};
 use std::rc::Rc;
@@ -108,7 +108,7 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    /// The type of two values of which one is meant.
+    /// Returns the common type of two expressions, such as the branches of `?:`.
     fn unified(&self, a: &Expr, b: &Expr, frame: &Frame<'a>) -> Ty {
         let (first, second) = (self.ty_of(a, frame), self.ty_of(b, frame));
         if first.is_number() && second.is_number() {

@@ -1,4 +1,4 @@
-//! Types and values as the interpreter sees them.
+//! The interpreter's representation of types and values.
 
 use std::cell::RefCell;
 use std::cmp::Ordering;
@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use super::Raised;
 
-/// An integer type, in the order of size.
+/// An integer type. The variants are ordered by size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Width {
     Octet,
@@ -19,7 +19,7 @@ pub enum Width {
 }
 
 impl Width {
-    /// The least and the greatest value.
+    /// Returns the minimum and maximum value.
     pub fn range(self) -> (i128, i128) {
         let signed = |bits: u32| (-(1_i128 << (bits - 1)), (1_i128 << (bits - 1)) - 1);
         match self {
@@ -48,7 +48,6 @@ impl Width {
     }
 }
 
-/// A type.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Ty {
     Void,
@@ -68,7 +67,7 @@ pub enum Ty {
     Map(Rc<Ty>, Rc<Ty>),
     Array(Rc<Ty>),
     Future,
-    /// Dates, hosts and what embedding code provides: not interpreted.
+    /// A type that the interpreter does not support: dates, hosts and types of embedded Rust code.
     Other,
 }
 
@@ -77,7 +76,7 @@ impl Ty {
         matches!(self, Ty::Integer(_) | Ty::Float | Ty::Double)
     }
 
-    /// What elements of a collection, or values of a map, are.
+    /// Returns the element type of a collection, or the value type of a map.
     pub fn element(&self) -> Ty {
         match self {
             Ty::List(of) | Ty::Set(of) | Ty::Bag(of) | Ty::Map(_, of) | Ty::Array(of) => {
@@ -88,7 +87,7 @@ impl Ty {
         }
     }
 
-    /// What a loop over a collection gives.
+    /// Returns the key type of a map, or the element type of any other collection.
     pub fn key(&self) -> Ty {
         match self {
             Ty::Map(key, _) => (**key).clone(),
@@ -96,7 +95,7 @@ impl Ty {
         }
     }
 
-    /// What a variable of the type holds at first.
+    /// Returns the default value of the type.
     pub fn zero(&self) -> Value {
         match self {
             Ty::Boolean => Value::Boolean(false),
@@ -119,24 +118,24 @@ impl Ty {
     }
 }
 
-/// One of those that a reference names.
+/// One target of a reference. A reference may have several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Item {
     Null,
-    /// An object, by its place in the heap.
+    /// An object, identified by its index in the heap.
     Object(usize),
     /// An object that runs as a server.
     Server(usize),
 }
 
-/// What `invoke` gave.
+/// The state of a future returned by `invoke`.
 #[derive(Debug)]
 pub struct Ticket {
     pub reply: Result<Value, Raised>,
     pub accepted: bool,
 }
 
-/// A value. It knows its type, as far as that decides what an operator does.
+/// A run-time value. It carries as much of its type as operators need.
 #[derive(Clone, Debug)]
 pub enum Value {
     Void,
@@ -147,7 +146,7 @@ pub enum Value {
     Double(f64),
     Text(Rc<str>),
     Error(i128, Rc<str>),
-    /// Of which enumeration, and the position of the name in it.
+    /// The index of the enumeration, and the numeric value.
     Enum(usize, i64),
     Reference(Rc<[Item]>),
     List(Rc<Vec<Value>>),
@@ -175,7 +174,8 @@ impl Value {
         Value::Integer(Width::Int, value)
     }
 
-    /// What the value is, where it shows: an empty list does not know of what.
+    /// Returns the type as far as the value reveals it. A collection does not record its element
+    /// type.
     pub fn ty(&self) -> Ty {
         match self {
             Value::Boolean(_) => Ty::Boolean,
@@ -204,7 +204,7 @@ impl Value {
         }
     }
 
-    /// `==`
+    /// Implements `==`.
     pub fn equals(&self, other: &Value) -> bool {
         let all = |a: &[Value], b: &[Value]| {
             a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.equals(b))
@@ -229,7 +229,7 @@ impl Value {
         }
     }
 
-    /// `<`: none for a NaN and for what has no order.
+    /// Implements `<`. Returns `None` for NaN and for unordered types.
     pub fn order(&self, other: &Value) -> Option<Ordering> {
         match (self, other) {
             (Value::Boolean(a), Value::Boolean(b)) => Some(a.cmp(b)),

@@ -1,4 +1,5 @@
-//! What a program declares: classes with all their members, functions, enumerations, variables.
+//! The symbol table: a program's classes and their members, functions, enumerations and global
+//! variables.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -11,7 +12,7 @@ use cmsl_parser::ast::{
 
 use super::value::{Ty, Width};
 
-/// The predefined exceptions; the first is the root.
+/// The predefined exception classes. The first is the base of all others.
 const PREDEFINED: [&str; 14] = [
     "exception",
     "arithmetic_error",
@@ -29,7 +30,7 @@ const PREDEFINED: [&str; 14] = [
     "timeout_expired",
 ];
 
-/// State of a class.
+/// An attribute or relation of a class.
 #[derive(Clone)]
 pub struct Attribute<'a> {
     pub name: &'a str,
@@ -47,22 +48,21 @@ pub struct Routine<'a> {
     pub name: &'a str,
     pub parameters: Vec<Ty>,
     pub result: Ty,
-    /// Where its contract stands.
+    /// The declaration, which carries the contracts.
     pub declared: &'a Function,
-    /// Where its body stands.
+    /// The definition, which carries the body.
     pub defined: &'a Function,
     pub class: Option<usize>,
     pub is_public: bool,
     pub module: Rc<str>,
 }
 
-/// A class.
 #[derive(Default)]
 pub struct ClassInfo<'a> {
     pub name: &'a str,
     pub module: Rc<str>,
     pub base: Option<usize>,
-    /// Those of the bases first.
+    /// All attributes, with inherited ones first.
     pub attributes: Vec<Attribute<'a>>,
     pub constructors: Vec<Routine<'a>>,
     pub methods: Vec<Routine<'a>>,
@@ -70,12 +70,11 @@ pub struct ClassInfo<'a> {
     syntax: Option<&'a Class>,
 }
 
-/// An enumeration.
 pub struct EnumInfo<'a> {
     pub values: Vec<(&'a str, i64)>,
 }
 
-/// A variable or constant outside functions.
+/// A global variable or constant.
 pub struct Global<'a> {
     pub ty: Ty,
     pub declared: &'a Declarator,
@@ -90,7 +89,7 @@ enum Named<'a> {
     Global(usize),
 }
 
-/// All declarations.
+/// All declarations of a program.
 #[derive(Default)]
 pub struct World<'a> {
     pub classes: Vec<ClassInfo<'a>>,
@@ -111,7 +110,7 @@ fn inside(module: &str, name: &str) -> String {
 }
 
 impl<'a> World<'a> {
-    /// Gathers what the files declare.
+    /// Collects the declarations of all files.
     pub fn of(files: &'a [File]) -> World<'a> {
         let mut world = World::default();
         for (position, name) in PREDEFINED.into_iter().enumerate() {
@@ -195,7 +194,7 @@ impl<'a> World<'a> {
         self.classes[class].base = path.and_then(|path| self.class(path, &module));
     }
 
-    /// Fills in a class, after its base.
+    /// Collects the members of a class, after those of its base.
     fn members(&mut self, class: usize) {
         let Some(syntax) = self.classes[class].syntax.take() else {
             return;
@@ -261,7 +260,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// Functions, variables, and bodies that stand outside their classes.
+    /// Collects functions, global variables, and methods defined outside their classes.
     fn define(&mut self, items: &'a [Arc<Item>], module: &str) {
         for item in items {
             match &item.kind {
@@ -326,7 +325,7 @@ impl<'a> World<'a> {
         if is_array { Ty::Array(Rc::new(ty)) } else { ty }
     }
 
-    /// What a written type means.
+    /// Resolves a type as written in the source code.
     pub fn ty(&self, ty: &Type, module: &str) -> Ty {
         let of = |ty: &Type| Rc::new(self.ty(ty, module));
         match &ty.kind {
@@ -360,7 +359,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// The places where a name may be declared that is used in a module, inner ones first.
+    /// Returns the qualified names that `name` may refer to inside `module`, innermost first.
     fn places(&self, name: &str, module: &str) -> Vec<String> {
         let mut places = vec![inside(module, name)];
         let mut around = module;
@@ -410,7 +409,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// The type that a path names, if it names one.
+    /// Resolves a path to a type, or returns `None` if it does not name one.
     pub fn ty_named(&self, path: &Path, module: &str) -> Option<Ty> {
         Some(match self.named(path, module)? {
             Named::Class(id) => Ty::Class(id),
@@ -429,7 +428,7 @@ impl<'a> World<'a> {
         class < PREDEFINED.len()
     }
 
-    /// Whether a class is another or derives from it.
+    /// Returns whether `class` is `from` or derives from it.
     pub fn derives(&self, class: usize, from: usize) -> bool {
         let mut next = Some(class);
         while let Some(id) = next {
@@ -441,8 +440,8 @@ impl<'a> World<'a> {
         false
     }
 
-    /// The methods of a name that objects of a class have: an overriding one hides what it
-    /// overrides.
+    /// Returns the methods called `name` in a class and its bases, except those that are
+    /// overridden.
     pub fn methods(&self, class: usize, name: &str) -> Vec<&Routine<'a>> {
         let mut found: Vec<&Routine> = Vec::new();
         let mut next = Some(class);
@@ -458,7 +457,8 @@ impl<'a> World<'a> {
         found
     }
 
-    /// The place of an attribute among the state of a class: the last of a name hides the others.
+    /// Returns the index of an attribute in a class. An attribute hides inherited ones of the same
+    /// name.
     pub fn attribute(&self, class: usize, name: &str) -> Option<usize> {
         let attributes = &self.classes[class].attributes;
         attributes
@@ -467,7 +467,7 @@ impl<'a> World<'a> {
     }
 }
 
-/// A number of an enumeration's value.
+/// Evaluates the explicit value of an enumerator.
 fn constant(expr: &Expr) -> i64 {
     match &expr.kind {
         ExprKind::Literal(Literal::Integer(n)) => i64::try_from(*n).unwrap_or(0),
