@@ -1,9 +1,13 @@
-//! Programs are edited, and find what they stored before: random pairs against a model.
+//! Model-based test that an edited program either reads the data of its earlier versions correctly
+//! or refuses it.
 //!
-//! `generator` writes programs and edits them, `state` is the model, which knows values by what
-//! they belong to and no bytes, `compare` builds and runs all versions, `shrink` makes smaller
-//! what differs. The versions are modules of one executable, where one opens what another stored:
-//! so a pair takes no build and no host of its own, and a refusal ends nothing.
+//! `generator` writes random programs and edits them. `state` is the model, which tracks values by
+//! attribute and is independent of the storage format. `compare` builds and runs all versions, and
+//! `shrink` minimises a failing case.
+//!
+//! All versions are modules of one executable, in which one version opens the data that another
+//! stored. A pair of versions therefore needs no build or host of its own, and a refusal does not
+//! terminate the process.
 
 mod compare;
 mod generator;
@@ -17,18 +21,18 @@ use generator::Family;
 use std::fmt::Write as _;
 use std::ops::Range;
 
-/// What became of some seeds.
+/// Results for a range of seeds.
 #[derive(Debug)]
 pub struct Judged {
-    /// Pairs of a program and an edited one that were compared.
+    /// Number of compared pairs of a program and an edited version.
     pub pairs: usize,
-    /// How many of them had to be refused.
+    /// Number of pairs in which the edited version must refuse the stored data.
     pub refused: usize,
-    /// What differs; empty if nothing does.
+    /// Description of the differences from the model. Empty if there are none.
     pub report: String,
 }
 
-/// Compares the programs of these seeds, and makes the first pair that differs smaller.
+/// Compares the programs generated from `seeds` with the model, and minimises one failing case.
 #[must_use]
 pub fn judge(krate: &str, seeds: Range<u64>) -> Judged {
     let families: Vec<Family> = seeds.map(Family::new).collect();
@@ -42,19 +46,23 @@ pub fn judge(krate: &str, seeds: Range<u64>) -> Judged {
         let seed = families[one.story.family].seed;
         let _ = writeln!(
             report,
-            "seed {seed}: versions {:?}, kept as {}",
+            "seed {seed}: versions {:?}, stored as {}",
             one.story.versions, one.story.way
         );
     }
     if let Some(first) = found.iter().min_by_key(|one| one.story.versions.len()) {
         let family = &families[first.story.family];
-        let _ = writeln!(report, "of seed {}: {}", family.seed, first.report);
-        // The smallest takes a while.
+        let _ = writeln!(report, "details for seed {}: {}", family.seed, first.report);
+        // Shrinking is slow, so print the failures first.
         eprintln!("{report}");
         let smallest = shrink::shrink(family, first);
-        let _ = writeln!(report, "smallest, of seed {}:\n{smallest}", family.seed);
+        let _ = writeln!(
+            report,
+            "smallest failing case for seed {}:\n{smallest}",
+            family.seed
+        );
         let again = "cargo run -p cmsl-tests --bin editing -- --from";
-        let _ = writeln!(report, "again: {again} {}", family.seed);
+        let _ = writeln!(report, "to reproduce, run: {again} {}", family.seed);
     }
     let (pairs, refused) = counts(&families, &stories);
     Judged {

@@ -1,11 +1,13 @@
+//! Command-line driver for long runs of the editing test.
+//!
 //! `cargo run -p cmsl-tests --bin editing -- --seeds 30` compares about 5,000 pairs of a program
-//! and an edited one; `--from 17` says with which seed to begin.
+//! and an edited version. `--from 17` sets the first seed.
 
 use cmsl_tests::editing::judge;
 use cmsl_tests::same_command;
 use std::process::ExitCode;
 
-/// Seeds whose programs are built at a time.
+/// Number of seeds whose programs are built in one batch.
 const AT_A_TIME: u64 = 3;
 
 fn main() -> ExitCode {
@@ -22,7 +24,7 @@ fn main() -> ExitCode {
         let to = end.min(from + AT_A_TIME);
         let judged = judge("editing-campaign", from..to);
         println!(
-            "seeds {from} to {}: {} pairs, {} of them to be refused",
+            "seeds {from} to {}: {} pairs, of which {} must be refused",
             to - 1,
             judged.pairs,
             judged.refused

@@ -1,5 +1,5 @@
-//! Builds all versions of some families, and compares what one finds of another's state with the
-//! model.
+//! Builds every version of some program families, runs each version on the data of other versions,
+//! and compares the resulting state with the model.
 
 use super::generator::{Family, IN_ROW};
 use super::program::Program;
@@ -10,39 +10,43 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// How a state is kept: every change, the whole of it after each version, or a whole and changes.
+/// Ways to store a state: as deltas only, as a snapshot after each version, or as one snapshot
+/// followed by deltas.
 const WAYS: [&str; 3] = ["log", "snapshot", "both"];
 
-/// Families in one executable.
+/// Maximum number of families in one executable.
 const IN_ONE: usize = 20;
 
-/// The part that runs in the executables.
+/// Source code of the driver that is compiled into each executable.
 const JUDGE: &str = include_str!("judge.rs");
 
-/// Versions of a family, each of which is started with what the one before left.
+/// A test case: a sequence of versions of one family, each started on the data left by the previous
+/// one.
 #[derive(Clone, Debug)]
 pub struct Story {
-    /// The family's place among those that are compared.
+    /// Index of the family among those being compared.
     pub family: usize,
     pub way: &'static str,
     pub versions: Vec<usize>,
 }
 
-/// What is not as it should be.
+/// A test case whose outcome differs from the model.
 #[derive(Clone, Debug)]
 pub struct Difference {
     pub story: Story,
     pub report: String,
 }
 
-/// What becomes of the data that the first version of a family makes: any two versions are started
-/// with it, the second of them with what the first left. It is a later one, one with a mistake or,
-/// now and then, an earlier one.
+/// Returns the test cases for a family.
+///
+/// Version 0 creates the data, and then a pair of versions runs on it in turn. The second of the
+/// pair is a later version, an incompatible one or, occasionally, an earlier one.
 pub fn stories(place: usize, family: &Family) -> Vec<Story> {
     let mut pairs = Vec::new();
     for first in 0..IN_ROW {
         let later = first + 1..IN_ROW;
-        // What a dropped attribute had may still be there, or not.
+        // The value of a dropped attribute may or may not still be stored, so never go back to a
+        // version from before a drop.
         let gone = |version: usize| {
             let classes = family.versions[version].classes.iter();
             classes.map(|class| class.dropped.len()).sum::<usize>()
@@ -69,7 +73,7 @@ pub fn stories(place: usize, family: &Family) -> Vec<Story> {
     pairs.into_iter().flat_map(each).collect()
 }
 
-/// What must be told of a story: one of some texts for each part.
+/// Returns the expected output of a test case, as a list of acceptable strings for each part.
 fn expected(versions: &[Program], story: &Story) -> Vec<Vec<String>> {
     let mut told = Vec::new();
     let first = story.versions[0];
@@ -101,7 +105,8 @@ fn expected(versions: &[Program], story: &Story) -> Vec<Vec<String>> {
     told
 }
 
-/// What is told otherwise than expected; empty if nothing is.
+/// Describes the first difference between the actual and the expected output. Returns an empty
+/// string if they match.
 fn report(expected: &[Vec<String>], told: &str) -> String {
     let told: Vec<String> = told
         .split('\u{1}')
@@ -117,13 +122,16 @@ fn report(expected: &[Vec<String>], told: &str) -> String {
         if !is_expected {
             let any = any.join("\nor ");
             return format!(
-                "part {place} is\n{}\nand should be\n{any}\n",
+                "part {place} is\n{}\nbut expected\n{any}\n",
                 renumbered(part)
             );
         }
     }
     if told.len() < expected.len() {
-        return format!("the end is missing: {:?}", expected.last());
+        return format!(
+            "the output ends early; expected last part: {:?}",
+            expected.last()
+        );
     }
     String::new()
 }
@@ -132,10 +140,11 @@ fn name(place: usize, version: usize) -> String {
     format!("f{place}_{version}")
 }
 
-/// The programs of a family, compiled.
+/// Compiles every version of a family to Rust.
 ///
 /// # Errors
-/// What the compiler says against one.
+///
+/// Returns the compiler's diagnostics if it rejects a version.
 fn cases(place: usize, family: &Family) -> Result<Vec<Case>, String> {
     let versions = family.versions.iter().enumerate();
     let case = |(version, program): (usize, &Program)| {
@@ -149,15 +158,16 @@ fn cases(place: usize, family: &Family) -> Result<Vec<Case>, String> {
     versions.map(case).collect()
 }
 
-/// Whether the compiler has nothing against the programs of a family.
+/// Returns whether the compiler accepts every version of a family.
 pub fn is_valid(family: &Family) -> bool {
     cases(0, family).is_ok()
 }
 
-/// Compares all stories.
+/// Runs all test cases and returns those that differ from the model.
 ///
 /// # Panics
-/// If the compiler refuses a program, or cargo does not build it.
+///
+/// Panics if the compiler rejects a program or the cargo build fails.
 pub fn differences(krate: &str, families: &[Family], stories: &[Story]) -> Vec<Difference> {
     let places: Vec<usize> = (0..families.len()).collect();
     let bundles = places.chunks(IN_ONE).zip(0..).map(|(some, number)| {
@@ -189,7 +199,7 @@ pub fn differences(krate: &str, families: &[Family], stories: &[Story]) -> Vec<D
     found
 }
 
-/// What an executable says of stories.
+/// Runs the test cases in an executable and returns one line of output for each.
 fn told(executable: &Path, stories: &[&Story]) -> Vec<String> {
     let mut input = String::new();
     for Story {
@@ -213,12 +223,12 @@ fn told(executable: &Path, stories: &[&Story]) -> Vec<String> {
     let writer = std::thread::spawn(move || stdin.write_all(input.as_bytes()));
     let output = child.wait_with_output().unwrap();
     let _ = writer.join();
-    assert!(output.status.success(), "the judge failed");
+    assert!(output.status.success(), "the test executable failed");
     let output = String::from_utf8(output.stdout).unwrap();
     output.lines().map(str::to_owned).collect()
 }
 
-/// How many pairs of programs are compared, and how many of them are to be refused.
+/// Returns the number of program pairs compared, and the number of those that must be refused.
 pub fn counts(families: &[Family], stories: &[Story]) -> (usize, usize) {
     let pairs: Vec<&Story> = stories
         .iter()

@@ -1,14 +1,18 @@
-//! The examples keep their data when they are edited as their users would.
+//! Tests that the example programs keep their data across typical edits.
 
 use cmsl_tests::{Cmsl, copy_folder, repository};
 use std::fs;
 use std::path::Path;
 
-/// Edits a file: each text must be there, and becomes the other one.
+/// Applies `(old, new)` replacements to a file. Panics if an old string is missing.
 fn edit(file: &Path, edits: &[(&str, &str)]) {
     let mut text = fs::read_to_string(file).unwrap();
     for (was, is) in edits {
-        assert!(text.contains(was), "{} has no `{was}`", file.display());
+        assert!(
+            text.contains(was),
+            "{} does not contain `{was}`",
+            file.display()
+        );
         text = text.replace(was, is);
     }
     fs::write(file, text).unwrap();
@@ -21,7 +25,7 @@ fn run(program: &Path) -> String {
 }
 
 #[test]
-fn the_warehouses_keep_their_goods() {
+fn supply_chain_keeps_its_data_after_an_edit() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("supply-chain");
     copy_folder(&repository().join("examples/supply-chain"), &program);
@@ -35,7 +39,7 @@ fn the_warehouses_keep_their_goods() {
     );
     let first = run(&program);
     let (_, goods) = first.split_once("in the end: ").unwrap();
-    // Other places for the attributes, a new one, and a method that uses it.
+    // Reorder the attributes, and add a new attribute and a method that uses it.
     edit(
         &program.join("src/warehouses.cmsl"),
         &[
@@ -65,9 +69,9 @@ fn the_warehouses_keep_their_goods() {
     assert_eq!(run(&program), format!("2 {goods}"));
 }
 
-/// The class of the web server, with a main in the language.
+/// Uses the store class of the embedded web server, with a `main` written in CMSL.
 #[test]
-fn the_store_keeps_its_numbers() {
+fn store_keeps_its_data_after_an_edit() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("store.cmsl");
     let store = repository().join("tests/embedded/src/store.cmsl");

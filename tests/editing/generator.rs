@@ -1,7 +1,7 @@
-//! Random programs that store something, and what becomes of them by editing.
+//! Generates families: a random program that stores data, and its edited versions.
 //!
-//! A family begins with a program. Each of its next versions is an edit of the one before that must
-//! find all data; beside them stand edits that must not.
+//! A family starts with a chain of versions. Each is a compatible edit of the previous one and must
+//! find all stored data. Incompatible edits, which must be refused, branch off from this chain.
 
 mod content;
 mod edit;
@@ -9,9 +9,9 @@ mod edit;
 use super::program::{Attribute, Class, Program, Ty};
 use crate::Dice;
 
-/// So many versions follow one another.
+/// Number of versions in the chain of compatible edits.
 pub const IN_ROW: usize = 15;
-/// So many are edits with a mistake.
+/// Number of versions with an incompatible edit.
 const MISTAKEN: usize = 7;
 
 const NUMBERS: [&str; 7] = [
@@ -35,28 +35,27 @@ const OTHERS: [&str; 9] = [
     "error",
 ];
 
-/// A program and what it became.
+/// A program and its edited versions.
 #[derive(Clone, Debug)]
 pub struct Family {
-    /// What decides it.
     pub seed: u64,
-    /// Its versions: those in a row, then those with a mistake.
+    /// The chain of compatible versions, followed by the incompatible ones.
     pub versions: Vec<Program>,
-    /// Of each version with a mistake: the one that was edited.
+    /// For each incompatible version, the index of the version it was derived from.
     pub parents: Vec<usize>,
 }
 
-/// Makes programs.
+/// State of the program generator.
 struct Maker {
     dice: Dice,
     ids: u32,
     names: usize,
-    /// Whether keys may be values of an enumeration, or objects.
+    /// Whether enumerations and objects may be used as keys.
     has_own_keys: bool,
 }
 
 impl Family {
-    /// The family of a seed.
+    /// Generates the family for `seed`.
     pub fn new(seed: u64) -> Family {
         let mut maker = Maker {
             dice: Dice::new(seed + 1),
@@ -66,7 +65,7 @@ impl Family {
         };
         let mut program = maker.program();
         let mut versions = vec![program.clone()];
-        // The others find what the first one made.
+        // Only the first version creates the initial data; the others read it.
         program.made.clear();
         program.fill.clear();
         while versions.len() < IN_ROW {
@@ -123,7 +122,7 @@ impl Maker {
                 self.add(&mut program, class);
             }
         }
-        // At least one way leads to each class.
+        // Make every class reachable from the server.
         for class in 1..program.classes.len() {
             let attribute = self.attribute(Ty::Object(class));
             program.classes[0].attributes.push(attribute);
@@ -144,8 +143,8 @@ impl Maker {
         }
     }
 
-    /// A new attribute for a class; now and then one that is called as one of its base, or of a
-    /// class that derives from it.
+    /// Adds an attribute to a class. It sometimes has the same name as an attribute of a base or
+    /// derived class.
     fn add(&mut self, program: &mut Program, class: usize) {
         let ty = self.declared(program);
         let mut attribute = self.attribute(ty);
@@ -172,7 +171,7 @@ impl Maker {
         program.classes[class].attributes.insert(place, attribute);
     }
 
-    /// A type for an attribute.
+    /// Picks a type for an attribute, which may be an array.
     fn declared(&mut self, program: &Program) -> Ty {
         let ty = self.any_type(program);
         if self.percent(15) && !matches!(ty, Ty::Map(..)) {
@@ -181,8 +180,10 @@ impl Maker {
         ty
     }
 
-    /// A type. Collections have elements of few types, because rustc takes a while for each kind of
-    /// collection, and for those of references in every program again.
+    /// Picks a type other than an array.
+    ///
+    /// Collections use few element types to limit build time: rustc instantiates each collection
+    /// type separately, and collections of references once per program.
     fn any_type(&mut self, program: &Program) -> Ty {
         let all = program.classes.len();
         match self.dice.below(14) {
@@ -205,7 +206,6 @@ impl Maker {
         }
     }
 
-    /// A type for elements.
     fn element_type(&mut self, program: &Program) -> Ty {
         match self.dice.below(15) {
             0..=11 => Ty::Plain(self.dice.pick(&["short", "int", "float", "string"])),
@@ -215,7 +215,6 @@ impl Maker {
         }
     }
 
-    /// A type for keys.
     fn key_type(&mut self, program: &Program) -> Ty {
         match self.dice.below(if self.has_own_keys { 12 } else { 10 }) {
             0..=9 => Ty::Plain(self.dice.pick(&["short", "int", "string"])),
@@ -225,7 +224,8 @@ impl Maker {
     }
 }
 
-/// Whether stored objects may have an attribute of this name that is no more.
+/// Returns whether `name` is the former name of a dropped or renamed attribute, which stored
+/// objects may still have.
 fn was_used(program: &Program, name: &String) -> bool {
     program.classes.iter().any(|class| {
         class.dropped.contains(name) || class.attributes.iter().any(|one| one.was.contains(name))

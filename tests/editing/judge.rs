@@ -1,15 +1,15 @@
-//! The main of the executable that holds all versions: opens the state that one leaves with the
-//! next.
+//! The `main` of the executable that contains all versions. It opens the data stored by one version
+//! with the next version.
 //!
-//! Each line of the input is a way to store and some versions. For each version a part of the
-//! output says what its server finds, and then what it is after `edit`; or why the state is
-//! refused.
+//! Each input line names a storage mode and a sequence of versions. For each version, the output
+//! line contains either the state that its server finds and the state after `edit`, or the reason
+//! why the version refuses the data.
 
 use cmsl_runtime::identity::ServerId;
 use cmsl_runtime::object::{Damaged, Environment, Service};
 use cmsl_runtime::program::{Program, ServerClass};
 
-/// What a disk has of a server.
+/// The stored data of a server.
 #[derive(Default)]
 struct History {
     snapshot: Option<Vec<u8>>,
@@ -35,7 +35,7 @@ impl History {
     }
 }
 
-/// Calls a method or a constructor; gives the delta and the reply.
+/// Calls a method or constructor, and returns the delta and the reply.
 fn call(
     service: &mut dyn Service,
     class: &ServerClass,
@@ -77,7 +77,7 @@ fn tell(way: &str, versions: &[&ServerClass]) -> Vec<String> {
                 return told;
             }
         };
-        // A server of the same class names itself.
+        // Obtain an encoded reference to another server of the same class, to pass as an argument.
         let mut other = (class.blank)();
         call(other.as_mut(), class, class.name, &[], 77);
         let [_, reply] = call(other.as_mut(), class, "myself", &[], 77);
@@ -97,8 +97,8 @@ fn tell(way: &str, versions: &[&ServerClass]) -> Vec<String> {
         told.push(service.describe());
         match history.opened(class) {
             Ok(replica) if replica.hash() == service.hash() => {}
-            Ok(_) => told.push("another replica has another state".to_owned()),
-            Err(why) => told.push(format!("another replica refuses: {why}")),
+            Ok(_) => told.push("a second replica restores a different state".to_owned()),
+            Err(why) => told.push(format!("a second replica refuses the data: {why}")),
         }
         if way == "snapshot" {
             history.shorten(service.as_ref());
@@ -107,7 +107,7 @@ fn tell(way: &str, versions: &[&ServerClass]) -> Vec<String> {
     told
 }
 
-/// Does what the input says.
+/// Runs the test cases from standard input.
 pub fn main(programs: &[(&str, &'static Program)]) {
     for line in std::io::stdin().lines() {
         let line = line.unwrap();

@@ -1,15 +1,19 @@
-//! An edited program finds what it stored by its names, or is refused.
+//! Tests that an edited program finds its stored attributes by name, or refuses the data.
 
 mod examples;
 
 use cmsl_tests::editing::judge;
 
-/// At least so many pairs of a program and an edited one.
+/// Minimum number of program pairs that must be compared.
 const PAIRS_MIN: usize = 500;
 
 #[test]
 fn random_programs_find_their_data_after_random_edits() {
     let judged = judge("edited-programs", 0..3);
     assert!(judged.report.is_empty(), "{}", judged.report);
-    assert!(judged.pairs >= PAIRS_MIN, "only {}", judged.pairs);
+    assert!(
+        judged.pairs >= PAIRS_MIN,
+        "only {} pairs were compared",
+        judged.pairs
+    );
 }

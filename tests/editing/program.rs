@@ -1,70 +1,69 @@
-//! A program that stores something, as data, and its text.
+//! A structured description of a generated program, and its conversion to source code.
 //!
-//! Classes are known by their places and attributes by numbers, which editing does not change: so
-//! the model needs no names to know what became of an attribute.
+//! Classes are identified by index and attributes by id. Edits change neither, so the model can
+//! follow an attribute across versions without relying on names.
 
 use super::value::{Change, Holder, Op, Value};
 use std::fmt::Write as _;
 
-/// A type of attributes and elements.
+/// The type of an attribute or element.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ty {
-    /// A number, text or time, as the language calls it.
+    /// A predefined type, such as a number, string or time, by its name in CMSL.
     Plain(&'static str),
-    /// The enumeration at this place.
+    /// The enumeration with this index.
     Level(usize),
-    /// A reference to an object of the class at this place; 0 is the server.
+    /// A reference to an object of the class with this index. Class 0 is the server.
     Object(usize),
     List(Box<Ty>),
     Set(Box<Ty>),
     Bag(Box<Ty>),
     Map(Box<Ty>, Box<Ty>),
-    /// Only attributes are arrays.
+    /// An array of the given length. Arrays occur only as attributes, never as elements.
     Array(Box<Ty>, usize),
 }
 
-/// An attribute.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Attribute {
-    /// The same in all versions of a program.
+    /// Identifies the attribute across all versions of a program.
     pub id: u32,
     pub name: String,
     pub ty: Ty,
-    /// What it was called.
+    /// Former names.
     pub was: Vec<String>,
-    /// What it starts as, in objects that are new.
+    /// Initial value in newly created objects.
     pub initial: Option<i64>,
 }
 
-/// A class; the first one of a program is its server.
+/// A class. The first class of a program is its server class.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Class {
     pub base: Option<usize>,
     pub attributes: Vec<Attribute>,
-    /// Names that stored objects may have.
+    /// Names of dropped attributes, which stored objects may still have.
     pub dropped: Vec<String>,
-    /// How many methods it has that nobody calls.
+    /// Number of unused methods.
     pub methods: usize,
 }
 
 /// A version of a program.
 #[derive(Clone, Debug, Default)]
 pub struct Program {
-    /// The values of each enumeration.
+    /// The value names of each enumeration.
     pub levels: Vec<Vec<String>>,
     pub classes: Vec<Class>,
-    /// Whether the text begins with what comes last.
+    /// Whether the declarations appear in reverse order in the source code.
     pub backwards: bool,
-    /// The classes of the objects that `fill` makes.
+    /// The classes of the objects that `fill` creates.
     pub made: Vec<usize>,
-    /// What the method `fill` does, which runs once.
+    /// Body of the method `fill`, which runs once to create the initial data.
     pub fill: Vec<Op>,
-    /// What the method `edit` does.
+    /// Body of the method `edit`, which each version runs after it has opened the data.
     pub edit: Vec<Op>,
 }
 
 impl Program {
-    /// A class and those that it derives from, the first of them first.
+    /// Returns a class and its ancestors, starting with the root.
     pub fn line(&self, class: usize) -> Vec<usize> {
         let above = self.classes[class].base;
         let mut line = above.map_or(Vec::new(), |base| self.line(base));
@@ -72,13 +71,13 @@ impl Program {
         line
     }
 
-    /// All attributes that objects of a class have, in their order.
+    /// Returns all attributes of a class in order, inherited ones first.
     pub fn attributes(&self, class: usize) -> impl Iterator<Item = &Attribute> {
         let line = self.line(class).into_iter();
         line.flat_map(|class| &self.classes[class].attributes)
     }
 
-    /// An attribute and the class that declares it.
+    /// Returns the index of the class that declares the attribute `id`, and the attribute.
     pub fn find(&self, id: u32) -> Option<(usize, &Attribute)> {
         let all = (0..).zip(&self.classes);
         let mut all =
@@ -86,7 +85,7 @@ impl Program {
         all.find(|(_, attribute)| attribute.id == id)
     }
 
-    /// A type as programs write it.
+    /// Returns a type's name in source code, without the length of an array.
     pub fn name(&self, ty: &Ty) -> String {
         match ty {
             Ty::Plain(name) => (*name).to_owned(),
@@ -100,7 +99,7 @@ impl Program {
         }
     }
 
-    /// The text.
+    /// Returns the program's source code.
     pub fn text(&self) -> String {
         let mut items = Vec::new();
         for (place, values) in self.levels.iter().enumerate() {
@@ -183,7 +182,7 @@ impl Program {
     }
 }
 
-/// Statements in the making.
+/// Builder for the source code of a method body.
 struct Body<'a> {
     program: &'a Program,
     text: String,
@@ -199,7 +198,8 @@ impl Body<'_> {
         let Some((class, attribute)) = self.program.find(op.attribute) else {
             return;
         };
-        // Seen as the class that declares the attribute: derived ones may have another of its name.
+        // Access the attribute through its declaring class, because a derived class may hide it
+        // with one of the same name.
         let at = format!("at{}", self.locals);
         self.locals += 1;
         let holder = match &op.holder {
@@ -266,7 +266,7 @@ impl Body<'_> {
         }
     }
 
-    /// An expression for a value; statements that it needs come before.
+    /// Returns an expression for `value`, after writing any statements that the expression needs.
     fn value(&mut self, ty: &Ty, value: &Value) -> String {
         let made = |class| format!("new c{class}");
         match (value, ty) {

@@ -1,32 +1,33 @@
-//! Smaller programs whose data is still not found as it should be: attributes, changes and edits
-//! are left out.
+//! Minimises a failing case by removing attributes, changes and edits as long as it still differs
+//! from the model.
 
 use super::compare::{Difference, Story, differences, is_valid};
 use super::generator::Family;
 use super::program::{Program, Ty};
 
-/// Candidates that are built at a time.
+/// Number of candidates built in one round.
 const AT_ONCE: usize = 8;
 
-/// The most rounds of building.
+/// Maximum number of build rounds.
 const ROUNDS_MAX: usize = 25;
 
-/// What can be left out.
+/// A part of a test case that can be removed.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Part {
     /// An attribute, in all versions.
     Attribute(u32),
-    /// What a version did to an attribute: it stays as in the version before.
+    /// The edit of an attribute in one version. Removing it restores the declaration of the
+    /// previous version.
     Edit(usize, u32),
-    /// A change that `fill` or `edit` of a version makes.
+    /// One change made by `fill` or `edit` in one version.
     Change(usize, usize),
-    /// The version in the middle.
+    /// The second of three versions.
     Middle,
-    /// Another order of the text, and methods.
+    /// The reversed order of declarations, and the unused methods.
     Text,
 }
 
-/// The texts of the smallest programs that were found, and what is wrong with them.
+/// Returns the source code of the smallest failing versions found, followed by the failure report.
 pub fn shrink(family: &Family, found: &Difference) -> String {
     let versions = found.story.versions.iter();
     let mut family = Family {
@@ -53,7 +54,7 @@ pub fn shrink(family: &Family, found: &Difference) -> String {
         report = still.report;
         true
     };
-    // Mostly one attribute is enough.
+    // One attribute is usually enough to reproduce a failure, so first try to keep only a few.
     let attributes = parts(&family).into_iter().filter(|part| match part {
         Part::Attribute(id) => !leads_on(&family, *id),
         _ => false,
@@ -88,7 +89,7 @@ pub fn shrink(family: &Family, found: &Difference) -> String {
     format!("{}\n{report}", texts.join("\n--- edited ---\n"))
 }
 
-/// Whether the server has an attribute of this number that refers to an object.
+/// Returns whether `id` is an attribute of the server that refers to an ordinary object.
 fn leads_on(family: &Family, id: u32) -> bool {
     let found = family.versions.iter().find_map(|program| program.find(id));
     found.is_some_and(|(class, attribute)| class == 0 && matches!(attribute.ty, Ty::Object(1..)))
@@ -124,7 +125,7 @@ fn parts(family: &Family) -> Vec<Part> {
 
 fn without(family: &Family, parts: &[Part]) -> Family {
     let mut family = family.clone();
-    // From the last, so that places stay what they are.
+    // Remove in reverse order, so that the remaining indices stay valid.
     for part in parts.iter().rev() {
         match *part {
             Part::Attribute(id) => {

@@ -1,11 +1,12 @@
-//! What must be in a state, and what a program must refuse: a model that knows no bytes.
+//! The model: it predicts the state that each version finds and the data that it must refuse,
+//! independently of the storage format.
 
 use super::program::{Attribute, Program, Ty};
 use super::value::{Change, Holder, Op, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-/// The id of the server whose name the programs are given.
+/// Id of the other server, which is passed to `fill` and `edit`.
 pub const STRANGER: u64 = 77;
 
 /// An object.
@@ -15,19 +16,19 @@ struct Thing {
     values: BTreeMap<u32, Value>,
 }
 
-/// The state of a server, and what its history says of former versions.
+/// The state of a server, and the traces that earlier versions have left in its snapshot and log.
 #[derive(Clone, Debug)]
 pub struct State {
-    /// The server first.
+    /// All objects, starting with the server.
     things: Vec<Thing>,
-    /// The classes that were stored, each with the version of the program that did it.
+    /// The `(version, class)` pairs for which an object or a change is stored.
     stored: BTreeSet<(usize, usize)>,
-    /// The values of enumerations that were stored, by attribute.
+    /// The stored enumeration values, with the id of the attribute that held each.
     levels: BTreeSet<(u32, String)>,
 }
 
 impl State {
-    /// What a constructor leaves behind.
+    /// Returns the state after the server's constructor has run.
     pub fn new(version: usize, program: &Program) -> State {
         let mut state = State {
             things: Vec::new(),
@@ -53,7 +54,7 @@ impl State {
         self.things.len() - 1
     }
 
-    /// Notes that an object was stored as a whole.
+    /// Records that an object was stored with all its attributes.
     fn store(&mut self, version: usize, thing: usize) {
         let Thing { class, values } = &self.things[thing];
         self.stored.insert((version, *class));
@@ -62,7 +63,7 @@ impl State {
         }
     }
 
-    /// What the server leads to, in the order in which it is met.
+    /// Returns the objects reachable from the server, in breadth-first order.
     fn reached(&self, program: &Program) -> Vec<usize> {
         let mut reached = vec![0];
         let mut next = 0;
@@ -131,7 +132,7 @@ impl State {
         }
     }
 
-    /// Whether it does anything.
+    /// Applies a change to an attribute. Returns false if the change does not apply.
     fn change(
         &mut self,
         program: &Program,
@@ -168,7 +169,8 @@ impl State {
         true
     }
 
-    /// A value of a program as the state has it.
+    /// Evaluates a value of the program in this state: creates new objects and resolves references
+    /// to object ids.
     fn real(&mut self, program: &Program, value: &Value, first_new: usize) -> Value {
         match value {
             Value::Object(number) => Value::Object(first_new + number),
@@ -191,7 +193,7 @@ impl State {
         }
     }
 
-    /// The state is stored as a whole, and its history goes.
+    /// Models a snapshot, which stores the whole state and replaces the log.
     pub fn snapshot(&mut self, version: usize, program: &Program) {
         self.stored.clear();
         self.levels.clear();
@@ -200,7 +202,8 @@ impl State {
         }
     }
 
-    /// What another version of the program sees, or the messages with which it may refuse.
+    /// Returns the state as `version` reads it, or the acceptable refusal messages if it must
+    /// refuse the data.
     pub fn seen_by(&self, versions: &[Program], version: usize) -> Result<State, Vec<String>> {
         let program = &versions[version];
         let mut refusals = Vec::new();
@@ -226,7 +229,8 @@ impl State {
             let values = program.attributes(thing.class).map(|attribute| {
                 let stored = thing.values.get(&attribute.id).cloned();
                 let zero = Value::zero(program, &attribute.ty);
-                // One of another type was never written: else the program would be refused.
+                // A value of an incompatible type was never written, or the data would have been
+                // refused above.
                 let value = stored.filter(|value| value.is_like(&zero)).unwrap_or(zero);
                 (attribute.id, value.kept(program, &attribute.ty))
             });
@@ -235,8 +239,8 @@ impl State {
         Ok(seen)
     }
 
-    /// The state as text: the server's attributes, and then those of all objects, which are
-    /// numbered in the order in which they are met.
+    /// Formats the state: the server's attributes, then those of every reachable object. Objects
+    /// are numbered in order of appearance.
     pub fn shown(&self, program: &Program) -> String {
         let mut text = String::new();
         for id in self.reached(program) {
@@ -293,7 +297,7 @@ fn shown(value: &Value, ty: &Ty) -> String {
     }
 }
 
-/// The text with other numbers for its objects: in the order in which they come.
+/// Renumbers the object ids (`#n`) in `text` in order of first appearance.
 pub fn renumbered(text: &str) -> String {
     let mut known: Vec<&str> = Vec::new();
     let mut parts = text.split('#');
@@ -312,7 +316,7 @@ pub fn renumbered(text: &str) -> String {
     new
 }
 
-/// What is wrong with a stored class, for another version of its program.
+/// Returns the reasons why the program `is` must refuse a class stored by the program `was`.
 fn refused(was: &Program, is: &Program, class: usize) -> Vec<String> {
     let mut refusals = Vec::new();
     if class >= is.classes.len() {
@@ -320,7 +324,7 @@ fn refused(was: &Program, is: &Program, class: usize) -> Vec<String> {
             "class `c{class}` was stored, and this program has none of this name"
         )];
     }
-    // It is said of the class that declares the attribute.
+    // The message names the class that declares the attribute.
     let begin = |program: &Program, id: u32| {
         let owner = program.find(id).map_or(class, |(owner, _)| owner);
         format!("class `c{owner}` was stored with")
@@ -354,7 +358,7 @@ None => refusals.push(format!(
     refusals
 }
 
-/// A type as messages name it.
+/// Formats a type as the runtime's messages do.
 fn typed(program: &Program, ty: &Ty) -> String {
     match ty {
         Ty::Level(place) => format!("level{place} {{{}}}", program.levels[*place].join(", ")),
@@ -367,7 +371,7 @@ fn typed(program: &Program, ty: &Ty) -> String {
     }
 }
 
-/// Types of numbers, each with those that have all its values.
+/// Each number type, with the types that an attribute of that type may be widened to.
 pub const WIDER: [(&str, &[&str]); 7] = [
     (
         "octet",
@@ -391,7 +395,7 @@ pub const WIDER: [(&str, &[&str]); 7] = [
     ("long", &[]),
 ];
 
-/// Whether a stored attribute may have another type.
+/// Returns whether an attribute stored with type `was` can be read as type `is`.
 fn fits(was: &Ty, is: &Ty) -> bool {
     match (was, is) {
         (Ty::Plain(was), Ty::Plain(is)) => {

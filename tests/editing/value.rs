@@ -1,59 +1,61 @@
-//! Values, and the changes that a program makes.
+//! Values in the model, and the changes that a program makes to attributes.
 
 use super::program::{Program, Ty};
 use std::cmp::Ordering;
 
-/// A value, whatever the width of its type.
+/// A value, independent of the width of its number type.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     Number(i128),
     Fraction(f64),
     Text(String),
-    /// Its place in [`fixed`], in the source and as it is shown.
+    /// An entry of [`fixed`]: the value's source code and its printed form.
     Fixed(&'static str, &'static str),
     /// A value of an enumeration.
     Level(String),
     Null,
-    /// In a program the object that `fill` makes under this number, in a state the one with this
-    /// id.
+    /// A reference. In a program, the number is the index of an object created by `fill`; in a
+    /// state, it is an object id.
     Object(usize),
-    /// An object that is made for it.
+    /// A newly created object of the class with this index.
     New(usize),
-    /// The server that has the value.
+    /// A reference to the server itself.
     Myself,
-    /// Another server.
+    /// A reference to another server.
     Stranger,
-    /// Elements.
+    /// The elements of a list, set, bag or array.
     Many(Vec<Value>),
-    /// Keys with their values.
+    /// The entries of a map.
     Entries(Vec<(Value, Value)>),
 }
 
-/// Whose attribute is changed.
+/// The object whose attribute is changed.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Holder {
     Server,
-    /// An object that `fill` makes.
+    /// The object with this index among those that `fill` creates.
     Made(usize),
-    /// What an attribute of the server refers to, if that is an object.
+    /// The object that the server's attribute with this id refers to. The change is skipped if the
+    /// attribute is null.
     Behind(u32),
 }
 
-/// What becomes of an attribute.
+/// A change to an attribute.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Change {
     Set(Value),
-    /// One element more.
+    /// Adds an element.
     Add(Value),
-    /// Another element at this place; in a list the first, if there is one.
+    /// Replaces the element at an index. In a list this is always the first element, if there is
+    /// one.
     Put(usize, Value),
-    /// Another value for a key.
+    /// Sets the value for a key.
     Entry(Value, Value),
-    /// The first element of a list goes, if there is one.
+    /// Removes the first element of a list, if there is one.
     Shorten,
 }
 
-/// One change.
+/// A change, with the object and attribute that it applies to.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Op {
     pub holder: Holder,
@@ -61,8 +63,10 @@ pub struct Op {
     pub change: Change,
 }
 
-/// The values that are written as they are, in ascending order; the first is what a variable starts
-/// as. None for types that have no such values.
+/// Returns the sample values of a type as `(source code, printed form)` pairs, or `None` for
+/// numbers and strings.
+///
+/// The values are in ascending order, and the first is the type's default.
 pub fn fixed(ty: &str) -> Option<&'static [(&'static str, &'static str)]> {
     Some(match ty {
         "boolean" => &[("false", "false"), ("true", "true")],
@@ -92,7 +96,7 @@ pub fn fixed(ty: &str) -> Option<&'static [(&'static str, &'static str)]> {
 }
 
 impl Value {
-    /// What a new variable of a type is.
+    /// Returns the default value of a type.
     pub fn zero(program: &Program, ty: &Ty) -> Value {
         match ty {
             Ty::Plain("string") => Value::Text(String::new()),
@@ -109,14 +113,14 @@ impl Value {
         }
     }
 
-    /// Whether it is of the kind of this zero.
+    /// Returns whether this value is of the same kind as the default value `zero`.
     pub fn is_like(&self, zero: &Value) -> bool {
         use Value::{Myself, New, Null, Object, Stranger};
         let refers = |value: &Value| matches!(value, Null | Object(_) | New(_) | Myself | Stranger);
         refers(self) && refers(zero) || std::mem::discriminant(self) == std::mem::discriminant(zero)
     }
 
-    /// The values in it, itself included.
+    /// Returns this value and all values nested in it.
     pub fn all(&self) -> Vec<&Value> {
         let mut all = vec![self];
         match self {
@@ -132,13 +136,14 @@ impl Value {
         all
     }
 
-    /// How two elements stand in a set; references stay where they are.
+    /// Compares two set elements. References compare as equal, so that they keep their insertion
+    /// order.
     fn order(&self, other: &Value, program: &Program) -> Ordering {
         match (self, other) {
             (Value::Number(one), Value::Number(two)) => one.cmp(two),
             (Value::Fraction(one), Value::Fraction(two)) => one.total_cmp(two),
             (Value::Text(one), Value::Text(two)) => one.cmp(two),
-            // What is shown has a fixed width.
+            // The printed forms have a fixed width, so they sort like the values.
             (Value::Fixed(_, one), Value::Fixed(_, two)) => one.cmp(two),
             (Value::Level(one), Value::Level(two)) => {
                 let place = |name| {
@@ -151,7 +156,8 @@ impl Value {
         }
     }
 
-    /// The same value as a type keeps it: in its order, and each element of a set once.
+    /// Normalises the value for the type `ty`: sorts sets, bags and maps, removes duplicate set
+    /// elements and keys, and pads arrays.
     pub fn kept(self, program: &Program, ty: &Ty) -> Value {
         match (self, ty) {
             (Value::Many(values), Ty::Set(_) | Ty::Bag(_)) => {
@@ -172,7 +178,7 @@ impl Value {
             }
             (Value::Many(mut values), Ty::Array(of, length)) => {
                 let zero = Value::zero(program, of);
-                // A longer one that was stored is refused.
+                // This never truncates, because a longer stored array is refused.
                 values.resize(*length, zero);
                 let values = values.into_iter().map(|value| value.kept(program, of));
                 Value::Many(values.collect())

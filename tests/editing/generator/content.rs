@@ -1,4 +1,4 @@
-//! What random programs write into their attributes.
+//! Generates the values that random programs write to their attributes.
 
 use super::{Maker, NUMBERS};
 use crate::editing::program::{Program, Ty};
@@ -8,7 +8,7 @@ const TEXTS: [&str; 5] = ["", "ann", "x y", "ümlaut", "a \\ \"b\""];
 const FRACTIONS: [f64; 5] = [0.1, -2.5, 3.25, 1.1, 100.0];
 
 impl Maker {
-    /// Writes the method `fill`.
+    /// Generates the method `fill`, which creates the initial data.
     pub fn contents(&mut self, program: &mut Program) {
         let count = program.classes.len() - 1;
         program.made = (0..count + 2).map(|number| 1 + number % count).collect();
@@ -32,8 +32,8 @@ impl Maker {
         }
     }
 
-    /// Writes the method `edit`: it changes attributes that are new, with a greater number than the
-    /// known ones, and some others.
+    /// Generates the method `edit`. It changes the server's new attributes, whose ids are greater
+    /// than `known`, and some other attributes.
     pub fn changes(&mut self, program: &mut Program, known: u32) {
         program.edit = Vec::new();
         for attribute in program.classes[0].attributes.clone() {
@@ -85,11 +85,13 @@ impl Maker {
         }
     }
 
-    /// A value; in `fill` it may name the objects that are made there.
+    /// Picks a value of type `ty`. If `fills` is set, the value may refer to the objects that
+    /// `fill` creates.
     fn value(&mut self, program: &Program, ty: &Ty, fills: bool) -> Value {
         match ty {
             Ty::Plain("string") => Value::Text(self.dice.pick(&TEXTS).to_owned()),
-            // Those of a float are no other ones after they became wider.
+            // Round to `f32`, so that the value is unchanged if the attribute is widened to
+            // `double`.
             Ty::Plain("float") => Value::Fraction((self.dice.pick(&FRACTIONS) as f32).into()),
             Ty::Plain("double") => Value::Fraction(self.dice.pick(&FRACTIONS)),
             Ty::Plain(name) if NUMBERS.contains(name) => Value::Number(self.number(name)),
@@ -125,7 +127,7 @@ impl Maker {
         }
     }
 
-    /// A value that may be a key.
+    /// Picks a value for use as a key or set element. References are never null.
     fn element(&mut self, program: &Program, ty: &Ty, fills: bool) -> Value {
         match ty {
             Ty::Object(class) => self.object(program, *class, fills),

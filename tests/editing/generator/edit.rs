@@ -1,11 +1,12 @@
-//! Random edits: those after which all data is found, and those that must be refused.
+//! Generates random edits: compatible ones, which preserve the stored data, and incompatible ones,
+//! which must be refused.
 
 use super::{Maker, was_used};
 use crate::editing::program::{Class, Program, Ty};
 use crate::editing::state::WIDER;
 
 impl Maker {
-    /// One edit that loses nothing.
+    /// Applies one compatible edit.
     pub fn edit(&mut self, program: &mut Program) {
         let class = self.dice.below(program.classes.len());
         match self.dice.below(12) {
@@ -21,7 +22,7 @@ impl Maker {
                 program.classes.push(new);
                 let new = program.classes.len() - 1;
                 self.add(program, new);
-                // It may come between a class and nothing.
+                // The new class may become the base of a class that has none.
                 if class > 0 && program.classes[new].base.is_none() {
                     program.classes[class].base.get_or_insert(new);
                 }
@@ -38,7 +39,7 @@ impl Maker {
                 if let Some(place) = self.movable(program, class) {
                     let name = self.fresh("a");
                     let attribute = &mut program.classes[class].attributes[place];
-                    // The grammar has no place for both.
+                    // The grammar does not allow both `was` and an initial value.
                     attribute.initial = None;
                     attribute
                         .was
@@ -56,7 +57,8 @@ impl Maker {
                 let level = self.dice.below(program.levels.len());
                 let value = self.fresh("v");
                 program.levels[level].push(value);
-                // The first stays: it is what new attributes have as long as nobody writes them.
+                // Keep the first value in place, because it is the default of new attributes that
+                // were never written.
                 self.shuffle(&mut program.levels[level][1..]);
             }
         }
@@ -73,8 +75,8 @@ impl Maker {
         (count > 0).then(|| self.dice.below(count))
     }
 
-    /// An attribute that may go or get another name: `was` and `drop` name nothing that the class
-    /// has from its base.
+    /// Picks an attribute that may be dropped or renamed. `was` and `drop` must not name an
+    /// attribute that the class inherits.
     fn movable(&mut self, program: &Program, class: usize) -> Option<usize> {
         let place = self.one_of(program, class)?;
         let name = &program.classes[class].attributes[place].name;
@@ -84,8 +86,8 @@ impl Maker {
         (same.count() == 1 && !was_used(program, name)).then_some(place)
     }
 
-    /// A type that has all values of another one: a wider number somewhere in it, or a longer
-    /// array.
+    /// Returns a type that can hold every value of `ty`, by widening a number type in it or
+    /// lengthening an array.
     fn wider(&mut self, ty: &Ty) -> Ty {
         let mut inner = |ty: &Ty| {
             Box::new(match ty {
@@ -115,13 +117,14 @@ impl Maker {
         }
     }
 
-    /// One edit that would lose something; false if there is nothing to lose.
+    /// Applies one edit that could lose data. Returns false if the chosen edit is not applicable.
     pub fn mistake(&mut self, program: &mut Program) -> bool {
         let class = self.dice.below(program.classes.len());
         let Some(place) = self.one_of(program, class) else {
             return false;
         };
-        // Another class of the line may have the same name: then the attribute has moved there.
+        // If a related class has an attribute of the same name, removing this one would count as
+        // moving it there, which is compatible.
         let name = &program.classes[class].attributes[place].name;
         let all = program.classes.iter().flat_map(|class| &class.attributes);
         let is_alone = all.filter(|other| other.name == *name).count() == 1;
@@ -135,7 +138,7 @@ impl Maker {
             2 | 3 => {
                 let other = self.declared(program);
                 let attribute = &mut program.classes[class].attributes[place];
-                // Values of one enumeration may be those of another.
+                // Skip this edit, because the values of one enumeration may be valid in the other.
                 if matches!((&attribute.ty, &other), (Ty::Level(_), Ty::Level(_))) {
                     return false;
                 }
