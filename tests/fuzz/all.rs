@@ -1,10 +1,10 @@
-//! What takes bytes from outside, as targets that take any bytes: messages, disks, states, sources,
-//! command lines.
+//! Fuzz targets for all code that parses external input: messages, files on disk, server state,
+//! source code and command lines.
 //!
-//! A target panics only if something is wrong: with reading, which must answer with an error, or
-//! with what was read, which must be written down and read again as the same. [`samples`] gives
-//! each target bytes that are right, [`changed`] makes wrong ones of them. libFuzzer runs the same
-//! targets from `tests/fuzz/cargo-fuzz`.
+//! A target accepts arbitrary bytes and panics only if it finds a bug. Invalid input must produce
+//! an error, and any value that parses must survive a round trip through encoding and decoding.
+//! [`samples`] provides valid inputs for each target, and [`changed`] mutates them. libFuzzer runs
+//! the same targets from `tests/fuzz/cargo-fuzz`.
 
 mod mutate;
 mod samples;
@@ -15,18 +15,18 @@ pub use mutate::changed;
 pub use samples::samples;
 pub use service::print as printed_service;
 
-/// Something that takes bytes from outside.
+/// A fuzz target.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// Its name: also that of the folder of its seeds, and of the fuzzer's target.
+    /// Name of the target, of its folder of seeds, and of its libFuzzer executable.
     pub name: &'static str,
-    /// Takes any bytes.
+    /// Runs the target on arbitrary bytes.
     pub run: fn(&[u8]),
-    /// How many wrong texts a test run makes of each right one.
+    /// Number of mutations of each seed in an ordinary test run.
     pub variants: u64,
 }
 
-/// All of them.
+/// All fuzz targets.
 pub const TARGETS: [Target; 11] = [
     Target::new("frames", targets::frames, 3_000),
     Target::new("peers", targets::peers, 3_000),
@@ -50,7 +50,7 @@ impl Target {
         }
     }
 
-    /// The target of a name.
+    /// Looks up a target by name.
     #[must_use]
     pub fn named(name: &str) -> Option<Target> {
         TARGETS.into_iter().find(|target| target.name == name)

@@ -1,4 +1,5 @@
-//! Bytes from outside: right ones are read, wrong ones never end a process.
+//! Runs the fuzz targets on their seeds and on mutations of them, and checks that the committed
+//! seeds match the current formats.
 
 use std::fs;
 use std::path::PathBuf;
@@ -11,12 +12,12 @@ fn folder(name: &str) -> PathBuf {
     repository().join("tests/fuzz").join(name)
 }
 
-/// Whether files that are kept are to be written anew.
+/// Returns whether the committed files should be regenerated.
 fn updates() -> bool {
     std::env::var("INSTA_UPDATE").is_ok_and(|how| how == "always")
 }
 
-/// The file has this content.
+/// Asserts that the file contains `content`, after overwriting it if `INSTA_UPDATE=always` is set.
 fn keeps(path: PathBuf, content: &[u8]) {
     if updates() {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -25,13 +26,14 @@ fn keeps(path: PathBuf, content: &[u8]) {
     let kept = fs::read(&path).unwrap_or_default();
     assert!(
         kept == content,
-        "{} is not what is written today: its format has changed (INSTA_UPDATE=always writes it)",
+        "{} differs from the current output; if the format change is intended, rerun with \
+         INSTA_UPDATE=always",
         path.display()
     );
 }
 
 #[test]
-fn formats_are_those_of_the_seeds_that_are_kept() {
+fn seeds_match_the_current_formats() {
     for target in &TARGETS {
         for (name, bytes) in samples(target.name) {
             keeps(folder("seeds").join(target.name).join(name), &bytes);
@@ -40,13 +42,14 @@ fn formats_are_those_of_the_seeds_that_are_kept() {
 }
 
 #[test]
-fn the_service_is_what_the_compiler_prints() {
+fn service_snapshot_matches_the_compiler_output() {
     for (name, text) in printed_service() {
         keeps(folder("service/snapshots").join(name), text.as_bytes());
     }
 }
 
-/// What is right for a target: for the compiler, the shorter programs that the tests run.
+/// Returns the valid inputs for a target. The compiler's are the short programs in
+/// `tests/programs/values`.
 fn seeds(target: &str) -> Vec<Vec<u8>> {
     let folder = match target {
         "source" => repository().join("tests/programs/values"),
@@ -63,7 +66,7 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn no_bytes_end_a_process() {
+fn mutated_inputs_never_panic() {
     std::thread::scope(|scope| {
         for target in TARGETS {
             scope.spawn(move || {

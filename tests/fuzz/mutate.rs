@@ -1,16 +1,17 @@
-//! Wrong bytes out of right ones, the same in each run.
+//! Deterministic mutation of valid inputs.
 
 use crate::Dice;
 
-/// What readers take for lengths, counts and ends.
+/// Byte values that are likely to be significant as lengths, counts or terminators.
 const TELLING: [u8; 8] = [0, 1, 2, 0x7f, 0x80, 0xfe, 0xff, b'\n'];
 
-/// A place in the bytes, or behind them.
+/// Picks an offset in `0..=bytes.len()`.
 fn place(dice: &mut Dice, bytes: &[u8]) -> usize {
     dice.below(bytes.len() + 1)
 }
 
-/// One to four changes; `other` is another right text to take a piece of.
+/// Returns `right` with up to four random mutations. `other` is a second valid input from which a
+/// piece may be spliced in.
 #[must_use]
 pub fn changed(dice: &mut Dice, right: &[u8], other: &[u8]) -> Vec<u8> {
     let mut bytes = right.to_vec();

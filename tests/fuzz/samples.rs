@@ -1,4 +1,4 @@
-//! Bytes that are right, of each kind: what is kept in `seeds`.
+//! Valid inputs for the fuzz targets. The files in `seeds` are generated from these.
 
 mod carriers;
 mod logical;
@@ -33,7 +33,7 @@ use carriers::carriers;
 use logical::logical;
 use status::status;
 
-/// Names and bytes for a target.
+/// Returns the file name and contents of each seed of a target.
 #[must_use]
 pub fn samples(target: &str) -> Vec<(String, Vec<u8>)> {
     let numbered = |all: Vec<Vec<u8>>| {
@@ -433,7 +433,7 @@ fn directory() -> Vec<Vec<u8>> {
     calls.chain(replies).chain(catalogues()).collect()
 }
 
-/// What the directory keeps.
+/// Returns samples of the directory's stored state and of changes to it.
 fn catalogues() -> [Vec<u8>; 5] {
     let change = Change {
         begin: vec![entry(1), entry(2)],
@@ -497,7 +497,7 @@ fn recovery() -> Vec<Vec<u8>> {
     vec![std::iter::once(0).chain(pieces).collect()]
 }
 
-/// Calls of the server, and what becomes of them one after another.
+/// Returns a sequence of calls to the server, each with its expected verdict.
 fn calls() -> Vec<(Vec<u8>, Verdict)> {
     let text = |text: &str| [&[text.len() as u8], text.as_bytes()].concat();
     let call = |number: u64, arguments: &[Vec<u8>]| {
@@ -507,8 +507,8 @@ fn calls() -> Vec<(Vec<u8>, Verdict)> {
         let arguments = [text(name), radius.to_le_bytes().to_vec()];
         call(method("void add(string, double)"), &arguments)
     };
-    // The first object, with what its class is; name, two sizes; itself behind it; three times
-    // nothing around it.
+    // An encoded `part`: the header of the first object with its class definition, then its name,
+    // two sizes, `next` pointing to itself, and three nulls for `around`.
     let part = [
         vec![1, 0, 0],
         text("part\nname string\nsizes list<long>\nnext part\naround part[3]"),
@@ -547,7 +547,7 @@ fn calls() -> Vec<(Vec<u8>, Verdict)> {
     ]
 }
 
-/// A server with some state.
+/// Creates a server and runs the sample calls on it.
 fn made() -> Box<dyn Service> {
     let mut service = blank();
     for (number, (call, verdict)) in calls().into_iter().enumerate() {
@@ -562,7 +562,7 @@ thread_local! {
     static STORE: Vec<u8> = made().snapshot();
 }
 
-/// A server with some state.
+/// Returns a server in the state after the sample calls, restored from a cached snapshot.
 pub(super) fn store() -> Box<dyn Service> {
     let mut service = blank();
     STORE.with(|snapshot| service.restore(snapshot).unwrap());

@@ -1,4 +1,4 @@
-//! The targets that need nothing but the crates.
+//! The fuzz targets that need no compiled CMSL program.
 
 use std::fmt::Debug;
 use std::path::Path;
@@ -20,13 +20,13 @@ use cmsl_runtime::storage::{Log, Owner, Store};
 use cmsl_runtime::transport::udp::{Notice, Sources as Senders};
 use cmsl_runtime::wire::{FRAME_BYTES_MAX, FrameDecoder, Reader, Wire, Writer, frame};
 
-/// Whose log the target reads.
+/// Owner of the log that the `log` target reads.
 pub(super) const OWNER: Owner = Owner {
     cluster: 7,
     replica: 1,
 };
 
-/// What can be read is written down and read again as the same.
+/// Checks that a value decoded from `bytes` survives a round trip through encoding and decoding.
 fn stable<T: Wire + PartialEq + Debug>(bytes: &[u8]) {
     if let Ok(value) = T::from_bytes(bytes) {
         let again = value.to_bytes();
@@ -34,7 +34,7 @@ fn stable<T: Wire + PartialEq + Debug>(bytes: &[u8]) {
     }
 }
 
-/// A stream in pieces, whose size the first byte says.
+/// Feeds a stream to the frame decoder in chunks. The first byte is the chunk size.
 pub(super) fn frames(bytes: &[u8]) {
     let Some((&size, stream)) = bytes.split_first() else {
         return;
@@ -50,16 +50,23 @@ pub(super) fn frames(bytes: &[u8]) {
                 }
                 Ok(None) => break,
                 Err(_) => {
-                    assert!(stream.starts_with(&written), "only whole frames are taken");
+                    assert!(
+                        stream.starts_with(&written),
+                        "frames decoded before the error must be \
+                                                           a prefix of the stream"
+                    );
                     return;
                 }
             }
         }
     }
-    assert!(stream.starts_with(&written), "frames are as they came");
+    assert!(
+        stream.starts_with(&written),
+        "decoded frames must be a prefix of the stream"
+    );
 }
 
-/// What other kernels send.
+/// Decodes messages between kernels.
 pub(super) fn peers(bytes: &[u8]) {
     if let Ok(message) = ToPeer::from_bytes(bytes) {
         let mut writer = Writer::new();
@@ -75,7 +82,8 @@ pub(super) fn peers(bytes: &[u8]) {
     stable::<Message>(bytes);
 }
 
-/// What kernels say about datagrams, and datagrams that were not sealed with the sender's key.
+/// Decodes the notices that set up datagram transport, and checks that a datagram not sealed with
+/// the sender's key is rejected.
 pub(super) fn carriers(bytes: &[u8]) {
     stable::<Notice>(bytes);
     let mut senders = Senders::default();
@@ -83,7 +91,7 @@ pub(super) fn carriers(bytes: &[u8]) {
     assert_eq!(senders.open(&mut bytes.to_vec()), None);
 }
 
-/// What the devices of `protocol logical` send and store.
+/// Decodes the messages and stored records of `protocol logical`.
 pub(super) fn logical(bytes: &[u8]) {
     if let Ok(messages) = multicast::Message::all(bytes) {
         let again: Vec<u8> = messages.iter().flat_map(Wire::to_bytes).collect();
@@ -93,7 +101,7 @@ pub(super) fn logical(bytes: &[u8]) {
     stable::<multicast::Group>(bytes);
 }
 
-/// What clients send, and what they are sent.
+/// Decodes messages to and from clients.
 pub(super) fn clients(bytes: &[u8]) {
     stable::<ToKernel>(bytes);
     stable::<ToClient>(bytes);
@@ -110,7 +118,7 @@ fn calls(bytes: &[u8]) {
     }
 }
 
-/// What is asked of the directory, its answers, and its state.
+/// Decodes the directory's calls, replies and state.
 pub(super) fn directory(bytes: &[u8]) {
     stable::<DirectoryCall>(bytes);
     stable::<DirectoryReply>(bytes);
@@ -119,8 +127,8 @@ pub(super) fn directory(bytes: &[u8]) {
     stable::<Catalogue>(bytes);
 }
 
-/// A segment of a log after a crash: what can be opened takes records, and has them at the next
-/// opening.
+/// Opens the bytes as a log segment after a crash. If the log opens, it must accept a new record
+/// and return all records when it is reopened.
 pub(super) fn log(bytes: &[u8]) {
     let disk = Simulated::default();
     write(disk.clone(), "log-0000000000000001", bytes);
@@ -143,8 +151,10 @@ fn write(mut disk: Simulated, name: &str, bytes: &[u8]) {
     disk.sync_folder().unwrap();
 }
 
-/// What stable storage gives back to a device, each piece behind its length (two bytes): records,
-/// and before them the snapshot if the first byte is odd.
+/// Recovers a replica from arbitrary stored data.
+///
+/// After the first byte, the input is a sequence of records, each with a two-byte length prefix. If
+/// the first byte is odd, the first of them is the snapshot.
 pub(super) fn recovery(bytes: &[u8]) {
     let Some((&first, rest)) = bytes.split_first() else {
         return;
@@ -177,8 +187,8 @@ fn pieces(bytes: &[u8]) -> Vec<Bytes> {
     pieces
 }
 
-/// The command line of a kernel, an argument a line. Names of hosts are looked up: only numbers are
-/// asked for.
+/// Parses a kernel's command line, with one argument per line. Inputs with non-numeric addresses
+/// are skipped, because they would cause DNS lookups.
 pub(super) fn options(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let arguments: Vec<String> = text.split('\n').map(str::to_owned).collect();
@@ -200,8 +210,10 @@ pub(super) fn options(bytes: &[u8]) {
     }
 }
 
-/// A program: what is wrong has a place in the text and a help, and what is right is printed; what
-/// is formatted stays as it is.
+/// Compiles the bytes as a program.
+///
+/// Every diagnostic must have valid spans and a help text, code generation must succeed for a valid
+/// program, and formatting must be idempotent.
 pub(super) fn source(bytes: &[u8]) {
     let mut read = |_: &Path| Err(std::io::ErrorKind::NotFound.into());
     let loaded = cmsl_codegen::load(Path::new("fuzzed.cmsl"), bytes.to_vec(), &mut read);

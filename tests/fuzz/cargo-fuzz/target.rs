@@ -1,4 +1,4 @@
-//! The target that has the name of the executable.
+//! libFuzzer entry point, which runs the target named after the executable.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! What kernels say about datagrams, and something that begins like one.
+//! Sample notices that set up datagram transport, and bytes that begin like a datagram.
 
 use cmsl_runtime::identity::Secret;
 use cmsl_runtime::transport::Carrier;

@@ -1,4 +1,4 @@
-//! What the devices of `protocol logical` say to each other, and what they write down.
+//! Sample messages and stored records of `protocol logical`.
 
 use std::sync::Arc;
 

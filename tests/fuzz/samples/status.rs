@@ -1,4 +1,4 @@
-//! What a host says about itself, with something in every field.
+//! A sample host status with its fields populated, and sample messages about space limits.
 
 use std::time::Duration;
 
@@ -72,7 +72,7 @@ pub(super) fn status() -> HostStatus {
     }
 }
 
-/// The messages about compaction and about the size of calls.
+/// Returns the messages about compaction and oversized calls.
 pub(super) fn about_space() -> [Vec<u8>; 3] {
     let compacted = ToClient::Compacted {
         data_bytes: 1 << 20,
