@@ -1,17 +1,18 @@
-//! What must notice a fault: a command that ends with a failure when the fault is there.
+//! Checks: commands that must fail when a given fault is planted.
 
 use std::fmt;
 use std::process::{Command, ExitStatus, Output, Stdio};
 
 use crate::copy::Copy;
 
-/// For what simulates much: an optimised runtime pays for the time that it takes to build.
+/// Cargo setting for simulation-heavy checks, where an optimised runtime saves more time than it
+/// takes to build.
 const OPTIMISED: &str = "profile.dev.package.cmsl-runtime.opt-level=1";
 
-/// So much is shown of what was noticed.
+/// Maximum length of a failure summary in the table, in characters.
 const SHOWN_MAX: usize = 160;
 
-/// One such command.
+/// A command that must detect a fault, parsed from a `Noticed by:` line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Check {
     kind: Kind,
@@ -20,40 +21,48 @@ pub struct Check {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// The laboratory of the protocol, with these words.
+    /// Runs the protocol simulator `laboratory`; the words are its arguments.
     Laboratory,
-    /// These programs of `tests/programs`.
+    /// Runs the named programs of `tests/programs`.
     Programs,
-    /// A package, one of its test targets (or `lib`), and the beginning of a test's name.
+    /// Runs `cargo test`; the words are a package, a test target (or `lib`) and a test name prefix.
     Test,
 }
 
 impl Check {
-    /// Reads what stands behind `Noticed by:`.
+    /// Parses the value of a `Noticed by:` line.
     ///
     /// # Errors
-    /// If it is nothing that can be run.
+    ///
+    /// Fails if the kind of check is unknown or the number of arguments is wrong.
     pub fn of_text(text: &str) -> Result<Check, String> {
         let mut words = text.split_whitespace().map(str::to_owned);
         let kind = match words.next().as_deref() {
             Some("laboratory") => Kind::Laboratory,
             Some("programs") => Kind::Programs,
             Some("test") => Kind::Test,
-            _ => return Err(format!("`{text}` is no laboratory, programs or test")),
+            _ => {
+                return Err(format!(
+                    "`{text}` must start with `laboratory`, `programs` or `test`"
+                ));
+            }
         };
         let words: Vec<String> = words.collect();
         if words.is_empty() || kind == Kind::Test && words.len() != 3 {
-            return Err(format!("`{text}` says too little or too much"));
+            return Err(format!("`{text}` has the wrong number of arguments"));
         }
         Ok(Check { kind, words })
     }
 
-    /// Whether it passes where no fault is planted. A test may need tools or rights that this
-    /// machine does not give: then it fails anyway, and that shows nothing. The laboratory and the
-    /// programs need neither.
+    /// Verifies that the check passes without the fault.
+    ///
+    /// A test may need tools or privileges that this machine lacks. It would then fail regardless
+    /// of the fault, which proves nothing. The laboratory and the programs need neither, so only
+    /// tests are run here.
     ///
     /// # Errors
-    /// If it does not.
+    ///
+    /// Fails if the test cannot be run or does not pass.
     pub fn holds(&self, copy: &Copy) -> Result<(), String> {
         if self.kind != Kind::Test {
             return Ok(());
@@ -62,30 +71,36 @@ impl Check {
         if ran.success() {
             return Ok(());
         }
-        let why = summary(&said).unwrap_or("it does not say why");
-        Err(format!("it fails without the fault as well: {why}"))
+        let why = summary(&said).unwrap_or("no failure message");
+        Err(format!("the check also fails without the fault: {why}"))
     }
 
-    /// Says what it noticed.
+    /// Runs the check against the planted fault and returns a summary of its failure.
     ///
     /// # Errors
-    /// If it does not build, or notices nothing.
+    ///
+    /// Fails if the check does not build, passes, or fails without a recognisable message.
     pub fn notices(&self, copy: &Copy) -> Result<String, String> {
         let (ran, said) = self.perform(copy)?;
         if ran.success() {
-            return Err("it ended as if all were well".to_owned());
+            return Err("the check passed despite the fault".to_owned());
         }
         let found = match self.kind {
-            // It ends with another status if a program cannot be built.
+            // Any other exit status means that a program could not be built.
             Kind::Programs if ran.code() == Some(1) => said.lines().next(),
             Kind::Programs => None,
             Kind::Laboratory | Kind::Test => summary(&said),
         };
-        let found = found.ok_or_else(|| format!("it failed and does not say at what:\n{said}"))?;
+        let found = found.ok_or_else(|| {
+            format!(
+                "the check failed without a recognisable \
+                                                 message:\n{said}"
+            )
+        })?;
         Ok(found.chars().take(SHOWN_MAX).collect())
     }
 
-    /// Builds what it needs in the copy and runs it; how it ended, and what it said.
+    /// Builds and runs the check in the copy. Returns its exit status and combined output.
     fn perform(&self, copy: &Copy) -> Result<(ExitStatus, String), String> {
         let words: Vec<&str> = self.words.iter().map(String::as_str).collect();
         let (build, run): (Vec<&str>, Command) = match (self.kind, words.as_slice()) {
@@ -114,12 +129,14 @@ impl Check {
                 command.args(["--", "--include-ignored", name]);
                 ([&test[..], &["--no-run"]].concat(), command)
             }
-            (Kind::Test, _) => return Err("a test has three words".to_owned()),
+            (Kind::Test, _) => {
+                return Err("a `test` check needs a package, a target and a name".to_owned());
+            }
         };
         let built = output(self.cargo(copy, &build))?;
         if !built.status.success() {
             return Err(format!(
-                "it does not build\n{}",
+                "the build failed\n{}",
                 String::from_utf8_lossy(&built.stderr)
             ));
         }
@@ -127,7 +144,7 @@ impl Check {
         let said = [ran.stdout, ran.stderr].concat();
         let said = String::from_utf8_lossy(&said).into_owned();
         if self.kind == Kind::Test && said.contains("running 0 tests") {
-            return Err("there is no such test".to_owned());
+            return Err("no test matches this name".to_owned());
         }
         Ok((ran.status, said))
     }
@@ -142,7 +159,8 @@ impl Check {
     }
 }
 
-/// The line that says what was noticed.
+/// Extracts the failure message: the laboratory's `found:` line, or else the first line of a panic
+/// message.
 fn summary(said: &str) -> Option<&str> {
     let found = said.lines().find_map(|line| line.strip_prefix("found: "));
     let mut after_panic = said

@@ -1,4 +1,5 @@
-//! A copy of the project in which faults are planted; its build products stay for the next time.
+//! A scratch copy of the project in which faults are planted. Its build artefacts are kept for the
+//! next run.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,10 +8,10 @@ use std::process::Command;
 
 use crate::fault::Fault;
 
-/// What is no part of the project's text.
+/// Folders that are not copied.
 const FOREIGN: [&str; 2] = ["target", ".git"];
 
-/// The copy.
+/// The paths of the original project, its copy, and the copy's target folder.
 #[derive(Debug)]
 pub struct Copy {
     project: PathBuf,
@@ -19,11 +20,11 @@ pub struct Copy {
 }
 
 impl Copy {
-    /// Copies the project beside the build products of this command, or brings an earlier copy up
-    /// to date.
+    /// Copies the project to a folder next to this executable, or updates an existing copy.
     ///
     /// # Errors
-    /// If a file cannot be read or written.
+    ///
+    /// Fails if a file cannot be read or written.
     pub fn of(project: &Path) -> Result<Copy, String> {
         let itself = std::env::current_exe().map_err(|error| error.to_string())?;
         let folder = itself.with_file_name("with-faults");
@@ -32,14 +33,16 @@ impl Copy {
             copy: folder.join("project"),
             products: folder.join("target"),
         };
-        copy_folder(project, &copy.copy).map_err(|error| format!("copying: {error}"))?;
+        copy_folder(project, &copy.copy)
+            .map_err(|error| format!("cannot copy the project: {error}"))?;
         Ok(copy)
     }
 
-    /// Plants a fault.
+    /// Applies the fault's diffs to the copy.
     ///
     /// # Errors
-    /// If it does not apply.
+    ///
+    /// Fails if a diff does not apply or a file cannot be written.
     pub fn plant(&self, fault: &Fault) -> Result<(), String> {
         for (file, text) in fault.files(&self.project)? {
             let path = self.copy.join(&file);
@@ -48,10 +51,11 @@ impl Copy {
         Ok(())
     }
 
-    /// Takes it back.
+    /// Restores the files that the fault changed.
     ///
     /// # Errors
-    /// If a file cannot be written.
+    ///
+    /// Fails if a file cannot be read or written.
     pub fn restore(&self, fault: &Fault) -> Result<(), String> {
         for file in fault.files(&self.project)?.keys() {
             let (from, to) = (self.project.join(file), self.copy.join(file));
@@ -61,31 +65,31 @@ impl Copy {
         Ok(())
     }
 
-    /// Cargo, for the copy.
+    /// Returns a cargo command that runs in the copy.
     #[must_use]
     pub fn cargo(&self) -> Command {
         let mut cargo = Command::new(env!("CARGO"));
-        // The compiler beside it, whatever toolchain a dependency's own folder would choose.
+        // Use the rustc of this cargo, even if a dependency's folder selects another toolchain.
         let rustc = Path::new(env!("CARGO")).with_file_name("rustc");
         if rustc.exists() {
             cargo.env("RUSTC", rustc);
         }
         cargo.current_dir(&self.copy);
         cargo.env("CARGO_TARGET_DIR", &self.products);
-        // Nobody reads a backtrace of a planted fault.
+        // Backtraces of planted faults are not needed, so omit debug information.
         cargo.env("CARGO_PROFILE_DEV_DEBUG", "false");
         cargo
     }
 
-    /// Where cargo puts an executable of the copy.
+    /// Returns the path of an executable built in the copy.
     #[must_use]
     pub fn executable(&self, name: &str) -> PathBuf {
         self.products.join("debug").join(name)
     }
 }
 
-/// Makes a folder equal to another. What is equal already is not written, so that cargo does not
-/// build it again.
+/// Mirrors the folder `from` to `to`. Unchanged files are not rewritten, so that cargo does not
+/// rebuild them.
 fn copy_folder(from: &Path, to: &Path) -> std::io::Result<()> {
     fs::create_dir_all(to)?;
     let mut names = BTreeSet::new();

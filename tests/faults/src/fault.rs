@@ -1,4 +1,5 @@
-//! A fault: a patch that makes the product wrong, why it is wrong, and what must notice it.
+//! Fault files. Each is a patch that introduces a bug, with a header that describes the bug and
+//! names the checks that must detect it.
 //!
 //! ```text
 //! Wrong: a vote is sent before it is durable. …
@@ -9,33 +10,34 @@
 //! @@ …
 //! ```
 //!
-//! `With` names another diff of this folder that is applied first.
+//! `With` names a `.diff` file in `tests/faults` that is applied first.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::check::Check;
 
-/// Where the faults are, in the project.
+/// Location of the fault files, relative to the project root.
 const FOLDER: &str = "tests/faults";
 
-/// One fault.
+/// A parsed fault file.
 #[derive(Debug)]
 pub struct Fault {
-    /// Its folder and the name of its file, without the ending.
+    /// Path of the file relative to `tests/faults`, without the extension.
     pub name: String,
-    /// What is wrong.
+    /// Description of the bug.
     pub wrong: String,
-    /// What must notice it.
+    /// Checks that must each detect the bug.
     pub noticed_by: Vec<Check>,
     /// The diffs, in the order in which they are applied.
     diffs: Vec<String>,
 }
 
-/// All faults of the project, by name.
+/// Reads all faults of the project, sorted by name.
 ///
 /// # Errors
-/// If one cannot be read.
+///
+/// Fails if a fault file cannot be read or parsed.
 pub fn all(project: &Path) -> Result<Vec<Fault>, String> {
     let mut faults = Vec::new();
     for folder in entries(&project.join(FOLDER))? {
@@ -64,7 +66,7 @@ fn text(path: &Path) -> Result<String, String> {
 
 impl Fault {
     fn read(project: &Path, path: &Path) -> Result<Fault, String> {
-        // What `git diff` writes before each file is of no use here.
+        // Skip the extra header lines that `git diff` writes for each file.
         let is_for_git =
             |line: &&str| line.starts_with("diff --git ") || line.starts_with("index ");
         let whole = text(path)?;
@@ -77,7 +79,7 @@ impl Fault {
         let (head, diff) = whole
             .find("\n--- a/")
             .map(|at| whole.split_at(at + 1))
-            .ok_or_else(|| told(path, &"there is no diff in it"))?;
+            .ok_or_else(|| told(path, &"the file contains no diff"))?;
         let mut fault = Fault {
             name: name.display().to_string(),
             wrong: String::new(),
@@ -98,21 +100,22 @@ impl Fault {
                         .noticed_by
                         .push(check.map_err(|why| told(path, &why))?);
                 }
-                _ => return Err(told(path, &format!("what is `{line}`?"))),
+                _ => return Err(told(path, &format!("unknown header line `{line}`"))),
             }
         }
         if fault.wrong.is_empty() || fault.noticed_by.is_empty() {
-            let needed = "it needs a line `Wrong: …` and one `Noticed by: …`";
+            let needed = "the header needs a `Wrong: …` line and a `Noticed by: …` line";
             return Err(told(path, &needed));
         }
         fault.diffs.push(diff.to_owned());
         Ok(fault)
     }
 
-    /// The files that it changes, with their new texts.
+    /// Returns the patched contents of each file that the fault changes, by path.
     ///
     /// # Errors
-    /// If a diff does not fit the files any more.
+    ///
+    /// Fails if a diff no longer applies or changes nothing.
     pub fn files(&self, project: &Path) -> Result<BTreeMap<String, String>, String> {
         let mut files = BTreeMap::new();
         for diff in &self.diffs {
@@ -129,7 +132,7 @@ impl Fault {
                 let after = diffy::apply(&before, &patch);
                 let after = after.map_err(|error| wrong(format!("{file}: {error}")))?;
                 if after == before {
-                    return Err(wrong(format!("{file}: nothing changes")));
+                    return Err(wrong(format!("{file}: the diff changes nothing")));
                 }
                 files.insert(file, after);
             }
@@ -138,7 +141,7 @@ impl Fault {
     }
 }
 
-/// The parts of a diff, one for each file.
+/// Splits a diff into one part per file.
 fn parts(diff: &str) -> Vec<&str> {
     let begins = diff.match_indices("--- a/").map(|(at, _)| at);
     let begins: Vec<usize> = begins
@@ -163,6 +166,6 @@ mod tests {
         let why = |fault: &Fault| fault.files(&project).err();
         let outdated: Vec<String> = faults.iter().filter_map(why).collect();
         assert!(outdated.is_empty(), "{}", outdated.join("\n"));
-        assert!(faults.len() >= 80, "only {} faults", faults.len());
+        assert!(faults.len() >= 80, "found only {} faults", faults.len());
     }
 }
