@@ -52,8 +52,7 @@ pub(super) fn frames(bytes: &[u8]) {
                 Err(_) => {
                     assert!(
                         stream.starts_with(&written),
-                        "frames decoded before the error must be \
-                                                           a prefix of the stream"
+                        "frames decoded before the error must be a prefix of the stream"
                     );
                     return;
                 }
