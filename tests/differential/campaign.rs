@@ -12,7 +12,7 @@ use cmsl_tests::differential::{generator, judge};
 use cmsl_tests::same_command;
 
 /// Number of seeds whose programs are built in one batch.
-const AT_A_TIME: u64 = 150;
+const BATCH_SIZE: u64 = 150;
 
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().collect();
@@ -31,7 +31,7 @@ fn main() -> ExitCode {
     let mut from = first;
     let mut verdict = ExitCode::SUCCESS;
     while from < end {
-        let to = end.min(from + AT_A_TIME);
+        let to = end.min(from + BATCH_SIZE);
         let judged = judge("differential-campaign", from..to, shrinks);
         println!(
             "seeds {from} to {}: {} compared, {} not run, {} differ",

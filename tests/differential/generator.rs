@@ -66,15 +66,15 @@ struct Generator {
     limit: usize,
     /// Whether the current code may modify only local variables.
     pure: bool,
-    /// Number of enclosing loops. `leaves` is true where `break` and `continue` are allowed.
+    /// Number of enclosing loops. `may_break` is true where `break` and `continue` are allowed.
     loops: usize,
-    leaves: bool,
+    may_break: bool,
     catches: usize,
     result: Ty,
-    /// Whether the program has ledgers, which are servers other than the store. `books` is true
+    /// Whether the program has ledgers, which are servers other than the store. `may_call_ledger` is true
     /// where the current code may call a ledger.
     has_ledgers: bool,
-    books: bool,
+    may_call_ledger: bool,
 }
 
 /// Returns the source code of the program for `seed`.
@@ -96,11 +96,11 @@ pub fn program(seed: u64) -> String {
         limit: 0,
         pure: false,
         loops: 0,
-        leaves: false,
+        may_break: false,
         catches: 0,
         result: Ty::Void,
         has_ledgers: false,
-        books: false,
+        may_call_ledger: false,
     };
     generator.program();
     generator.text

@@ -26,7 +26,7 @@ use cmsl_parser::{Sources, Span};
 
 use heap::Object;
 use value::{Ty, Value};
-use world::World;
+use world::SymbolTable;
 
 /// The way in which a program terminated.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,7 +79,7 @@ const DEPTH_MAX: u32 = 2000;
 const STACK_BYTES: usize = 1 << 30;
 
 struct Interpreter<'a> {
-    world: World<'a>,
+    world: SymbolTable<'a>,
     sources: &'a Sources,
     args: &'a [String],
     heap: Vec<Object>,
@@ -140,7 +140,7 @@ pub fn run(sources: &Sources, files: &[File], args: &[String]) -> Run {
 
 fn run_here(sources: &Sources, files: &[File], args: &[String]) -> Run {
     let mut interpreter = Interpreter {
-        world: World::of(files),
+        world: SymbolTable::of(files),
         sources,
         args,
         heap: Vec::new(),

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 /// Programs that are skipped because their output depends on unspecified details: the wording of
 /// messages, or the number of hosts.
-const OWN_TEXTS: [&str; 5] = [
+const SKIPPED_PROGRAMS: [&str; 5] = [
     "classes",
     "collections",
     "predefined_errors",
@@ -41,7 +41,7 @@ fn interpreter_matches_expected_output_of_test_programs() {
     let mut known = 0;
     for path in sources() {
         let name = path.file_stem().unwrap().to_string_lossy().into_owned();
-        if OWN_TEXTS.contains(&&*name) {
+        if SKIPPED_PROGRAMS.contains(&&*name) {
             continue;
         }
         let text = std::fs::read_to_string(&path).unwrap();

@@ -5,7 +5,7 @@ use cmsl_tests::differential::judge;
 use std::ops::Range;
 
 /// Number of programs built in one batch.
-const AT_A_TIME: u64 = 150;
+const BATCH_SIZE: u64 = 150;
 
 /// Minimum percentage of programs that must be compared rather than skipped.
 const COMPARED_MIN: usize = 90;
@@ -16,8 +16,8 @@ fn assert_match_interpreter(seeds: Range<u64>) {
     let mut passed_over = Vec::new();
     // Tests run in parallel, so each needs its own executables.
     let name = format!("differential-programs-from-{}", seeds.start);
-    for first in seeds.clone().step_by(AT_A_TIME as usize) {
-        let end = seeds.end.min(first + AT_A_TIME);
+    for first in seeds.clone().step_by(BATCH_SIZE as usize) {
+        let end = seeds.end.min(first + BATCH_SIZE);
         let judged = judge(&name, first..end, false);
         assert!(judged.report.is_empty(), "{}", judged.report);
         compared += judged.compared;

@@ -16,7 +16,7 @@ mod shrink;
 mod state;
 mod value;
 
-use compare::{counts, differences, stories};
+use compare::{counts, differences, test_cases};
 use generator::Family;
 use std::fmt::Write as _;
 use std::ops::Range;
@@ -37,10 +37,10 @@ pub struct Judged {
 pub fn judge(krate: &str, seeds: Range<u64>) -> Judged {
     let families: Vec<Family> = seeds.map(Family::new).collect();
     let places = families.iter().enumerate();
-    let stories: Vec<_> = places
-        .flat_map(|(place, family)| stories(place, family))
+    let test_cases: Vec<_> = places
+        .flat_map(|(place, family)| test_cases(place, family))
         .collect();
-    let found = differences(krate, &families, &stories);
+    let found = differences(krate, &families, &test_cases);
     let mut report = String::new();
     for one in &found {
         let seed = families[one.story.family].seed;
@@ -64,7 +64,7 @@ pub fn judge(krate: &str, seeds: Range<u64>) -> Judged {
         let again = "cargo run -p cmsl-tests --bin editing -- --from";
         let _ = writeln!(report, "to reproduce, run: {again} {}", family.seed);
     }
-    let (pairs, refused) = counts(&families, &stories);
+    let (pairs, refused) = counts(&families, &test_cases);
     Judged {
         pairs,
         refused,

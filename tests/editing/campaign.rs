@@ -8,7 +8,7 @@ use cmsl_tests::same_command;
 use std::process::ExitCode;
 
 /// Number of seeds whose programs are built in one batch.
-const AT_A_TIME: u64 = 3;
+const BATCH_SIZE: u64 = 3;
 
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().collect();
@@ -21,7 +21,7 @@ fn main() -> ExitCode {
     let end = from + number("--seeds").unwrap_or(1);
     let mut verdict = ExitCode::SUCCESS;
     while from < end {
-        let to = end.min(from + AT_A_TIME);
+        let to = end.min(from + BATCH_SIZE);
         let judged = judge("editing-campaign", from..to);
         println!(
             "seeds {from} to {}: {} pairs, of which {} must be refused",

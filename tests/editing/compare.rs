@@ -1,7 +1,7 @@
 //! Builds every version of some program families, runs each version on the data of other versions,
 //! and compares the resulting state with the model.
 
-use super::generator::{Family, IN_ROW};
+use super::generator::{CHAIN_LENGTH, Family};
 use super::program::Program;
 use super::state::{State, renumbered};
 use crate::programs::{Bundle, Case, compile, try_build};
@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 
 /// Ways to store a state: as deltas only, as a snapshot after each version, or as one snapshot
 /// followed by deltas.
-const WAYS: [&str; 3] = ["log", "snapshot", "both"];
+const STORAGE_MODES: [&str; 3] = ["log", "snapshot", "both"];
 
 /// Maximum number of families in one executable.
 const IN_ONE: usize = 20;
@@ -23,7 +23,7 @@ const JUDGE: &str = include_str!("judge.rs");
 /// A test case: a sequence of versions of one family, each started on the data left by the previous
 /// one.
 #[derive(Clone, Debug)]
-pub struct Story {
+pub struct TestCase {
     /// Index of the family among those being compared.
     pub family: usize,
     pub way: &'static str,
@@ -33,7 +33,7 @@ pub struct Story {
 /// A test case whose outcome differs from the model.
 #[derive(Clone, Debug)]
 pub struct Difference {
-    pub story: Story,
+    pub story: TestCase,
     pub report: String,
 }
 
@@ -41,10 +41,10 @@ pub struct Difference {
 ///
 /// Version 0 creates the data, and then a pair of versions runs on it in turn. The second of the
 /// pair is a later version, an incompatible one or, occasionally, an earlier one.
-pub fn stories(place: usize, family: &Family) -> Vec<Story> {
+pub fn test_cases(place: usize, family: &Family) -> Vec<TestCase> {
     let mut pairs = Vec::new();
-    for first in 0..IN_ROW {
-        let later = first + 1..IN_ROW;
+    for first in 0..CHAIN_LENGTH {
+        let later = first + 1..CHAIN_LENGTH;
         // The value of a dropped attribute may or may not still be stored, so never go back to a
         // version from before a drop.
         let gone = |version: usize| {
@@ -55,7 +55,7 @@ pub fn stories(place: usize, family: &Family) -> Vec<Story> {
         let earlier = earlier.filter(|second| gone(*second) == gone(first));
         pairs.extend(later.chain(earlier).map(|second| (first, second)));
     }
-    for (mistaken, parent) in (IN_ROW..).zip(&family.parents) {
+    for (mistaken, parent) in (CHAIN_LENGTH..).zip(&family.parents) {
         pairs.extend((0..=*parent).map(|first| (first, mistaken)));
     }
     let each = |(first, second)| {
@@ -64,7 +64,7 @@ pub fn stories(place: usize, family: &Family) -> Vec<Story> {
         } else {
             vec![0, first, second]
         };
-        WAYS.map(|way| Story {
+        STORAGE_MODES.map(|way| TestCase {
             family: place,
             way,
             versions: versions.clone(),
@@ -74,7 +74,7 @@ pub fn stories(place: usize, family: &Family) -> Vec<Story> {
 }
 
 /// Returns the expected output of a test case, as a list of acceptable strings for each part.
-fn expected(versions: &[Program], story: &Story) -> Vec<Vec<String>> {
+fn expected(versions: &[Program], story: &TestCase) -> Vec<Vec<String>> {
     let mut told = Vec::new();
     let first = story.versions[0];
     let mut state = State::new(first, &versions[first]);
@@ -168,7 +168,7 @@ pub fn is_valid(family: &Family) -> bool {
 /// # Panics
 ///
 /// Panics if the compiler rejects a program or the cargo build fails.
-pub fn differences(krate: &str, families: &[Family], stories: &[Story]) -> Vec<Difference> {
+pub fn differences(krate: &str, families: &[Family], test_cases: &[TestCase]) -> Vec<Difference> {
     let places: Vec<usize> = (0..families.len()).collect();
     let bundles = places.chunks(IN_ONE).zip(0..).map(|(some, number)| {
         let cases = some.iter().flat_map(|place| {
@@ -182,8 +182,8 @@ pub fn differences(krate: &str, families: &[Family], stories: &[Story]) -> Vec<D
     }
     let mut found = Vec::new();
     for (bundle, number) in bundles.iter().zip(0..) {
-        let own = |story: &&Story| story.family / IN_ONE == number;
-        let own: Vec<&Story> = stories.iter().filter(own).collect();
+        let own = |story: &&TestCase| story.family / IN_ONE == number;
+        let own: Vec<&TestCase> = test_cases.iter().filter(own).collect();
         let told = told(&bundle.executable(), &own);
         for (story, told) in own.iter().zip(told) {
             let expected = expected(&families[story.family].versions, story);
@@ -200,13 +200,13 @@ pub fn differences(krate: &str, families: &[Family], stories: &[Story]) -> Vec<D
 }
 
 /// Runs the test cases in an executable and returns one line of output for each.
-fn told(executable: &Path, stories: &[&Story]) -> Vec<String> {
+fn told(executable: &Path, test_cases: &[&TestCase]) -> Vec<String> {
     let mut input = String::new();
-    for Story {
+    for TestCase {
         family,
         way,
         versions,
-    } in stories
+    } in test_cases
     {
         let versions: Vec<String> = versions
             .iter()
@@ -229,8 +229,8 @@ fn told(executable: &Path, stories: &[&Story]) -> Vec<String> {
 }
 
 /// Returns the number of program pairs compared, and the number of those that must be refused.
-pub fn counts(families: &[Family], stories: &[Story]) -> (usize, usize) {
-    let pairs: Vec<&Story> = stories
+pub fn counts(families: &[Family], test_cases: &[TestCase]) -> (usize, usize) {
+    let pairs: Vec<&TestCase> = test_cases
         .iter()
         .filter(|story| story.way == "snapshot")
         .collect();

@@ -10,9 +10,9 @@ use super::program::{Attribute, Class, Program, Ty};
 use crate::Dice;
 
 /// Number of versions in the chain of compatible edits.
-pub const IN_ROW: usize = 15;
+pub const CHAIN_LENGTH: usize = 15;
 /// Number of versions with an incompatible edit.
-const MISTAKEN: usize = 7;
+const INCOMPATIBLE_COUNT: usize = 7;
 
 const NUMBERS: [&str; 7] = [
     "octet",
@@ -46,7 +46,7 @@ pub struct Family {
 }
 
 /// State of the program generator.
-struct Maker {
+struct Generator {
     dice: Dice,
     ids: u32,
     names: usize,
@@ -57,7 +57,7 @@ struct Maker {
 impl Family {
     /// Generates the family for `seed`.
     pub fn new(seed: u64) -> Family {
-        let mut maker = Maker {
+        let mut maker = Generator {
             dice: Dice::new(seed + 1),
             ids: 0,
             names: 0,
@@ -68,7 +68,7 @@ impl Family {
         // Only the first version creates the initial data; the others read it.
         program.made.clear();
         program.fill.clear();
-        while versions.len() < IN_ROW {
+        while versions.len() < CHAIN_LENGTH {
             let known = maker.ids;
             for _ in 0..=maker.dice.below(4) {
                 maker.edit(&mut program);
@@ -77,11 +77,11 @@ impl Family {
             versions.push(program.clone());
         }
         let mut parents = Vec::new();
-        while parents.len() < MISTAKEN {
-            let parent = 1 + maker.dice.below(IN_ROW - 1);
+        while parents.len() < INCOMPATIBLE_COUNT {
+            let parent = 1 + maker.dice.below(CHAIN_LENGTH - 1);
             let mut program = versions[parent].clone();
             let known = maker.ids;
-            if maker.mistake(&mut program) {
+            if maker.incompatible_edit(&mut program) {
                 maker.changes(&mut program, known);
                 versions.push(program);
                 parents.push(parent);
@@ -95,7 +95,7 @@ impl Family {
     }
 }
 
-impl Maker {
+impl Generator {
     fn fresh(&mut self, prefix: &str) -> String {
         self.names += 1;
         format!("{prefix}{}", self.names)
@@ -109,7 +109,7 @@ impl Maker {
         let mut program = Program::default();
         for _ in 0..=self.dice.below(2) {
             let values = (0..=1 + self.dice.below(3)).map(|_| self.fresh("v"));
-            program.levels.push(values.collect());
+            program.enums.push(values.collect());
         }
         program.classes = vec![Class::default(); 4];
         program.classes[2].base = Some(1);
@@ -189,7 +189,7 @@ impl Maker {
         match self.dice.below(14) {
             0..=2 => Ty::Plain(self.dice.pick(&NUMBERS)),
             3 | 4 => Ty::Plain(self.dice.pick(&OTHERS)),
-            5 => Ty::Level(self.dice.below(program.levels.len())),
+            5 => Ty::Enum(self.dice.below(program.enums.len())),
             6 => Ty::Object(self.dice.below(all)),
             7 | 8 => Ty::List(Box::new(self.element_type(program))),
             9 => Ty::List(Box::new(Ty::List(Box::new(Ty::Plain(
@@ -209,7 +209,7 @@ impl Maker {
     fn element_type(&mut self, program: &Program) -> Ty {
         match self.dice.below(15) {
             0..=11 => Ty::Plain(self.dice.pick(&["short", "int", "float", "string"])),
-            12 => Ty::Level(self.dice.below(program.levels.len())),
+            12 => Ty::Enum(self.dice.below(program.enums.len())),
             13 => Ty::Object(0),
             _ => Ty::Object(1),
         }
@@ -218,7 +218,7 @@ impl Maker {
     fn key_type(&mut self, program: &Program) -> Ty {
         match self.dice.below(if self.has_own_keys { 12 } else { 10 }) {
             0..=9 => Ty::Plain(self.dice.pick(&["short", "int", "string"])),
-            10 => Ty::Level(self.dice.below(program.levels.len())),
+            10 => Ty::Enum(self.dice.below(program.enums.len())),
             _ => Ty::Object(1),
         }
     }

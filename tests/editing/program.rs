@@ -12,7 +12,7 @@ pub enum Ty {
     /// A predefined type, such as a number, string or time, by its name in CMSL.
     Plain(&'static str),
     /// The enumeration with this index.
-    Level(usize),
+    Enum(usize),
     /// A reference to an object of the class with this index. Class 0 is the server.
     Object(usize),
     List(Box<Ty>),
@@ -50,7 +50,7 @@ pub struct Class {
 #[derive(Clone, Debug, Default)]
 pub struct Program {
     /// The value names of each enumeration.
-    pub levels: Vec<Vec<String>>,
+    pub enums: Vec<Vec<String>>,
     pub classes: Vec<Class>,
     /// Whether the declarations appear in reverse order in the source code.
     pub backwards: bool,
@@ -89,7 +89,7 @@ impl Program {
     pub fn name(&self, ty: &Ty) -> String {
         match ty {
             Ty::Plain(name) => (*name).to_owned(),
-            Ty::Level(place) => format!("level{place}"),
+            Ty::Enum(place) => format!("level{place}"),
             Ty::Object(class) => format!("c{class}"),
             Ty::List(of) => format!("list<{}>", self.name(of)),
             Ty::Set(of) => format!("set<{}>", self.name(of)),
@@ -102,7 +102,7 @@ impl Program {
     /// Returns the program's source code.
     pub fn text(&self) -> String {
         let mut items = Vec::new();
-        for (place, values) in self.levels.iter().enumerate() {
+        for (place, values) in self.enums.iter().enumerate() {
             items.push(format!("enum level{place} {{ {} }};\n", values.join(", ")));
         }
         items.extend((0..self.classes.len()).map(|class| self.class(class)));
@@ -205,12 +205,12 @@ impl Body<'_> {
         let holder = match &op.holder {
             Holder::Server => "this".to_owned(),
             Holder::Made(number) => format!("o{number}"),
-            Holder::Behind(id) => match self.program.find(*id) {
+            Holder::ReferencedBy(id) => match self.program.find(*id) {
                 Some((_, first)) => format!("this->{}", first.name),
                 None => return,
             },
         };
-        let is_guarded = matches!(op.holder, Holder::Behind(_));
+        let is_guarded = matches!(op.holder, Holder::ReferencedBy(_));
         if is_guarded {
             self.line(&format!("if ({holder} != null) {{"));
         }
@@ -274,12 +274,12 @@ impl Body<'_> {
             (Value::Fraction(number), _) => format!("({}) {number:?}", self.program.name(ty)),
             (Value::Text(text), _) => format!("{text:?}"),
             (Value::Fixed(source, _), _) => (*source).to_owned(),
-            (Value::Level(name), _) => name.clone(),
+            (Value::Enum(name), _) => name.clone(),
             (Value::Null, _) => "null".to_owned(),
             (Value::Object(number), _) => format!("o{number}"),
             (Value::New(class), _) => made(class),
             (Value::Myself, _) => "this".to_owned(),
-            (Value::Stranger, _) => "other".to_owned(),
+            (Value::OtherServer, _) => "other".to_owned(),
             (Value::Many(values), Ty::List(of) | Ty::Set(of) | Ty::Bag(of)) => {
                 let method = if matches!(ty, Ty::List(_)) {
                     "append"

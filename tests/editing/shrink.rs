@@ -1,7 +1,7 @@
 //! Minimises a failing case by removing attributes, changes and edits as long as it still differs
 //! from the model.
 
-use super::compare::{Difference, Story, differences, is_valid};
+use super::compare::{Difference, TestCase, differences, is_valid};
 use super::generator::Family;
 use super::program::{Program, Ty};
 
@@ -40,13 +40,13 @@ pub fn shrink(family: &Family, found: &Difference) -> String {
     let mut report = found.report.clone();
     let mut next = |family: &mut Family, candidates: Vec<Family>| {
         let mut candidates: Vec<Family> = candidates.into_iter().filter(is_valid).collect();
-        let story = |(place, candidate): (usize, &Family)| Story {
+        let story = |(place, candidate): (usize, &Family)| TestCase {
             family: place,
             way: found.story.way,
             versions: (0..candidate.versions.len()).collect(),
         };
-        let stories: Vec<Story> = candidates.iter().enumerate().map(story).collect();
-        let still = differences("editing-less", &candidates, &stories);
+        let test_cases: Vec<TestCase> = candidates.iter().enumerate().map(story).collect();
+        let still = differences("editing-less", &candidates, &test_cases);
         let Some(still) = still.into_iter().next() else {
             return false;
         };
@@ -56,7 +56,7 @@ pub fn shrink(family: &Family, found: &Difference) -> String {
     };
     // One attribute is usually enough to reproduce a failure, so first try to keep only a few.
     let attributes = parts(&family).into_iter().filter(|part| match part {
-        Part::Attribute(id) => !leads_on(&family, *id),
+        Part::Attribute(id) => !refers_to_object(&family, *id),
         _ => false,
     });
     let attributes: Vec<Part> = attributes.collect();
@@ -90,7 +90,7 @@ pub fn shrink(family: &Family, found: &Difference) -> String {
 }
 
 /// Returns whether `id` is an attribute of the server that refers to an ordinary object.
-fn leads_on(family: &Family, id: u32) -> bool {
+fn refers_to_object(family: &Family, id: u32) -> bool {
     let found = family.versions.iter().find_map(|program| program.find(id));
     found.is_some_and(|(class, attribute)| class == 0 && matches!(attribute.ty, Ty::Object(1..)))
 }

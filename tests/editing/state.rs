@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 /// Id of the other server, which is passed to `fill` and `edit`.
-pub const STRANGER: u64 = 77;
+pub const OTHER_SERVER_ID: u64 = 77;
 
 /// An object.
 #[derive(Clone, Debug)]
-struct Thing {
+struct Instance {
     class: usize,
     values: BTreeMap<u32, Value>,
 }
@@ -20,11 +20,11 @@ struct Thing {
 #[derive(Clone, Debug)]
 pub struct State {
     /// All objects, starting with the server.
-    things: Vec<Thing>,
+    things: Vec<Instance>,
     /// The `(version, class)` pairs for which an object or a change is stored.
     stored: BTreeSet<(usize, usize)>,
     /// The stored enumeration values, with the id of the attribute that held each.
-    levels: BTreeSet<(u32, String)>,
+    enums: BTreeSet<(u32, String)>,
 }
 
 impl State {
@@ -33,7 +33,7 @@ impl State {
         let mut state = State {
             things: Vec::new(),
             stored: BTreeSet::new(),
-            levels: BTreeSet::new(),
+            enums: BTreeSet::new(),
         };
         state.make(program, 0);
         state.store(version, 0);
@@ -50,16 +50,16 @@ impl State {
             (attribute.id, value)
         });
         let values = values.collect();
-        self.things.push(Thing { class, values });
+        self.things.push(Instance { class, values });
         self.things.len() - 1
     }
 
     /// Records that an object was stored with all its attributes.
     fn store(&mut self, version: usize, thing: usize) {
-        let Thing { class, values } = &self.things[thing];
+        let Instance { class, values } = &self.things[thing];
         self.stored.insert((version, *class));
         for (id, value) in values {
-            note(&mut self.levels, *id, value);
+            note(&mut self.enums, *id, value);
         }
     }
 
@@ -104,7 +104,7 @@ impl State {
             let holder = match &op.holder {
                 Holder::Server => 0,
                 Holder::Made(number) => first_new + number,
-                Holder::Behind(id) => match self.things[0].values.get(id) {
+                Holder::ReferencedBy(id) => match self.things[0].values.get(id) {
                     Some(Value::Object(id)) => *id,
                     _ => continue,
                 },
@@ -118,10 +118,10 @@ impl State {
                 | Change::Put(_, value)
                 | Change::Entry(_, value) = &op.change
                 {
-                    note(&mut self.levels, op.attribute, value);
+                    note(&mut self.enums, op.attribute, value);
                 }
                 if let Change::Entry(key, _) = &op.change {
-                    note(&mut self.levels, op.attribute, key);
+                    note(&mut self.enums, op.attribute, key);
                 }
             }
         }
@@ -196,7 +196,7 @@ impl State {
     /// Models a snapshot, which stores the whole state and replaces the log.
     pub fn snapshot(&mut self, version: usize, program: &Program) {
         self.stored.clear();
-        self.levels.clear();
+        self.enums.clear();
         for thing in self.reached(program) {
             self.store(version, thing);
         }
@@ -210,8 +210,8 @@ impl State {
         for (former, class) in &self.stored {
             refusals.extend(refused(&versions[*former], program, *class));
         }
-        for (id, level) in &self.levels {
-            let is_there = program.levels.iter().flatten().any(|known| known == level);
+        for (id, level) in &self.enums {
+            let is_there = program.enums.iter().flatten().any(|known| known == level);
             if program.find(*id).is_some() && !is_there {
                 refusals.push(format!(
                     "the stored value `{level}` is gone from its enumeration"
@@ -262,10 +262,10 @@ impl State {
     }
 }
 
-fn note(levels: &mut BTreeSet<(u32, String)>, id: u32, value: &Value) {
+fn note(enums: &mut BTreeSet<(u32, String)>, id: u32, value: &Value) {
     for value in value.all() {
-        if let Value::Level(name) = value {
-            levels.insert((id, name.clone()));
+        if let Value::Enum(name) = value {
+            enums.insert((id, name.clone()));
         }
     }
 }
@@ -281,9 +281,9 @@ fn shown(value: &Value, ty: &Ty) -> String {
         (Value::Fraction(number), _) => number.to_string(),
         (Value::Text(text), _) => format!("{text:?}"),
         (Value::Fixed(_, shown), _) => (*shown).to_owned(),
-        (Value::Level(name), _) => name.clone(),
+        (Value::Enum(name), _) => name.clone(),
         (Value::Object(id), _) => format!("#{id}"),
-        (Value::Stranger, _) => format!("server {STRANGER}"),
+        (Value::OtherServer, _) => format!("server {OTHER_SERVER_ID}"),
         (Value::Many(values), Ty::List(of) | Ty::Set(of) | Ty::Bag(of) | Ty::Array(of, _)) => {
             all(values, of)
         }
@@ -361,7 +361,7 @@ None => refusals.push(format!(
 /// Formats a type as the runtime's messages do.
 fn typed(program: &Program, ty: &Ty) -> String {
     match ty {
-        Ty::Level(place) => format!("level{place} {{{}}}", program.levels[*place].join(", ")),
+        Ty::Enum(place) => format!("level{place} {{{}}}", program.enums[*place].join(", ")),
         Ty::List(of) => format!("list<{}>", typed(program, of)),
         Ty::Set(of) => format!("set<{}>", typed(program, of)),
         Ty::Bag(of) => format!("bag<{}>", typed(program, of)),

@@ -12,7 +12,7 @@ pub enum Value {
     /// An entry of [`fixed`]: the value's source code and its printed form.
     Fixed(&'static str, &'static str),
     /// A value of an enumeration.
-    Level(String),
+    Enum(String),
     Null,
     /// A reference. In a program, the number is the index of an object created by `fill`; in a
     /// state, it is an object id.
@@ -22,7 +22,7 @@ pub enum Value {
     /// A reference to the server itself.
     Myself,
     /// A reference to another server.
-    Stranger,
+    OtherServer,
     /// The elements of a list, set, bag or array.
     Many(Vec<Value>),
     /// The entries of a map.
@@ -37,7 +37,7 @@ pub enum Holder {
     Made(usize),
     /// The object that the server's attribute with this id refers to. The change is skipped if the
     /// attribute is null.
-    Behind(u32),
+    ReferencedBy(u32),
 }
 
 /// A change to an attribute.
@@ -105,7 +105,7 @@ impl Value {
                 Some(all) => Value::Fixed(all[0].0, all[0].1),
                 None => Value::Number(0),
             },
-            Ty::Level(place) => Value::Level(program.levels[*place][0].clone()),
+            Ty::Enum(place) => Value::Enum(program.enums[*place][0].clone()),
             Ty::Object(_) => Value::Null,
             Ty::List(_) | Ty::Set(_) | Ty::Bag(_) => Value::Many(Vec::new()),
             Ty::Map(..) => Value::Entries(Vec::new()),
@@ -115,8 +115,9 @@ impl Value {
 
     /// Returns whether this value is of the same kind as the default value `zero`.
     pub fn is_like(&self, zero: &Value) -> bool {
-        use Value::{Myself, New, Null, Object, Stranger};
-        let refers = |value: &Value| matches!(value, Null | Object(_) | New(_) | Myself | Stranger);
+        use Value::{Myself, New, Null, Object, OtherServer};
+        let refers =
+            |value: &Value| matches!(value, Null | Object(_) | New(_) | Myself | OtherServer);
         refers(self) && refers(zero) || std::mem::discriminant(self) == std::mem::discriminant(zero)
     }
 
@@ -145,9 +146,9 @@ impl Value {
             (Value::Text(one), Value::Text(two)) => one.cmp(two),
             // The printed forms have a fixed width, so they sort like the values.
             (Value::Fixed(_, one), Value::Fixed(_, two)) => one.cmp(two),
-            (Value::Level(one), Value::Level(two)) => {
+            (Value::Enum(one), Value::Enum(two)) => {
                 let place = |name| {
-                    let mut all = program.levels.iter().flatten();
+                    let mut all = program.enums.iter().flatten();
                     all.position(|known| known == name)
                 };
                 place(one).cmp(&place(two))

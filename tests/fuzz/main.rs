@@ -18,7 +18,7 @@ fn updates() -> bool {
 }
 
 /// Asserts that the file contains `content`, after overwriting it if `INSTA_UPDATE=always` is set.
-fn keeps(path: PathBuf, content: &[u8]) {
+fn assert_file_contains(path: PathBuf, content: &[u8]) {
     if updates() {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, content).unwrap();
@@ -36,7 +36,7 @@ fn keeps(path: PathBuf, content: &[u8]) {
 fn seeds_match_the_current_formats() {
     for target in &TARGETS {
         for (name, bytes) in samples(target.name) {
-            keeps(folder("seeds").join(target.name).join(name), &bytes);
+            assert_file_contains(folder("seeds").join(target.name).join(name), &bytes);
         }
     }
 }
@@ -44,7 +44,7 @@ fn seeds_match_the_current_formats() {
 #[test]
 fn service_snapshot_matches_the_compiler_output() {
     for (name, text) in printed_service() {
-        keeps(folder("service/snapshots").join(name), text.as_bytes());
+        assert_file_contains(folder("service/snapshots").join(name), text.as_bytes());
     }
 }
 

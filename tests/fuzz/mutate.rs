@@ -3,7 +3,7 @@
 use crate::Dice;
 
 /// Byte values that are likely to be significant as lengths, counts or terminators.
-const TELLING: [u8; 8] = [0, 1, 2, 0x7f, 0x80, 0xfe, 0xff, b'\n'];
+const SPECIAL_BYTES: [u8; 8] = [0, 1, 2, 0x7f, 0x80, 0xfe, 0xff, b'\n'];
 
 /// Picks an offset in `0..=bytes.len()`.
 fn place(dice: &mut Dice, bytes: &[u8]) -> usize {
@@ -27,7 +27,7 @@ fn change(dice: &mut Dice, bytes: &mut Vec<u8>, other: &[u8]) {
     match dice.below(8) {
         0 => bytes.truncate(at),
         1 => drop(bytes.drain(at..end)),
-        2 => bytes.insert(at, TELLING[dice.below(TELLING.len())]),
+        2 => bytes.insert(at, SPECIAL_BYTES[dice.below(SPECIAL_BYTES.len())]),
         3 => {
             let piece = bytes[at..end].to_vec();
             let to = place(dice, bytes);
@@ -39,7 +39,7 @@ fn change(dice: &mut Dice, bytes: &mut Vec<u8>, other: &[u8]) {
             bytes.splice(at..end, other[from..to].iter().copied());
         }
         5 => bytes.splice(at..end, [0xff; 10]).for_each(drop),
-        6 if at < bytes.len() => bytes[at] = TELLING[dice.below(TELLING.len())],
+        6 if at < bytes.len() => bytes[at] = SPECIAL_BYTES[dice.below(SPECIAL_BYTES.len())],
         _ if at < bytes.len() => bytes[at] ^= 1 << dice.below(8),
         _ => bytes.push(dice.below(256) as u8),
     }

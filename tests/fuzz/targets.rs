@@ -27,7 +27,7 @@ pub(super) const OWNER: Owner = Owner {
 };
 
 /// Checks that a value decoded from `bytes` survives a round trip through encoding and decoding.
-fn stable<T: Wire + PartialEq + Debug>(bytes: &[u8]) {
+fn assert_round_trip<T: Wire + PartialEq + Debug>(bytes: &[u8]) {
     if let Ok(value) = T::from_bytes(bytes) {
         let again = value.to_bytes();
         assert_eq!(T::from_bytes(&again).as_ref(), Ok(&value));
@@ -75,16 +75,16 @@ pub(super) fn peers(bytes: &[u8]) {
             Ok(message.clone())
         );
         if let ToPeer::Group { message, .. } = message {
-            stable::<Message>(message);
+            assert_round_trip::<Message>(message);
         }
     }
-    stable::<Message>(bytes);
+    assert_round_trip::<Message>(bytes);
 }
 
 /// Decodes the notices that set up datagram transport, and checks that a datagram not sealed with
 /// the sender's key is rejected.
 pub(super) fn carriers(bytes: &[u8]) {
-    stable::<Notice>(bytes);
+    assert_round_trip::<Notice>(bytes);
     let mut senders = Senders::default();
     senders.told(HostId(1), Secret::of([9; 32]), 0);
     assert_eq!(senders.open(&mut bytes.to_vec()), None);
@@ -96,14 +96,14 @@ pub(super) fn logical(bytes: &[u8]) {
         let again: Vec<u8> = messages.iter().flat_map(Wire::to_bytes).collect();
         assert_eq!(multicast::Message::all(&again), Ok(messages));
     }
-    stable::<multicast::Record>(bytes);
-    stable::<multicast::Group>(bytes);
+    assert_round_trip::<multicast::Record>(bytes);
+    assert_round_trip::<multicast::Group>(bytes);
 }
 
 /// Decodes messages to and from clients.
 pub(super) fn clients(bytes: &[u8]) {
-    stable::<ToKernel>(bytes);
-    stable::<ToClient>(bytes);
+    assert_round_trip::<ToKernel>(bytes);
+    assert_round_trip::<ToClient>(bytes);
     if let Ok(ToKernel::Request { call, .. }) = ToKernel::from_bytes(bytes) {
         calls(&call);
     }
@@ -119,11 +119,11 @@ fn calls(bytes: &[u8]) {
 
 /// Decodes the directory's calls, replies and state.
 pub(super) fn directory(bytes: &[u8]) {
-    stable::<DirectoryCall>(bytes);
-    stable::<DirectoryReply>(bytes);
-    stable::<Entry>(bytes);
-    stable::<Change>(bytes);
-    stable::<Catalogue>(bytes);
+    assert_round_trip::<DirectoryCall>(bytes);
+    assert_round_trip::<DirectoryReply>(bytes);
+    assert_round_trip::<Entry>(bytes);
+    assert_round_trip::<Change>(bytes);
+    assert_round_trip::<Catalogue>(bytes);
 }
 
 /// Opens the bytes as a log segment after a crash. If the log opens, it must accept a new record
@@ -167,7 +167,7 @@ pub(super) fn recovery(bytes: &[u8]) {
         records: pieces.collect(),
     };
     for record in &recovered.records {
-        stable::<Record>(record);
+        assert_round_trip::<Record>(record);
     }
     let configuration = Configuration::new((0..3).map(ReplicaId).collect()).unwrap();
     let config = Config::new(ReplicaId(1), configuration);

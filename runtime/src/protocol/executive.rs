@@ -178,7 +178,7 @@ impl Executive {
     #[must_use]
     pub fn new(config: Config, seed: u64, now: Time) -> Executive {
         let election = Election::new(&config);
-        let mut replica_id = Executive {
+        let mut replica = Executive {
             random: Random::new(seed),
             now,
             last_tried: Ballot::ZERO,
@@ -203,8 +203,8 @@ impl Executive {
             garbage: 0,
             config,
         };
-        replica_id.start_election_timer();
-        replica_id
+        replica.start_election_timer();
+        replica
     }
 
     /// Returns the last index known to be committed.

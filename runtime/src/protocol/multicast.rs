@@ -17,7 +17,7 @@
 //! | `link` | the messages of each source: complete, once and in order | `member` |
 //! | `order` | one total order of the messages of an epoch | `member`, `request_queue` |
 //! | `epoch` | the membership and, with `group`, the authoritative history | `install`, `watch` |
-//! | `vote` | one execution per request, the same recorded values everywhere | `snapshot`, `learner` |
+//! | `executor` | one execution per request, the same recorded values everywhere | `snapshot`, `learner` |
 //!
 //! Invariant: the commands that any replica has ever delivered are a prefix of a single history.
 
@@ -28,6 +28,7 @@ mod abandon;
 mod batch;
 mod config;
 mod epoch;
+mod executor;
 mod group;
 mod hashes;
 mod install;
@@ -41,7 +42,6 @@ mod snapshot;
 mod store;
 #[cfg(test)]
 mod tests;
-mod vote;
 mod watch;
 
 use std::collections::BTreeSet;
@@ -60,13 +60,13 @@ pub use snapshot::Snapshot;
 pub use store::Record;
 
 use self::epoch::Epochs;
+use self::executor::Executor;
 use self::install::Donation;
 use self::learner::Learner;
 use self::member::Membership;
 use self::request_queue::RequestQueue;
 use self::snapshot::Executed;
 use self::store::Store;
-use self::vote::Vote;
 use self::watch::Awaited;
 use super::executive::Random;
 use super::offered::Offered;
@@ -102,7 +102,7 @@ pub struct Logical {
     member: Option<Membership>,
     donation: Option<Donation>,
     request_queue: RequestQueue,
-    vote: Vote,
+    executor: Executor,
     learner: Learner,
     offered: Offered,
     /// Log index of the last snapshot written with a request to report its durability (`saving`),
@@ -155,7 +155,7 @@ impl Logical {
         recovered: &Recovered,
         out: &mut Vec<Output>,
     ) -> Result<Self, Damaged> {
-        let mut replica_id = Self {
+        let mut replica = Self {
             me: config.me,
             random: Random::new(seed),
             now,
@@ -167,7 +167,7 @@ impl Logical {
             member: None,
             donation: None,
             request_queue: RequestQueue::default(),
-            vote: Vote::new(config.build, Executed::default()),
+            executor: Executor::new(config.build, Executed::default()),
             learner: Learner::default(),
             offered: Offered::default(),
             saving: LogIndex(0),
@@ -182,28 +182,28 @@ impl Logical {
             garbage: 0,
             config,
         };
-        replica_id.read_storage(recovered, out)?;
+        replica.read_storage(recovered, out)?;
         let is_blank = recovered.snapshot.is_none() && recovered.records.is_empty();
-        let (storage, active) = (replica_id.config.storage, &replica_id.epochs.group.active);
+        let (storage, active) = (replica.config.storage, &replica.epochs.group.active);
         let is_first =
-            is_blank && active.number == 1 && active.place(replica_id.me.replica_id).is_some();
-        let bootstraps = is_first && active.members.contains(&replica_id.me);
+            is_blank && active.number == 1 && active.place(replica.me.replica_id).is_some();
+        let bootstraps = is_first && active.members.contains(&replica.me);
         if !bootstraps {
-            replica_id.me.incarnation = replica_id.random.bits();
+            replica.me.incarnation = replica.random.bits();
         }
         if is_blank {
             // A member of the first epoch that has written nothing cannot have acknowledged
             // anything.
             let holds =
                 bootstraps || (is_first && matches!(storage, Storage::Whole | Storage::Copied));
-            replica_id.write(Record::Adopted(u64::from(holds)));
+            replica.write(Record::Adopted(u64::from(holds)));
         }
         if storage == Storage::Lost {
-            replica_id.trust_storage();
+            replica.trust_storage();
         }
-        replica_id.follow_group();
-        replica_id.end_step(out);
-        Ok(replica_id)
+        replica.follow_group();
+        replica.end_step(out);
+        Ok(replica)
     }
 
     /// Returns the delivered commands that are still in memory, with their log indexes, newest
@@ -300,10 +300,10 @@ impl Logical {
         }
         self.confirm_reads();
         self.plan_snapshot();
-        self.vote.run(out);
+        self.executor.run(out);
         let mut due = self.beat;
         if let Some(member) = &mut self.member {
-            member.flush(self.vote.executed.mark, self.now, out);
+            member.flush(self.executor.executed.mark, self.now, out);
             due = due.min(member.due());
         }
         self.stable.end_step(self.now, out);
@@ -316,7 +316,7 @@ impl Logical {
 
     fn invariants(&self) {
         assert_eq!(
-            self.vote.delivered(),
+            self.executor.delivered(),
             self.store.delivered(),
             "every delivered command must be passed to execution"
         );
@@ -344,16 +344,17 @@ impl Protocol for Logical {
             },
             Input::Request(request) => self.handle_request(request, out),
             Input::Executed { ticket, execution } => {
-                self.vote.end(ticket, execution, &self.config.limits, out)
+                self.executor
+                    .end(ticket, execution, &self.config.limits, out)
             }
-            Input::Journal { ticket, step } => self.vote.recorded_value(ticket, step, out),
+            Input::Journal { ticket, step } => self.executor.recorded_value(ticket, step, out),
             Input::Durable { write_sequence } => self.stable.durable(write_sequence, self.now),
             Input::SnapshotTaken {
                 log_index: number,
                 state,
             } => self.handle_snapshot_taken(number, state, out),
-            Input::SnapshotSkipped => self.vote.taking = None,
-            Input::WantSnapshot => self.vote.wants_snapshot |= self.vote.taking.is_none(),
+            Input::SnapshotSkipped => self.executor.taking = None,
+            Input::WantSnapshot => self.executor.wants_snapshot |= self.executor.taking.is_none(),
             Input::TrimHistory => self.store.compact(self.offered.log_index(), 0),
             Input::Tick => {
                 self.wake = Time::NEVER;
@@ -373,7 +374,7 @@ impl Protocol for Logical {
             }
             Input::Clock(offset) => self.clock_offset = offset,
             Input::Abandon(id) => self.handle_abandon(id, out),
-            Input::Contradicted(ticket) => self.vote.contradicted(ticket, out),
+            Input::Contradicted(ticket) => self.executor.contradicted(ticket, out),
             Input::Members { replica_ids } => self.epochs.wanted = replica_ids,
             Input::Group(group) => self.handle_group(group, out),
         }
@@ -416,7 +417,9 @@ impl Protocol for Logical {
             round: active.number,
             committed: self.store.length(),
             voted: self.store.length(),
-            behind: furthest.map_or(0, |number| number.0.saturating_sub(self.vote.log_index().0)),
+            behind: furthest.map_or(0, |number| {
+                number.0.saturating_sub(self.executor.log_index().0)
+            }),
             leader_changes: 0,
             stood_for: None,
             replica_ids: active.replica_ids().collect(),
@@ -426,7 +429,7 @@ impl Protocol for Logical {
             connected,
             votes: active.members.contains(&me),
             needs_other_build: !self.can_execute() || self.epochs.others().any(runs_another),
-            waiting: self.vote.waiting.len(),
+            waiting: self.executor.waiting.len(),
             garbage: self.garbage,
         }
     }
@@ -434,14 +437,14 @@ impl Protocol for Logical {
     fn footprint(&self) -> Footprint {
         Footprint {
             state_bytes: self.offered.state_bytes(),
-            log_bytes: self.vote.bytes,
+            log_bytes: self.executor.bytes,
             history_bytes: self.store.history_bytes(),
             waiting_bytes: self.waiting_bytes(),
         }
     }
 
     fn next_generation(&self, caller: Caller) -> u64 {
-        self.vote.executed.sessions.next_generation(caller)
+        self.executor.executed.sessions.next_generation(caller)
     }
 
     fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)> {

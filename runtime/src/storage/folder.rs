@@ -34,8 +34,8 @@ pub struct Folder {
     path: PathBuf,
     node_identity: Mutex<NodeIdentity>,
     /// Fingerprint that distinguishes this folder from its copies.
-    place: u64,
-    /// The `place` that the folder had originally. Copies keep this value.
+    fingerprint: u64,
+    /// The `fingerprint` that the folder had originally. Copies keep this value.
     began: u64,
     replicas: Mutex<Replicas>,
     descriptors: Arc<Descriptors>,
@@ -63,7 +63,7 @@ impl Folder {
             .find(|folder| folder.is_dir())
             .unwrap_or(Path::new("."));
         private::create_folder(path).map_err(failed("create", path))?;
-        let (lock, place) = lock(path)?;
+        let (lock, fingerprint) = lock(path)?;
         let descriptors =
             Descriptors::reserve().map_err(failed("reserve descriptors for", path))?;
         let logs = logs(path, &descriptors)?;
@@ -74,7 +74,7 @@ impl Folder {
         }
         sync_up_to(known, path).map_err(failed("sync the folder of", path))?;
         private::restrict_folder(path, is_ours);
-        let converts = found.is_some_and(|stored| stored.place.is_none());
+        let converts = found.is_some_and(|stored| stored.fingerprint.is_none());
         // A replica folder without log files belongs to a replica that never started.
         let mut begun = Vec::new();
         for name in logs.into_iter().filter(|_| converts) {
@@ -85,11 +85,16 @@ impl Folder {
             // Use an absolute path, because the process may change its working directory.
             path: std::path::absolute(path).map_err(failed("find", path))?,
             node_identity: Mutex::new(node_identity),
-            place,
+            fingerprint,
             began: found
-                .and_then(|stored| stored.began.or(stored.place))
-                .unwrap_or(place),
-            replicas: Mutex::new(Replicas::open(path, place, &begun, Arc::clone(&room))?),
+                .and_then(|stored| stored.began.or(stored.fingerprint))
+                .unwrap_or(fingerprint),
+            replicas: Mutex::new(Replicas::open(
+                path,
+                fingerprint,
+                &begun,
+                Arc::clone(&room),
+            )?),
             descriptors: Arc::new(descriptors),
             room,
             _lock: lock,
@@ -99,7 +104,7 @@ impl Folder {
             // A copy made during bootstrap may be older than votes that its host has cast since.
             Some(stored)
                 if matches!(stored.join_state, JoinState::Bootstrap(_))
-                    && stored.place != Some(place) =>
+                    && stored.fingerprint != Some(fingerprint) =>
             {
                 JoinState::New
             }
@@ -178,7 +183,7 @@ impl Folder {
     pub fn store(&self, join_state: JoinState) -> Result<(), StorageError> {
         let text = self.node_identity().text(Stored {
             join_state,
-            place: Some(self.place),
+            fingerprint: Some(self.fingerprint),
             began: Some(self.began),
         });
         self.write(OWNER_FILE, &text)
@@ -412,7 +417,7 @@ fn is_ours(name: &str) -> bool {
         || ["lock", "replicas", SHARED, CLASSES, PROGRAMS, OWNER_FILE].contains(&name)
 }
 
-/// Locks a data folder. Returns the lock file and the folder's [`place`].
+/// Locks a data folder. Returns the lock file and the folder's [`fingerprint`].
 fn lock(folder: &Path) -> Result<(File, u64), StorageError> {
     let path = folder.join("lock");
     let failed = |action, error| StorageError::io(action, path.display().to_string(), &error);
@@ -429,7 +434,7 @@ fn lock(folder: &Path) -> Result<(File, u64), StorageError> {
     let about = lock
         .metadata()
         .map_err(|error| failed("read the metadata of", error))?;
-    Ok((lock, place(&about)))
+    Ok((lock, fingerprint(&about)))
 }
 
 /// Reads an invitation. Returns the invited host and the id of its cluster.
@@ -484,7 +489,7 @@ pub fn invitation(node_identity: &NodeIdentity, cluster: u128) -> String {
     let join_state = JoinState::Member(cluster);
     node_identity.text(Stored {
         join_state,
-        place: None,
+        fingerprint: None,
         began: None,
     })
 }
@@ -533,15 +538,15 @@ fn has_log(folder: &Path, descriptors: &Descriptors) -> Result<bool, StorageErro
 /// Returns a fingerprint that distinguishes a folder from its copies. It hashes the inode and
 /// creation time of the lock file, which is created only once; a copy is a different file, created
 /// at a different time. The mount point and the machine do not affect the result.
-fn place(lock: &Metadata) -> u64 {
+fn fingerprint(lock: &Metadata) -> u64 {
     let made = lock.created().ok();
     let made = made.and_then(|made| made.duration_since(UNIX_EPOCH).ok());
     let mut hasher = blake3::Hasher::new();
     hasher.update(&lock.ino().to_le_bytes());
     hasher.update(&made.unwrap_or_default().as_nanos().to_le_bytes());
     let hash = hasher.finalize();
-    let place = hash.as_bytes().first_chunk();
-    place.map_or(1, |bytes| u64::from_le_bytes(*bytes))
+    let fingerprint = hash.as_bytes().first_chunk();
+    fingerprint.map_or(1, |bytes| u64::from_le_bytes(*bytes))
 }
 
 fn sync(folder: &Path) -> io::Result<()> {

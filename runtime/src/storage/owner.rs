@@ -47,7 +47,7 @@ pub struct NodeIdentity {
 pub(super) struct Stored {
     pub join_state: JoinState,
     /// Fingerprint of the folder when the file was written. `None` in the first format.
-    pub place: Option<u64>,
+    pub fingerprint: Option<u64>,
     /// The folder's original fingerprint, which copies keep. `None` in an invitation.
     pub began: Option<u64>,
 }
@@ -60,9 +60,9 @@ impl NodeIdentity {
             JoinState::Bootstrap(cluster) => (cluster, "founding"),
             JoinState::Member(cluster) => (cluster, "member"),
         };
-        let place = stored.place.unwrap_or(0);
+        let fingerprint = stored.fingerprint.unwrap_or(0);
         let mut text = format!(
-            "format {FORMAT}\ncluster {cluster:032x}\nstanding {join_state}\nplace {place:016x}\n\
+            "format {FORMAT}\ncluster {cluster:032x}\nstanding {join_state}\nplace {fingerprint:016x}\n\
              program {}\nhost {}\n",
             self.program, self.host
         );
@@ -126,7 +126,7 @@ impl NodeIdentity {
         let text = |name: &'static str| fact(name).unwrap_or_default().to_owned();
         let cluster = u128::from_str_radix(fact("cluster")?, 16).ok()?;
         let number_of = |name| fact(name).and_then(|text| u64::from_str_radix(text, 16).ok());
-        let (place, began) = (number_of("place"), number_of("began"));
+        let (fingerprint, began) = (number_of("place"), number_of("began"));
         let join_state = match fact("standing")? {
             "founding" => JoinState::Bootstrap(cluster),
             "member" => JoinState::Member(cluster),
@@ -154,7 +154,7 @@ impl NodeIdentity {
         };
         let stored = Stored {
             join_state,
-            place,
+            fingerprint,
             began,
         };
         Some((owner, stored))
@@ -191,7 +191,7 @@ impl NodeIdentity {
         // as a member.
         Ok(Stored {
             join_state: JoinState::Member(cluster),
-            place: None,
+            fingerprint: None,
             began: None,
         })
     }

@@ -1,5 +1,5 @@
 //! The `replicas` file of a data folder: the replicas that have started here, each with the
-//! fingerprint (`place`) that the data folder had at the time.
+//! fingerprint (`fingerprint`) that the data folder had at the time.
 //!
 //! A replica votes only after its folder, and then its line in this file, are durable. So a replica
 //! that has a line but no folder has lost its data. A replica whose line has a different
@@ -47,7 +47,7 @@ pub(super) struct Replicas {
     room: Arc<Room>,
     lines: BTreeMap<String, Line>,
     /// Fingerprint of the data folder.
-    place: u64,
+    fingerprint: u64,
 }
 
 impl Replicas {
@@ -55,7 +55,7 @@ impl Replicas {
     /// data from the first release, which did not write this file.
     pub(super) fn open(
         folder: &Path,
-        place: u64,
+        fingerprint: u64,
         known: &[String],
         room: Arc<Room>,
     ) -> Result<Self, StorageError> {
@@ -69,7 +69,7 @@ impl Replicas {
         };
         let mut lines = parse(&text);
         for name in known {
-            lines.insert(name.clone(), Line::Votes(place));
+            lines.insert(name.clone(), Line::Votes(fingerprint));
         }
         // Rewrite the file, so that a partial line left by the previous process cannot corrupt the
         // next one.
@@ -98,7 +98,7 @@ impl Replicas {
             file,
             room,
             lines,
-            place,
+            fingerprint,
         })
     }
 
@@ -107,7 +107,7 @@ impl Replicas {
         match self.lines.get(name) {
             None => Kept::All,
             Some(Line::Votes(_)) if !has_folder => Kept::Lost,
-            Some(Line::Votes(place)) if *place != self.place => Kept::Copy,
+            Some(Line::Votes(fingerprint)) if *fingerprint != self.fingerprint => Kept::Copy,
             Some(Line::Votes(_)) => Kept::All,
             Some(Line::Lost) => Kept::Lost,
         }
@@ -116,8 +116,12 @@ impl Replicas {
     /// Records that a replica votes from now on or, if `again` is false, that it must not vote
     /// because its data is older than its acknowledgements.
     pub(super) fn votes(&mut self, name: &str, again: bool) -> Result<(), StorageError> {
-        let place = if again { self.place } else { STALE_FINGERPRINT };
-        self.add(name, Line::Votes(place))
+        let fingerprint = if again {
+            self.fingerprint
+        } else {
+            STALE_FINGERPRINT
+        };
+        self.add(name, Line::Votes(fingerprint))
     }
 
     /// Records that a replica has lost data that it had acknowledged.
@@ -166,7 +170,7 @@ impl Replicas {
 
 fn shown(name: &str, line: Line) -> String {
     match line {
-        Line::Votes(place) => format!("{name} {place:016x}"),
+        Line::Votes(fingerprint) => format!("{name} {fingerprint:016x}"),
         Line::Lost => format!("{name} {LOST}"),
     }
 }
@@ -183,7 +187,7 @@ fn parse(text: &str) -> BTreeMap<String, Line> {
         };
         match (what, u64::from_str_radix(what, 16)) {
             (LOST, _) => lines.insert(name.to_owned(), Line::Lost),
-            (_, Ok(place)) => lines.insert(name.to_owned(), Line::Votes(place)),
+            (_, Ok(fingerprint)) => lines.insert(name.to_owned(), Line::Votes(fingerprint)),
             _ => lines.remove(name),
         };
     }

@@ -37,12 +37,12 @@ impl Generator {
 
     /// Writes a loop body, which may contain `break` and `continue`, and closes it.
     fn repeated(&mut self, depth: usize) {
-        let leaves = std::mem::replace(&mut self.leaves, true);
+        let may_break = std::mem::replace(&mut self.may_break, true);
         self.loops += 1;
         let count = 1 + self.random.below(2);
         self.body(count, if self.loops > 1 { 0 } else { depth - 1 });
         self.loops -= 1;
-        self.leaves = leaves;
+        self.may_break = may_break;
         self.close();
     }
 
@@ -132,7 +132,7 @@ impl Generator {
             _ => self.expr(&ty, 1),
         };
         self.open(&format!("switch ({subject})"));
-        let leaves = std::mem::replace(&mut self.leaves, false);
+        let may_break = std::mem::replace(&mut self.may_break, false);
         let default = self.random.below(labels.len() + 1);
         for (position, label) in labels.iter().enumerate() {
             if position == default {
@@ -140,7 +140,7 @@ impl Generator {
             }
             self.section(&format!("case {label}:"), depth);
         }
-        self.leaves = leaves;
+        self.may_break = may_break;
         self.close();
     }
 
@@ -212,8 +212,8 @@ impl Generator {
     pub fn leave(&mut self) {
         let condition = self.expr(&Ty::Boolean, 1);
         let what = match self.random.below(3) {
-            0 if self.leaves => "break".to_owned(),
-            1 if self.leaves => "continue".to_owned(),
+            0 if self.may_break => "break".to_owned(),
+            1 if self.may_break => "continue".to_owned(),
             _ if self.result == Ty::Void => "return".to_owned(),
             _ => {
                 let result = self.result.clone();

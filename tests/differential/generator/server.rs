@@ -28,7 +28,7 @@ impl Generator {
             declared.push(format!("relation ledger_{} book;", self.seed));
         }
         self.constructor(&name);
-        self.books = self.has_ledgers;
+        self.may_call_ledger = self.has_ledgers;
         // Choose the helpers' signatures first, so that public methods can call them. Their bodies
         // are written later, under `private:`.
         let mut private = Vec::new();
@@ -55,7 +55,7 @@ impl Generator {
         if self.random.percent(35) {
             self.line("invariant (count < 60);");
         }
-        self.books = false;
+        self.may_call_ledger = false;
         self.scope.truncate(outer);
         self.close();
         public

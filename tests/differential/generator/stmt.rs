@@ -22,7 +22,7 @@ impl Generator {
 
     /// Writes one statement that contains at most `depth` levels of nested statements.
     pub fn stmt(&mut self, depth: usize) {
-        if self.books && !self.pure && self.loops < 2 && self.random.percent(9) {
+        if self.may_call_ledger && !self.pure && self.loops < 2 && self.random.percent(9) {
             return self.nested_call();
         }
         if depth == 0 {

@@ -77,7 +77,7 @@ impl<'a> Interpreter<'a> {
     fn extreme(&mut self, greater: bool, a: &Value, b: &Value, of: &[Expr]) -> Step<Value> {
         let (mut a, mut b) = (a.clone(), b.clone());
         if a.ty().is_number() && b.ty().is_number() {
-            let ty = match number::meet(&a.ty(), &b.ty()) {
+            let ty = match number::common_type(&a.ty(), &b.ty()) {
                 Some(ty) => ty,
                 None if of.last().is_some_and(is_constant) => a.ty(),
                 None => b.ty(),

@@ -226,7 +226,7 @@ impl<'a> Interpreter<'a> {
         let is_shift = matches!(op, BinaryOp::ShiftLeft | BinaryOp::ShiftRight);
         let (mut a, mut b) = (a.clone(), b.clone());
         if left_ty.is_number() && right_ty.is_number() && !is_shift {
-            let ty = match number::meet(&left_ty, &right_ty) {
+            let ty = match number::common_type(&left_ty, &right_ty) {
                 Some(ty) => ty,
                 None if right => left_ty,
                 None => right_ty,

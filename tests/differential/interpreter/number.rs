@@ -36,7 +36,7 @@ pub fn widens(from: &Ty, to: &Ty) -> bool {
 }
 
 /// Returns the smallest type that can represent every value of both types.
-pub fn meet(a: &Ty, b: &Ty) -> Option<Ty> {
+pub fn common_type(a: &Ty, b: &Ty) -> Option<Ty> {
     let integers = BY_SIZE.map(Ty::Integer);
     let all = integers.into_iter().chain([Ty::Float, Ty::Double]);
     let mut holding = all.filter(|ty| widens(a, ty) && widens(b, ty));

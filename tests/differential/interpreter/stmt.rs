@@ -250,7 +250,7 @@ impl<'a> Interpreter<'a> {
     fn for_every(&mut self, item: &'a ForEvery, frame: &mut Frame<'a>) -> Step<Flow> {
         let low = self.eval(&item.low.value, frame)?;
         let high = self.eval(&item.high.value, frame)?;
-        let ty = match number::meet(&low.ty(), &high.ty()) {
+        let ty = match number::common_type(&low.ty(), &high.ty()) {
             Some(ty) => ty,
             None if is_constant(&item.high.value) => low.ty(),
             None => high.ty(),

@@ -112,7 +112,7 @@ impl<'a> Interpreter<'a> {
     fn unified(&self, a: &Expr, b: &Expr, frame: &Frame<'a>) -> Ty {
         let (first, second) = (self.ty_of(a, frame), self.ty_of(b, frame));
         if first.is_number() && second.is_number() {
-            return match number::meet(&first, &second) {
+            return match number::common_type(&first, &second) {
                 Some(ty) => ty,
                 None if is_constant(b) => first,
                 None => second,

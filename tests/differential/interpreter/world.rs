@@ -91,7 +91,7 @@ enum Named<'a> {
 
 /// All declarations of a program.
 #[derive(Default)]
-pub struct World<'a> {
+pub struct SymbolTable<'a> {
     pub classes: Vec<ClassInfo<'a>>,
     pub enums: Vec<EnumInfo<'a>>,
     pub globals: Vec<Global<'a>>,
@@ -109,10 +109,10 @@ fn inside(module: &str, name: &str) -> String {
     }
 }
 
-impl<'a> World<'a> {
+impl<'a> SymbolTable<'a> {
     /// Collects the declarations of all files.
-    pub fn of(files: &'a [File]) -> World<'a> {
-        let mut world = World::default();
+    pub fn of(files: &'a [File]) -> SymbolTable<'a> {
+        let mut world = SymbolTable::default();
         for (position, name) in PREDEFINED.into_iter().enumerate() {
             let mut class = ClassInfo {
                 name,

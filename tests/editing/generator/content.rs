@@ -1,13 +1,13 @@
 //! Generates the values that random programs write to their attributes.
 
-use super::{Maker, NUMBERS};
+use super::{Generator, NUMBERS};
 use crate::editing::program::{Program, Ty};
 use crate::editing::value::{Change, Holder, Op, Value, fixed};
 
 const TEXTS: [&str; 5] = ["", "ann", "x y", "ümlaut", "a \\ \"b\""];
 const FRACTIONS: [f64; 5] = [0.1, -2.5, 3.25, 1.1, 100.0];
 
-impl Maker {
+impl Generator {
     /// Generates the method `fill`, which creates the initial data.
     pub fn contents(&mut self, program: &mut Program) {
         let count = program.classes.len() - 1;
@@ -53,7 +53,7 @@ impl Maker {
                 }
                 let behind = self.dice.pick(&all);
                 let change = self.change(program, &behind.ty);
-                let holder = Holder::Behind(attribute.id);
+                let holder = Holder::ReferencedBy(attribute.id);
                 program.edit.push(Op {
                     holder,
                     attribute: behind.id,
@@ -99,10 +99,10 @@ impl Maker {
                 let (source, shown) = self.dice.pick(fixed(name).unwrap_or_default());
                 Value::Fixed(source, shown)
             }
-            Ty::Level(place) => Value::Level(self.dice.pick(&program.levels[*place])),
+            Ty::Enum(place) => Value::Enum(self.dice.pick(&program.enums[*place])),
             Ty::Object(0) => self
                 .dice
-                .pick(&[Value::Null, Value::Myself, Value::Stranger]),
+                .pick(&[Value::Null, Value::Myself, Value::OtherServer]),
             Ty::Object(_) if self.percent(15) => Value::Null,
             Ty::Object(class) => self.object(program, *class, fills),
             Ty::List(of) => {

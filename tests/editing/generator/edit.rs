@@ -1,11 +1,11 @@
 //! Generates random edits: compatible ones, which preserve the stored data, and incompatible ones,
 //! which must be refused.
 
-use super::{Maker, was_used};
+use super::{Generator, was_used};
 use crate::editing::program::{Class, Program, Ty};
 use crate::editing::state::WIDER;
 
-impl Maker {
+impl Generator {
     /// Applies one compatible edit.
     pub fn edit(&mut self, program: &mut Program) {
         let class = self.dice.below(program.classes.len());
@@ -54,12 +54,12 @@ impl Maker {
                 }
             }
             _ => {
-                let level = self.dice.below(program.levels.len());
+                let level = self.dice.below(program.enums.len());
                 let value = self.fresh("v");
-                program.levels[level].push(value);
+                program.enums[level].push(value);
                 // Keep the first value in place, because it is the default of new attributes that
                 // were never written.
-                self.shuffle(&mut program.levels[level][1..]);
+                self.shuffle(&mut program.enums[level][1..]);
             }
         }
     }
@@ -118,7 +118,7 @@ impl Maker {
     }
 
     /// Applies one edit that could lose data. Returns false if the chosen edit is not applicable.
-    pub fn mistake(&mut self, program: &mut Program) -> bool {
+    pub fn incompatible_edit(&mut self, program: &mut Program) -> bool {
         let class = self.dice.below(program.classes.len());
         let Some(place) = self.one_of(program, class) else {
             return false;
@@ -139,14 +139,14 @@ impl Maker {
                 let other = self.declared(program);
                 let attribute = &mut program.classes[class].attributes[place];
                 // Skip this edit, because the values of one enumeration may be valid in the other.
-                if matches!((&attribute.ty, &other), (Ty::Level(_), Ty::Level(_))) {
+                if matches!((&attribute.ty, &other), (Ty::Enum(_), Ty::Enum(_))) {
                     return false;
                 }
                 (attribute.ty, attribute.initial) = (other, None);
             }
             _ => {
-                let level = self.dice.below(program.levels.len());
-                let values = &mut program.levels[level];
+                let level = self.dice.below(program.enums.len());
+                let values = &mut program.enums[level];
                 if values.len() < 2 {
                     return false;
                 }

@@ -9,7 +9,7 @@ use std::process::Command;
 use crate::fault::Fault;
 
 /// Folders that are not copied.
-const FOREIGN: [&str; 2] = ["target", ".git"];
+const NOT_COPIED: [&str; 2] = ["target", ".git"];
 
 /// The paths of the original project, its copy, and the copy's target folder.
 #[derive(Debug)]
@@ -95,7 +95,7 @@ fn copy_folder(from: &Path, to: &Path) -> std::io::Result<()> {
     let mut names = BTreeSet::new();
     for entry in fs::read_dir(from)? {
         let (entry, name) = entry.map(|entry| (entry.path(), entry.file_name()))?;
-        if FOREIGN.iter().any(|foreign| name == *foreign) {
+        if NOT_COPIED.iter().any(|foreign| name == *foreign) {
             continue;
         }
         let target = to.join(&name);

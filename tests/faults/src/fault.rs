@@ -52,16 +52,16 @@ pub fn all(project: &Path) -> Result<Vec<Fault>, String> {
 }
 
 fn entries(folder: &Path) -> Result<Vec<std::path::PathBuf>, String> {
-    let entries = std::fs::read_dir(folder).map_err(|error| told(folder, &error))?;
+    let entries = std::fs::read_dir(folder).map_err(|error| error_at(folder, &error))?;
     Ok(entries.flatten().map(|entry| entry.path()).collect())
 }
 
-fn told(path: &Path, error: &dyn std::fmt::Display) -> String {
+fn error_at(path: &Path, error: &dyn std::fmt::Display) -> String {
     format!("{}: {error}", path.display())
 }
 
 fn text(path: &Path) -> Result<String, String> {
-    std::fs::read_to_string(path).map_err(|error| told(path, &error))
+    std::fs::read_to_string(path).map_err(|error| error_at(path, &error))
 }
 
 impl Fault {
@@ -79,7 +79,7 @@ impl Fault {
         let (head, diff) = whole
             .find("\n--- a/")
             .map(|at| whole.split_at(at + 1))
-            .ok_or_else(|| told(path, &"the file contains no diff"))?;
+            .ok_or_else(|| error_at(path, &"the file contains no diff"))?;
         let mut fault = Fault {
             name: name.display().to_string(),
             wrong: String::new(),
@@ -98,14 +98,14 @@ impl Fault {
                     let check = Check::of_text(value);
                     fault
                         .noticed_by
-                        .push(check.map_err(|why| told(path, &why))?);
+                        .push(check.map_err(|why| error_at(path, &why))?);
                 }
-                _ => return Err(told(path, &format!("unknown header line `{line}`"))),
+                _ => return Err(error_at(path, &format!("unknown header line `{line}`"))),
             }
         }
         if fault.wrong.is_empty() || fault.noticed_by.is_empty() {
             let needed = "the header needs a `Wrong: …` line and a `Noticed by: …` line";
-            return Err(told(path, &needed));
+            return Err(error_at(path, &needed));
         }
         fault.diffs.push(diff.to_owned());
         Ok(fault)

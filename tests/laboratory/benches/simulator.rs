@@ -15,7 +15,7 @@ const SEEDS: u64 = 200;
 const ROUNDS: usize = 5;
 
 /// Target speed, in simulated seconds per second.
-const BAR: f64 = 1_000.0;
+const TARGET: f64 = 1_000.0;
 
 /// Simulates three replicas with the usual faults for each seed. Returns the total simulated
 /// seconds and the number of answered requests.
@@ -44,6 +44,6 @@ fn main() {
         );
         best = best.max(rate);
     }
-    let verdict = if best >= BAR { "holds" } else { "MISSED" };
-    println!("simulated_seconds_per_s = {best:.0} (at least {BAR}: {verdict})");
+    let verdict = if best >= TARGET { "holds" } else { "MISSED" };
+    println!("simulated_seconds_per_s = {best:.0} (at least {TARGET}: {verdict})");
 }

@@ -38,7 +38,7 @@ pub enum Answer {
     /// The balances of the source and the target after a transfer.
     Moved(i64, i64),
     /// The random amount of a lottery, and the new balance.
-    ValueRecorded(i64, i64),
+    Won(i64, i64),
     /// The precondition of a transfer did not hold.
     Insufficient,
     /// The method raised an exception.
@@ -96,7 +96,7 @@ impl Wire for Answer {
                 to.i64(source);
                 to.i64(target);
             }
-            Answer::ValueRecorded(amount, balance) => {
+            Answer::Won(amount, balance) => {
                 to.u8(2);
                 to.i64(amount);
                 to.i64(balance);
@@ -119,7 +119,7 @@ impl Wire for Answer {
         Ok(match from.u8()? {
             0 => Answer::Balance(from.i64()?),
             1 => Answer::Moved(from.i64()?, from.i64()?),
-            2 => Answer::ValueRecorded(from.i64()?, from.i64()?),
+            2 => Answer::Won(from.i64()?, from.i64()?),
             3 => Answer::Insufficient,
             4 => Answer::Raised,
             5 => Answer::Paid(from.i64()?, from.i64()?),
@@ -134,7 +134,7 @@ impl Wire for Answer {
 #[derive(Debug, Clone, Default)]
 pub struct Bank {
     live: [i64; ACCOUNTS],
-    settled: [i64; ACCOUNTS],
+    committed: [i64; ACCOUNTS],
     /// Undo records, oldest first: the accounts that each uncommitted execution set, with their old
     /// and new balances.
     records: VecDeque<Vec<Change>>,
@@ -228,10 +228,7 @@ impl Service for Bank {
             Call::Lottery(account) => {
                 let amount = (environment.seed % 1_000) as i64;
                 let balance = self.balance(account).wrapping_add(amount);
-                self.set(
-                    &[(account, balance)],
-                    Answer::ValueRecorded(amount, balance),
-                )
+                self.set(&[(account, balance)], Answer::Won(amount, balance))
             }
             // Payouts span several events, so the host runs them itself.
             Call::Fail(_) | Call::Payout(_) => self.unchanged(Answer::Raised, Verdict::Raised),
@@ -259,14 +256,14 @@ impl Service for Bank {
 
     fn discard_undo(&mut self) {
         for change in self.records.pop_front().unwrap_or_default() {
-            if let Some(balance) = self.settled.get_mut(change.account) {
+            if let Some(balance) = self.committed.get_mut(change.account) {
                 *balance = change.after;
             }
         }
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        self.settled
+        self.committed
             .iter()
             .flat_map(|balance| balance.to_le_bytes())
             .collect()
@@ -282,7 +279,7 @@ impl Service for Bank {
         }
         *self = Bank {
             live: accounts,
-            settled: accounts,
+            committed: accounts,
             records: VecDeque::new(),
         };
         Ok(())
@@ -303,14 +300,14 @@ mod tests {
         let environment = Environment::isolated(0, 7);
         bank.execute(&Call::Deposit(0, 5).to_bytes(), &environment);
         bank.discard_undo();
-        let settled = bank.hash();
+        let committed = bank.hash();
         let ahead = bank.execute(&Call::Lottery(0).to_bytes(), &environment);
-        assert_eq!(bank.hash(), settled);
+        assert_eq!(bank.hash(), committed);
         bank.undo();
         assert_eq!(bank.balance(0), 5);
         bank.apply(&ahead.delta).unwrap();
         bank.discard_undo();
         assert_eq!(bank.balance(0), 12);
-        assert_ne!(bank.hash(), settled);
+        assert_ne!(bank.hash(), committed);
     }
 }

@@ -20,7 +20,7 @@ use cmsl_runtime::wire::Wire;
 pub struct Client {
     session: u128,
     home: usize,
-    replica_ids: u16,
+    replica_count: u16,
     depth: usize,
     next: u64,
     next_read: u64,
@@ -44,7 +44,7 @@ pub struct Client {
 #[derive(Debug)]
 struct Waiting {
     call: Call,
-    repeat_at: Time,
+    retry_at: Time,
 }
 
 /// An action that a client takes in its turn.
@@ -61,12 +61,12 @@ pub enum Action {
 impl Client {
     /// Creates a client that makes random requests. Every third client, by `index`, only reads.
     #[must_use]
-    pub fn new(index: u64, replica_ids: usize, swarm: &Swarm, random: &mut Random) -> Client {
+    pub fn new(index: u64, replica_count: usize, swarm: &Swarm, random: &mut Random) -> Client {
         let only_reads = index.is_multiple_of(3);
         Client {
             session: (u128::from(index) + 1) << 64 | u128::from(random.bits()),
-            home: random.below(replica_ids as u64) as usize,
-            replica_ids: replica_ids as u16,
+            home: random.below(replica_count as u64) as usize,
+            replica_count: replica_count as u16,
             depth: swarm.depth,
             next: 1,
             next_read: RequestId::READS + 1,
@@ -75,7 +75,7 @@ impl Client {
             script: VecDeque::new(),
             held: VecDeque::new(),
             waiting: BTreeMap::new(),
-            leader: ReplicaId(random.below(replica_ids as u64) as u16),
+            leader: ReplicaId(random.below(replica_count as u64) as u16),
             next_at: Time::ZERO,
             left: None,
         }
@@ -86,7 +86,7 @@ impl Client {
     #[must_use]
     pub fn scripted(
         index: u64,
-        replica_ids: usize,
+        replica_count: usize,
         script: &Script,
         random: &mut Random,
     ) -> Client {
@@ -99,7 +99,7 @@ impl Client {
             next_at: Time::ZERO + script.begins,
             left: Some(0),
             // Skip index 0, which would create a read-only client.
-            ..Client::new(index + 1, replica_ids, &Swarm::calm(), random)
+            ..Client::new(index + 1, replica_count, &Swarm::calm(), random)
         }
     }
 
@@ -131,7 +131,7 @@ impl Client {
     /// Returns the time of the next retry or new request.
     #[must_use]
     pub fn deadline(&self) -> Time {
-        let repeat = self.waiting.values().map(|waiting| waiting.repeat_at).min();
+        let repeat = self.waiting.values().map(|waiting| waiting.retry_at).min();
         let next = if self.has_room() {
             self.next_at
         } else {
@@ -168,11 +168,11 @@ impl Client {
         let overdue: Vec<u64> = self
             .waiting
             .iter()
-            .filter(|(_, waiting)| waiting.repeat_at <= now)
+            .filter(|(_, waiting)| waiting.retry_at <= now)
             .map(|(n, _)| *n)
             .collect();
         if !overdue.is_empty() {
-            self.leader = ReplicaId(random.below(u64::from(self.replica_ids)) as u16);
+            self.leader = ReplicaId(random.below(u64::from(self.replica_count)) as u16);
         }
         for sequence in overdue {
             if self.left.is_none() && random.one_in(150) {
@@ -224,7 +224,7 @@ impl Client {
         }
         self.left = self.left.map(|left| left - 1);
         if chance < self.reads_percent {
-            (draw_read(random), Asked::AsRead)
+            (random_read(random), Asked::AsRead)
         } else {
             (generate(random), Asked::InSequence)
         }
@@ -244,8 +244,8 @@ impl Client {
     }
 
     fn wait_for(&mut self, sequence: u64, call: Call) -> u64 {
-        let repeat_at = Time::ZERO;
-        self.waiting.insert(sequence, Waiting { call, repeat_at });
+        let retry_at = Time::ZERO;
+        self.waiting.insert(sequence, Waiting { call, retry_at });
         sequence
     }
 
@@ -263,7 +263,7 @@ impl Client {
         let Some(waiting) = self.waiting.get_mut(&sequence) else {
             return;
         };
-        waiting.repeat_at =
+        waiting.retry_at =
             now + random.between(Duration::from_millis(60), Duration::from_millis(200));
         let request = Request {
             id,
@@ -291,7 +291,7 @@ impl Client {
                     self.leader = leader;
                 }
                 let soon = random.between(Duration::from_millis(2), Duration::from_millis(25));
-                waiting.repeat_at = waiting.repeat_at.min(now + soon);
+                waiting.retry_at = waiting.retry_at.min(now + soon);
                 false
             }
             Refusal::Busy => false,
@@ -310,7 +310,7 @@ impl Client {
 
 /// Returns a random call to send as a read. Occasionally it is a deposit, which the replica must
 /// refuse to run as a read.
-fn draw_read(random: &mut Random) -> Call {
+fn random_read(random: &mut Random) -> Call {
     let account = random.below(ACCOUNTS as u64) as u8;
     if random.one_in(40) {
         Call::Deposit(account, random.below(100) as i64)

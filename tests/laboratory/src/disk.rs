@@ -19,7 +19,7 @@ pub struct Disk {
     records: Vec<Bytes>,
     /// The background snapshot in progress, the number of records that it replaces, and its
     /// completion time. Nothing depends on such a snapshot, so later records do not wait for it.
-    beside: Option<(Part, usize, Time)>,
+    background: Option<(Part, usize, Time)>,
     pending: VecDeque<Write>,
     /// The highest promise in any record that was ever durable. Like a replica's promise, it never
     /// decreases.
@@ -80,9 +80,9 @@ impl Disk {
     /// Returns the completion time of the next write.
     #[must_use]
     pub fn next_done(&self) -> Option<Time> {
-        let beside = self.beside.as_ref().map(|(_, _, done_at)| *done_at);
+        let background = self.background.as_ref().map(|(_, _, done_at)| *done_at);
         let next = self.pending.front().map(|write| write.done_at);
-        next.into_iter().chain(beside).min()
+        next.into_iter().chain(background).min()
     }
 
     /// Makes durable the writes that are complete at `now`. Returns the highest write sequence
@@ -100,20 +100,24 @@ impl Disk {
                 // A background snapshot takes extra time, during which later writes proceed.
                 Content::Snapshot(snapshot) if write.write_sequence.is_none() => {
                     let again = write.done_at + SNAPSHOT;
-                    self.beside = Some((snapshot, self.records.len(), again));
+                    self.background = Some((snapshot, self.records.len(), again));
                 }
                 content => self.keep(content),
             }
         }
-        if self.beside.as_ref().is_some_and(|beside| beside.2 <= now) {
-            self.finish_beside();
+        if self
+            .background
+            .as_ref()
+            .is_some_and(|background| background.2 <= now)
+        {
+            self.finish_background_snapshot();
         }
         last
     }
 
     /// Completes the background snapshot and drops the records that it replaces.
-    fn finish_beside(&mut self) {
-        if let Some((snapshot, count, _)) = self.beside.take() {
+    fn finish_background_snapshot(&mut self) {
+        if let Some((snapshot, count, _)) = self.background.take() {
             self.records.drain(..count);
             self.snapshot = Some(snapshot);
         }
@@ -128,7 +132,7 @@ impl Disk {
                 self.records.extend(records);
             }
             Content::Snapshot(snapshot) => {
-                (self.records, self.beside) = (Vec::new(), None);
+                (self.records, self.background) = (Vec::new(), None);
                 self.snapshot = Some(snapshot);
             }
         }
@@ -153,10 +157,10 @@ impl Disk {
 
     /// Simulates a power failure. Returns whether any pending write was lost.
     pub fn crash(&mut self, unsynced: Unsynced, random: &mut Random) -> bool {
-        if self.beside.is_some() && random.one_in(2) {
-            self.finish_beside();
+        if self.background.is_some() && random.one_in(2) {
+            self.finish_background_snapshot();
         }
-        self.beside = None;
+        self.background = None;
         match unsynced {
             Unsynced::Lost => {
                 let lost = self.is_busy();
@@ -205,11 +209,11 @@ impl Disk {
 
     /// Reverts the contents to an older copy. The promise and the votes are kept, so that the
     /// checkers can still compare against them.
-    pub fn go_back(&mut self, copy: Disk) {
+    pub fn revert_to(&mut self, copy: Disk) {
         self.snapshot = copy.snapshot;
         self.records = copy.records;
         self.pending.clear();
-        self.beside = None;
+        self.background = None;
     }
 
     /// Returns the highest durable promise.

@@ -22,8 +22,8 @@ use std::time::Duration;
 
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
-pub use self::replica::BROKEN;
 use self::replica::Event;
+pub use self::replica::REPLICA_PROPERTIES;
 use self::universe::Universe;
 
 /// The limits of a search.
@@ -41,7 +41,7 @@ pub struct Bounds {
 
 /// The result of a search.
 #[derive(Debug, Clone)]
-pub struct Searched {
+pub struct SearchResult {
     /// Number of distinct global states.
     pub states: usize,
     /// Number of states visited, including repeated visits.
@@ -70,7 +70,7 @@ pub enum Action {
 /// The global state, as ids interned in the `Universe`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct State {
-    replica_ids: [u32; REPLICAS],
+    states: [u32; REPLICAS],
     /// The ids of all messages sent so far, sorted.
     messages: Vec<u32>,
     restarts: u8,
@@ -108,17 +108,17 @@ struct Group {
 
 impl Group {
     fn step(&self, state: &State, replica_id: usize, event: Event) -> Option<State> {
-        let before = state.replica_ids[replica_id];
+        let before = state.states[replica_id];
         let done = self.universe.step(before, event);
         let new = done
             .sent
             .iter()
             .any(|message| state.messages.binary_search(message).is_err());
-        if done.replica_id == before && !new {
+        if done.state == before && !new {
             return None;
         }
         let mut next = state.clone();
-        next.replica_ids[replica_id] = done.replica_id;
+        next.states[replica_id] = done.state;
         if new {
             next.messages.extend(done.sent.iter());
             next.messages.sort_unstable();
@@ -134,17 +134,17 @@ impl Model for Group {
 
     fn init_states(&self) -> Vec<State> {
         vec![State {
-            replica_ids: std::array::from_fn(|replica_id| self.universe.first(replica_id)),
+            states: std::array::from_fn(|replica_id| self.universe.first(replica_id)),
             messages: Vec::new(),
             restarts: 0,
         }]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        for (replica_id, id) in state.replica_ids.iter().enumerate() {
+        for (replica_id, id) in state.states.iter().enumerate() {
             let look = self.universe.look(*id);
             if look.ballots < self.bounds.ballots {
-                actions.push(Action::Happen(replica_id, Event::Stand));
+                actions.push(Action::Happen(replica_id, Event::Campaign));
             }
             if look.takes_requests {
                 let requests = 1..=self.bounds.requests;
@@ -176,35 +176,35 @@ impl Model for Group {
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
             Property::always(AGREEMENT, |group: &Group, state: &State| {
-                let looks = state.replica_ids.map(|id| group.universe.look(id));
+                let looks = state.states.map(|id| group.universe.look(id));
                 let agree = |one: usize, other: usize| {
                     let both = looks[one].committed.iter().zip(&looks[other].committed);
                     both.into_iter().all(|(one, other)| one == other)
                 };
                 agree(0, 1) && agree(0, 2) && agree(1, 2)
             }),
-            Property::always(BROKEN[0], |group: &Group, state: &State| {
+            Property::always(REPLICA_PROPERTIES[0], |group: &Group, state: &State| {
                 holds(group, state, 0)
             }),
-            Property::always(BROKEN[1], |group: &Group, state: &State| {
+            Property::always(REPLICA_PROPERTIES[1], |group: &Group, state: &State| {
                 holds(group, state, 1)
             }),
-            Property::always(BROKEN[2], |group: &Group, state: &State| {
+            Property::always(REPLICA_PROPERTIES[2], |group: &Group, state: &State| {
                 holds(group, state, 2)
             }),
-            Property::always(BROKEN[3], |group: &Group, state: &State| {
+            Property::always(REPLICA_PROPERTIES[3], |group: &Group, state: &State| {
                 holds(group, state, 3)
             }),
             Property::sometimes(REACHABLE[0], |group: &Group, state: &State| {
-                let looks = state.replica_ids.iter().map(|id| group.universe.look(*id));
+                let looks = state.states.iter().map(|id| group.universe.look(*id));
                 looks.filter(|look| !look.committed.is_empty()).count() > 1
             }),
             Property::sometimes(REACHABLE[1], |group: &Group, state: &State| {
-                let mut looks = state.replica_ids.iter().map(|id| group.universe.look(*id));
+                let mut looks = state.states.iter().map(|id| group.universe.look(*id));
                 looks.any(|look| look.proposed_again > 1)
             }),
             Property::sometimes(REACHABLE[2], |group: &Group, state: &State| {
-                let looks = state.replica_ids.iter().map(|id| group.universe.look(*id));
+                let looks = state.states.iter().map(|id| group.universe.look(*id));
                 looks.filter(|look| look.has_led).count() > 1
             }),
             Property::sometimes(ENOUGH, |group: &Group, _: &State| {
@@ -214,19 +214,19 @@ impl Model for Group {
     }
 }
 
-/// Whether the per-replica property `BROKEN[property]` holds for every replica.
+/// Whether the per-replica property `REPLICA_PROPERTIES[property]` holds for every replica.
 fn holds(group: &Group, state: &State, property: usize) -> bool {
-    let mut looks = state.replica_ids.iter().map(|id| group.universe.look(*id));
+    let mut looks = state.states.iter().map(|id| group.universe.look(*id));
     looks.all(|look| {
         look.broken
             .as_ref()
-            .is_none_or(|(which, _)| *which != BROKEN[property])
+            .is_none_or(|(which, _)| *which != REPLICA_PROPERTIES[property])
     })
 }
 
 /// Explores the states within `bounds`, and stops at the first violation.
 #[must_use]
-pub fn search(bounds: Bounds) -> Searched {
+pub fn search(bounds: Bounds) -> SearchResult {
     let universe = Arc::new(Universe::new(bounds.restarts > 0));
     let enough = Arc::new(AtomicBool::new(false));
     let group = Group {
@@ -234,7 +234,10 @@ pub fn search(bounds: Bounds) -> Searched {
         universe: Arc::clone(&universe),
         enough: Arc::clone(&enough),
     };
-    let ends: BTreeSet<&'static str> = BROKEN.into_iter().chain([AGREEMENT, ENOUGH]).collect();
+    let ends: BTreeSet<&'static str> = REPLICA_PROPERTIES
+        .into_iter()
+        .chain([AGREEMENT, ENOUGH])
+        .collect();
     let checker = group
         .checker()
         .threads(THREADS)
@@ -249,17 +252,14 @@ pub fn search(bounds: Bounds) -> Searched {
     let discoveries = checker.discoveries();
     let violation = discoveries
         .iter()
-        .find(|(name, _)| **name == AGREEMENT || BROKEN.contains(name))
+        .find(|(name, _)| **name == AGREEMENT || REPLICA_PROPERTIES.contains(name))
         .map(|(name, path)| {
             let last = path.last_state().clone();
             let actions = path.clone().into_actions().into_iter();
             let told = actions.map(|action| universe.tell(action));
-            (
-                *name,
-                told.chain(universe.broken(&last.replica_ids)).collect(),
-            )
+            (*name, told.chain(universe.broken(&last.states)).collect())
         });
-    Searched {
+    SearchResult {
         states: checker.unique_state_count(),
         steps: checker.state_count(),
         depth: checker.max_depth(),

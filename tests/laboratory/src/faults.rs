@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use super::network::{Network, Weather};
+use super::network::{Network, NetworkConditions};
 use cmsl_runtime::protocol::executive::Random;
 
 /// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// Number of replicas.
-    pub replica_ids: usize,
+    pub replica_count: usize,
     /// Minimum number of sequenced requests to answer before the faults stop.
     pub commands: u64,
     /// Minimum number of effective faults.
@@ -24,9 +24,9 @@ impl Plan {
     /// Returns the plan that the tests use, usually with 3 or 5 replicas: 200 commands and 10
     /// faults.
     #[must_use]
-    pub fn usual(replica_ids: usize) -> Plan {
+    pub fn usual(replica_count: usize) -> Plan {
         Plan {
-            replica_ids,
+            replica_count,
             commands: 200,
             faults: 10,
             changing: None,
@@ -100,7 +100,7 @@ impl Copies {
     }
 
     /// Decides randomly whether to inject the fault now.
-    pub fn injections(&mut self) -> bool {
+    pub fn should_inject(&mut self) -> bool {
         self.one_in.is_some_and(|one_in| self.chance.one_in(one_in))
     }
 }
@@ -144,7 +144,7 @@ pub enum Cut {
     /// Each direction of each link is cut with probability 1/2.
     Chance,
     /// The central replica is connected to only one other. All other links are intact.
-    Thread,
+    SingleLink,
     /// The central replica and one other are cut off from the rest.
     Pair,
 }
@@ -153,7 +153,7 @@ pub enum Cut {
 #[derive(Debug, Clone)]
 pub struct Swarm {
     /// Network conditions while faults are injected.
-    pub weather: Weather,
+    pub conditions: NetworkConditions,
     /// The kinds of fault, with their relative weights.
     pub kinds: Vec<(Fault, u64)>,
     /// One in this many faults targets the leader. The others target a random replica.
@@ -188,7 +188,7 @@ impl Swarm {
     /// Returns settings with no faults, a reliable network and one client.
     pub(super) fn calm() -> Swarm {
         Swarm {
-            weather: Weather::default(),
+            conditions: NetworkConditions::default(),
             kinds: Vec::new(),
             leader_one_in: 1,
             pause: Duration::ZERO,
@@ -215,7 +215,7 @@ impl Swarm {
                 .copied()
                 .unwrap_or(0)
         };
-        let weather = Weather {
+        let conditions = NetworkConditions {
             lost: pick(&[0, 5, 30, 100, 250]),
             doubled: pick(&[0, 10, 50, 200]),
             late: pick(&[0, 0, 5, 30, 80]),
@@ -229,7 +229,7 @@ impl Swarm {
             Cut::Chain,
             Cut::Halves,
             Cut::Chance,
-            Cut::Thread,
+            Cut::SingleLink,
             Cut::Pair,
         ];
         let mut kinds: Vec<(Fault, u64)> = cuts
@@ -246,7 +246,7 @@ impl Swarm {
         // Ensures that at least one kind of fault has a nonzero weight.
         kinds.push((Fault::Cut(Cut::Chance), 1));
         Swarm {
-            weather,
+            conditions,
             kinds,
             leader_one_in: pick(&[1, 2, 2, 4]),
             pause: Duration::from_millis(pick(&[60, 150, 300, 500])),
@@ -282,46 +282,46 @@ impl Swarm {
 pub fn cut(
     cut: Cut,
     center: usize,
-    replica_ids: usize,
+    replica_count: usize,
     network: &mut Network,
     random: &mut Random,
 ) {
-    let others = (0..replica_ids).filter(|other| *other != center);
+    let others = (0..replica_count).filter(|other| *other != center);
     match cut {
         Cut::Isolated => others.for_each(|other| network.cut_both(center, other)),
         Cut::Deaf => others.for_each(|other| network.cut(other, center)),
         Cut::Mute => others.for_each(|other| network.cut(center, other)),
-        Cut::Thread => {
-            let friend = (center + 1) % replica_ids;
+        Cut::SingleLink => {
+            let friend = (center + 1) % replica_count;
             others
                 .filter(|other| *other != friend)
                 .for_each(|other| network.cut_both(center, other));
         }
         Cut::Pair => {
-            let friend = (center + 1) % replica_ids;
+            let friend = (center + 1) % replica_count;
             let rest: Vec<usize> = others.filter(|other| *other != friend).collect();
             for other in rest {
                 network.cut_both(center, other);
                 network.cut_both(friend, other);
             }
         }
-        Cut::Star => pairs(replica_ids)
+        Cut::Star => pairs(replica_count)
             .filter(|(one, other)| *one != center && *other != center)
             .for_each(|(one, other)| network.cut_both(one, other)),
         Cut::Chain => {
-            let place = |replica_id: usize| (replica_id + replica_ids - center) % replica_ids;
-            pairs(replica_ids)
+            let place = |replica_id: usize| (replica_id + replica_count - center) % replica_count;
+            pairs(replica_count)
                 .filter(|(one, other)| place(*one).abs_diff(place(*other)) > 1)
                 .for_each(|(one, other)| network.cut_both(one, other));
         }
         Cut::Halves => {
             let half = random.bits();
-            pairs(replica_ids)
+            pairs(replica_count)
                 .filter(|(one, other)| (half >> one) & 1 != (half >> other) & 1)
                 .for_each(|(one, other)| network.cut_both(one, other));
         }
         Cut::Chance => {
-            for (one, other) in pairs(replica_ids) {
+            for (one, other) in pairs(replica_count) {
                 if random.one_in(2) {
                     network.cut(one, other);
                 }
@@ -333,6 +333,6 @@ pub fn cut(
     }
 }
 
-fn pairs(replica_ids: usize) -> impl Iterator<Item = (usize, usize)> {
-    (0..replica_ids).flat_map(move |one| (one + 1..replica_ids).map(move |other| (one, other)))
+fn pairs(replica_count: usize) -> impl Iterator<Item = (usize, usize)> {
+    (0..replica_count).flat_map(move |one| (one + 1..replica_count).map(move |other| (one, other)))
 }

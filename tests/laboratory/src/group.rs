@@ -18,7 +18,7 @@ pub struct Group<S> {
     /// The replicas, indexed by id.
     pub replicas: Vec<Replica<S>>,
     /// The messages in flight, in the order sent.
-    pub wires: Vec<Wired>,
+    pub wires: Vec<InFlight>,
     /// The clock, shared by all replicas.
     pub now: Time,
     /// The replies and refusals sent to clients, in order.
@@ -32,7 +32,7 @@ pub struct Group<S> {
 
 /// A message in flight.
 #[derive(Debug, Clone)]
-pub struct Wired {
+pub struct InFlight {
     /// The index of the sender.
     pub from: usize,
     /// The index of the receiver.
@@ -42,13 +42,13 @@ pub struct Wired {
 }
 
 impl<S: Service + Default> Group<S> {
-    /// Creates a group of `replica_ids` replicas without starting them.
+    /// Creates a group of `replica_count` replicas without starting them.
     ///
     /// # Panics
     /// Panics if the number of replicas is zero or exceeds the protocol's limit.
     #[must_use]
-    pub fn new(replica_ids: usize, seed: u64, settings: impl Fn(usize, &mut Config)) -> Group<S> {
-        let all: Vec<ReplicaId> = (0..replica_ids)
+    pub fn new(replica_count: usize, seed: u64, settings: impl Fn(usize, &mut Config)) -> Group<S> {
+        let all: Vec<ReplicaId> = (0..replica_count)
             .map(|replica_id| ReplicaId(replica_id as u16))
             .collect();
         let configuration = Configuration::new(all.clone()).expect("the group size is valid");
@@ -62,9 +62,9 @@ impl<S: Service + Default> Group<S> {
             wires: Vec::new(),
             now: Time::from_nanos(1),
             answers: Vec::new(),
-            committed: vec![Vec::new(); replica_ids],
+            committed: vec![Vec::new(); replica_count],
             configs: all.iter().map(config).collect(),
-            wakes: vec![Time::NEVER; replica_ids],
+            wakes: vec![Time::NEVER; replica_count],
             seed,
         }
     }
@@ -95,14 +95,14 @@ impl<S: Service + Default> Group<S> {
     fn take(&mut self, index: usize, given: Vec<Output>) {
         for output in given {
             match output {
-                Output::Send { to, message } => self.wires.push(Wired {
+                Output::Send { to, message } => self.wires.push(InFlight {
                     from: index,
                     to: usize::from(to.0),
                     message,
                 }),
                 Output::Committed { log_index: number } => {
-                    let replica_id = self.replicas[index].replica_id.as_ref();
-                    let command = replica_id.and_then(|replica_id| replica_id.committed(number));
+                    let protocol = self.replicas[index].replica_id.as_ref();
+                    let command = protocol.and_then(|protocol| protocol.committed(number));
                     self.committed[index].extend(command.map(|command| Command::clone(command)));
                 }
                 Output::Reply { id, reply } => self.answers.push((id, Ok(reply))),
@@ -114,7 +114,7 @@ impl<S: Service + Default> Group<S> {
     }
 
     /// Delivers a message.
-    pub fn deliver(&mut self, wired: &Wired) {
+    pub fn deliver(&mut self, wired: &InFlight) {
         let from = ReplicaId(wired.from as u16);
         let message = &wired.message;
         self.step(wired.to, Input::Message { from, message });
@@ -143,8 +143,8 @@ impl<S: Service + Default> Group<S> {
     /// Returns the status of a replica, or `None` if it is down.
     #[must_use]
     pub fn status(&self, index: usize) -> Option<Status> {
-        let replica_id = self.replicas[index].replica_id.as_ref();
-        replica_id.map(Protocol::status)
+        let protocol = self.replicas[index].replica_id.as_ref();
+        protocol.map(Protocol::status)
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::bank::Call;
 use super::disk::Disk;
-use super::payout::Post;
+use super::payout::NestedCall;
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::{Command, Message};
 use cmsl_runtime::protocol::{Bytes, LogIndex, ReplicaId, RequestId};
@@ -46,7 +46,7 @@ pub enum Observation<'a> {
         is_copied: bool,
     },
     /// A replica's service has applied and committed all commands up to a log index.
-    Settled {
+    StateHashed {
         /// The replica.
         replica_id: ReplicaId,
         /// The log index.
@@ -91,7 +91,7 @@ pub struct History {
     /// The first command that any replica committed at each log index, starting at 1.
     pub committed: BTreeMap<LogIndex, Arc<Command>>,
     /// The nested calls that the other server executed, each with its reply (the *receipt*).
-    pub posts: BTreeMap<RequestId, (Post, i64)>,
+    pub nested_calls: BTreeMap<RequestId, (NestedCall, i64)>,
     /// The initial members of the group.
     pub first: Vec<ReplicaId>,
     /// Maximum number of uncommitted commands.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::bank::{Bank, Call};
 use super::disk::Disk;
-use super::payout::{Act, Payout, Post};
+use super::payout::{Act, NestedCall, Payout};
 use super::replica::{Done, Operation, Replica, executed};
 use super::scenario::Unsynced;
 use cmsl_runtime::clock::Time;
@@ -115,7 +115,7 @@ impl Host {
     }
 
     /// Whether a method is waiting for the reply to this call.
-    pub fn calls(&self, post: &Post) -> bool {
+    pub fn calls(&self, post: &NestedCall) -> bool {
         self.payout
             .as_ref()
             .is_some_and(|payout| payout.post() == *post)

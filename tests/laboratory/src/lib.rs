@@ -15,11 +15,11 @@
 //! A fault is counted only if it had an effect: a crash of a running replica, a link cut that
 //! blocked a message, or a pause or disk stall that delayed something.
 
-mod agenda;
 mod bank;
 pub mod check;
 mod client;
 mod disk;
+mod event_queue;
 pub mod every_effect;
 pub mod exhaustive;
 mod faults;
@@ -41,5 +41,5 @@ pub use check::{Property, Violation};
 pub use disk::Disk;
 pub use faults::{Counts, Plan};
 pub use history::{History, Observation, Operation};
-pub use scenario::{Asked, CrashAt, Happening, Moment, Scenario, Script, Unsynced};
+pub use scenario::{Asked, CrashAt, Moment, Scenario, Script, ScriptedEvent, Unsynced};
 pub use world::{Report, play, record, run};

@@ -25,7 +25,7 @@ use todc_utils::{Action, History as Actions, Specification, WGLChecker};
 const STEPS_MAX: [u64; 2] = [24, 240];
 
 /// Maximum amount of a lottery.
-const DRAWN_MAX: i64 = 999;
+const LOTTERY_MAX: i64 = 999;
 
 /// The result of the search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -143,11 +143,11 @@ struct Part {
 #[derive(Debug, Clone, Copy)]
 enum Effect {
     /// The balance changed from the first amount to the second.
-    Went(i64, i64),
+    Changed(i64, i64),
     /// The balance was less than this amount.
     Below(i64),
     /// Unanswered request: the balance rose by an amount in this inclusive range.
-    Came(i64, i64),
+    Added(i64, i64),
     /// Unanswered request: this amount was withdrawn if the balance was sufficient.
     Taken(i64),
     /// Unanswered request: any part of the balance may have been withdrawn.
@@ -168,7 +168,7 @@ impl Span {
         self.end == Time::NEVER
     }
 
-    fn meets(&self, account: usize) -> bool {
+    fn touches(&self, account: usize) -> bool {
         self.parts.iter().any(|part| part.account == account)
     }
 }
@@ -189,31 +189,31 @@ fn span(asked: &Asked) -> Option<Span> {
 }
 
 fn effects(call: Call, answer: Option<Answer>) -> Option<Vec<(u8, Effect)>> {
-    use Effect::{Below, Came, Spent, Taken, Went};
+    use Effect::{Added, Below, Changed, Spent, Taken};
     Some(match (call, answer) {
         (Call::Balance(_) | Call::Fail(_), None) | (Call::Fail(_), Some(Answer::Raised)) => vec![],
-        (Call::Balance(of), Some(Answer::Balance(held))) => vec![(of, Went(held, held))],
-        (Call::Deposit(to, amount), None) => vec![(to, Came(amount, amount))],
+        (Call::Balance(of), Some(Answer::Balance(held))) => vec![(of, Changed(held, held))],
+        (Call::Deposit(to, amount), None) => vec![(to, Added(amount, amount))],
         (Call::Deposit(to, amount), Some(Answer::Balance(after))) => {
-            vec![(to, Went(after - amount, after))]
+            vec![(to, Changed(after - amount, after))]
         }
-        (Call::Lottery(to), None) => vec![(to, Came(0, DRAWN_MAX))],
-        (Call::Lottery(to), Some(Answer::ValueRecorded(amount @ 0..=DRAWN_MAX, after))) => {
-            vec![(to, Went(after - amount, after))]
+        (Call::Lottery(to), None) => vec![(to, Added(0, LOTTERY_MAX))],
+        (Call::Lottery(to), Some(Answer::Won(amount @ 0..=LOTTERY_MAX, after))) => {
+            vec![(to, Changed(after - amount, after))]
         }
         (Call::Transfer(from, to, amount), None) => {
-            vec![(from, Taken(amount)), (to, Came(amount, amount))]
+            vec![(from, Taken(amount)), (to, Added(amount, amount))]
         }
         (Call::Transfer(from, to, amount), Some(Answer::Moved(left @ 0.., there))) => vec![
-            (from, Went(left + amount, left)),
-            (to, Went(there - amount, there)),
+            (from, Changed(left + amount, left)),
+            (to, Changed(there - amount, there)),
         ],
         (Call::Transfer(from, _, amount), Some(Answer::Insufficient)) => {
             vec![(from, Below(amount))]
         }
         (Call::Payout(from), None) => vec![(from, Spent)],
         (Call::Payout(from), Some(Answer::Paid(total @ 0.., left @ 0..))) => {
-            vec![(from, Went(left + total, left))]
+            vec![(from, Changed(left + total, left))]
         }
         (Call::Payout(from), Some(Answer::Owed(total))) => vec![(from, Below(total))],
         _ => return None,
@@ -223,7 +223,7 @@ fn effects(call: Call, answer: Option<Answer>) -> Option<Vec<(u8, Effect)>> {
 /// Whether the effects on one account have a valid order. Returns `None` if the search exceeds its
 /// budget.
 fn order_of(account: usize, spans: &[Span]) -> Option<bool> {
-    let spans = spans.iter().filter(|span| span.meets(account));
+    let spans = spans.iter().filter(|span| span.touches(account));
     let alone = spans.map(|span| Span {
         parts: span
             .parts
@@ -271,11 +271,11 @@ thread_local! {
 struct Bank;
 
 impl Specification for Bank {
-    type State = [Holds; ACCOUNTS];
+    type State = [BalanceRange; ACCOUNTS];
     type Operation = Vec<Part>;
 
     fn init() -> Self::State {
-        [Holds { least: 0, most: 0 }; ACCOUNTS]
+        [BalanceRange { least: 0, most: 0 }; ACCOUNTS]
     }
 
     fn apply(parts: &Vec<Part>, state: &Self::State) -> (bool, Self::State) {
@@ -287,9 +287,9 @@ impl Specification for Bank {
         }
         for part in parts {
             match after[part.account].meet(part.effect) {
-                Met::Happened => {}
-                Met::Refused => return (true, *state),
-                Met::Cannot => return (false, *state),
+                Applied::Happened => {}
+                Applied::Refused => return (true, *state),
+                Applied::Cannot => return (false, *state),
             }
         }
         (true, after)
@@ -298,13 +298,13 @@ impl Specification for Bank {
 
 /// The inclusive range of an account's possible balances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-struct Holds {
+struct BalanceRange {
     least: i64,
     most: i64,
 }
 
 /// The outcome of applying an effect to an account.
-enum Met {
+enum Applied {
     Happened,
     /// The balance is too low, so the whole request has no effect.
     Refused,
@@ -312,32 +312,32 @@ enum Met {
     Cannot,
 }
 
-impl Holds {
-    fn meet(&mut self, effect: Effect) -> Met {
+impl BalanceRange {
+    fn meet(&mut self, effect: Effect) -> Applied {
         match effect {
-            Effect::Went(before, after) => {
+            Effect::Changed(before, after) => {
                 if !(self.least..=self.most).contains(&before) {
-                    return Met::Cannot;
+                    return Applied::Cannot;
                 }
                 (self.least, self.most) = (after, after);
             }
             Effect::Below(amount) => {
                 if self.least >= amount {
-                    return Met::Cannot;
+                    return Applied::Cannot;
                 }
                 self.most = self.most.min(amount - 1);
             }
-            Effect::Came(least, most) => {
+            Effect::Added(least, most) => {
                 self.least += least;
                 self.most += most;
             }
-            Effect::Taken(amount) if self.most < amount => return Met::Refused,
+            Effect::Taken(amount) if self.most < amount => return Applied::Refused,
             Effect::Taken(amount) => {
                 self.least = self.least.max(amount) - amount;
                 self.most -= amount;
             }
             Effect::Spent => self.least = self.least.min(0),
         }
-        Met::Happened
+        Applied::Happened
     }
 }

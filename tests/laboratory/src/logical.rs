@@ -22,16 +22,16 @@ use cmsl_runtime::protocol::multicast::Proposal;
 use cmsl_runtime::protocol::{Bytes, Input, LogIndex, Refusal, ReplicaId, Request, RequestId};
 
 pub use host::Host;
-pub use seeds::{Figures, Report, Setup, run};
+pub use seeds::{Counters, Report, Setup, run};
 
-use crate::agenda::Agenda;
 use crate::client::Client;
+use crate::event_queue::EventQueue;
 use crate::network::Network;
 use check::Checkers;
 use directory::Entry;
 
 /// Events that arrive during a pause are handled in random order within this time after it ends.
-const RESUMING: Duration = Duration::from_millis(1);
+const RESUME_JITTER: Duration = Duration::from_millis(1);
 
 /// The hosts, the directory and the clients, on virtual time.
 pub struct Cluster {
@@ -45,7 +45,7 @@ pub struct Cluster {
     setup: Setup,
     random: Random,
     now: Time,
-    events: Agenda<Event>,
+    events: EventQueue<Event>,
     /// All versions of the server's directory entry, oldest first.
     directory: Vec<Entry>,
     clients: Vec<Client>,
@@ -53,8 +53,8 @@ pub struct Cluster {
     outcomes: Vec<(RequestId, Result<Bytes, Refusal>)>,
     checkers: Checkers,
     /// The time at which the current link cuts are repaired.
-    mend_at: Time,
-    figures: Figures,
+    repair_at: Time,
+    counters: Counters,
     log: Vec<String>,
 }
 
@@ -66,7 +66,7 @@ enum Event {
     Outcome(usize, RequestId, Result<Bytes, Refusal>),
     Turn(usize),
     Start(usize),
-    Mend,
+    Repair,
 }
 
 #[derive(Debug, Clone)]
@@ -96,17 +96,17 @@ impl Cluster {
             differences: Vec::new(),
             random,
             now: Time::ZERO,
-            events: Agenda::default(),
+            events: EventQueue::default(),
             checkers: Checkers::new(&first.group, setup.storage),
             directory: vec![first],
             clients: Vec::new(),
             outcomes: Vec::new(),
-            mend_at: Time::ZERO,
-            figures: Figures::default(),
+            repair_at: Time::ZERO,
+            counters: Counters::default(),
             log: vec![format!("{setup:?}")],
             setup,
         };
-        cluster.network.weather = cluster.setup.swarm.weather;
+        cluster.network.conditions = cluster.setup.swarm.conditions;
         (0..cluster.hosts.len()).for_each(|index| cluster.start(index));
         cluster
     }
@@ -136,8 +136,8 @@ impl Cluster {
                 Event::Outcome(client, id, outcome) => self.tell_client(client, id, outcome),
                 Event::Turn(client) => self.turn(client),
                 Event::Start(index) => self.start(index),
-                Event::Mend if self.now >= self.mend_at => self.network.mend(),
-                Event::Mend => {}
+                Event::Repair if self.now >= self.repair_at => self.network.repair(),
+                Event::Repair => {}
             }
         }
     }
@@ -148,14 +148,14 @@ impl Cluster {
             return;
         }
         if host.paused_until > self.now {
-            let at = host.paused_until + self.random.between(Duration::ZERO, RESUMING);
+            let at = host.paused_until + self.random.between(Duration::ZERO, RESUME_JITTER);
             return self.events.push(at, Event::At(index, local));
         }
         match local {
             Local::Message(from, ref message) => {
                 self.drive(index, Input::Message { from, message })
             }
-            Local::Request(request) if host.replica.replica_id.is_none() => {
+            Local::Request(request) if host.replica.protocol.is_none() => {
                 self.answer(index, request.id, Err(Refusal::NotLeader { hint: None }));
             }
             Local::Request(request) => self.drive(index, Input::Request(request)),
@@ -179,7 +179,7 @@ impl Cluster {
         let before = self.network.cut_now;
         let arrivals = self.network.route(from, to, self.now, &mut self.random);
         if before == 0 && self.network.cut_now > 0 {
-            self.figures.count("cuts", 1);
+            self.counters.count("cuts", 1);
         }
         for at in arrivals.into_iter().flatten() {
             self.events.push(at, event.clone());

@@ -5,7 +5,7 @@ use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use cmsl_laboratory::every_effect::{Crashes, crash_at_every_effect};
-use cmsl_laboratory::exhaustive::{Bounds, Searched, search};
+use cmsl_laboratory::exhaustive::{Bounds, SearchResult, search};
 use cmsl_laboratory::linearizable::{Verdict, judge};
 use cmsl_laboratory::seeds::{Seeds, plan};
 use cmsl_laboratory::{Counts, Plan, logical, record, run, scenarios};
@@ -66,9 +66,9 @@ fn main() -> ExitCode {
         }
         (["logical", _, _], [from, count]) => logical_seeds(*from..from + count, 1),
         (["histories", _], [count]) => histories(*count),
-        (["crashes"], []) => tell_crashes(&crash_at_every_effect(&scenarios::all())),
-        (["states"], []) => tell_states(&states(STATES)),
-        (["states", _], [count]) => tell_states(&states(*count)),
+        (["crashes"], []) => print_crashes(&crash_at_every_effect(&scenarios::all())),
+        (["states"], []) => print_states(&states(STATES)),
+        (["states", _], [count]) => print_states(&states(*count)),
         (["disks", _], [count]) => disks(*count, false),
         (["disks", _, "beyond"], [count]) => disks(*count, true),
         // The simulated program, which `disks` starts as a child process.
@@ -122,10 +122,10 @@ fn seeds(from: u64, count: u64) -> usize {
 }
 
 fn logical_seeds(seeds: impl Iterator<Item = u64>, findings_max: usize) -> usize {
-    let (mut all, mut found) = (logical::Figures::default(), 0);
+    let (mut all, mut found) = (logical::Counters::default(), 0);
     for seed in seeds {
         let report = logical::run(seed);
-        all.add(&report.figures);
+        all.add(&report.counters);
         if let Some(violation) = report.violation {
             println!("found: seed {seed}: {violation}");
             found += 1;
@@ -180,7 +180,7 @@ fn disks(count: u64, beyond: bool) -> usize {
     0
 }
 
-fn states(states: u64) -> Searched {
+fn states(states: u64) -> SearchResult {
     search(Bounds {
         ballots: 2,
         requests: 2,
@@ -192,8 +192,8 @@ fn states(states: u64) -> Searched {
 fn campaign(minutes: u64) -> usize {
     let (begun, end) = (Instant::now(), Duration::from_secs(minutes * 60));
     let part = if minutes >= LONG { 1 } else { 10 };
-    let mut found = tell_states(&states(STATES / part));
-    found += tell_crashes(&crash_at_every_effect(&scenarios::all()));
+    let mut found = print_states(&states(STATES / part));
+    found += print_crashes(&crash_at_every_effect(&scenarios::all()));
     let mut all = Seeds::default();
     let mut seed = new_seed();
     while begun.elapsed() < end && all.violations.len() < FINDINGS_MAX {
@@ -217,11 +217,11 @@ fn tell([figure, reached, asked]: &[String; 3]) {
     println!("{figure}: {reached}{asked}");
 }
 
-fn tell_states(searched: &Searched) -> usize {
-    let (replica_ids, messages) = searched.replicas_and_messages;
+fn print_states(searched: &SearchResult) -> usize {
+    let (replica_count, messages) = searched.replicas_and_messages;
     let whole = if searched.exhausted { "all" } else { "not all" };
     println!(
-        "states: {} ({whole}), {} steps, {replica_ids} replica states, {messages} messages",
+        "states: {} ({whole}), {} steps, {replica_count} replica states, {messages} messages",
         searched.states, searched.steps
     );
     let Some((property, way)) = &searched.violation else {
@@ -232,7 +232,7 @@ fn tell_states(searched: &Searched) -> usize {
     1
 }
 
-fn tell_crashes(crashes: &Crashes) -> usize {
+fn print_crashes(crashes: &Crashes) -> usize {
     println!(
         "crashes: {} scenarios, {} effects, {} of {} crashes injected, {:.0} simulated seconds",
         crashes.scenarios,

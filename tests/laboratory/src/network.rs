@@ -7,7 +7,7 @@ use cmsl_runtime::protocol::executive::Random;
 
 /// Network conditions. Rates are per thousand messages.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Weather {
+pub struct NetworkConditions {
     /// Rate of lost messages.
     pub lost: u64,
     /// Rate of duplicated messages.
@@ -39,9 +39,9 @@ pub struct Traffic {
 /// A network with a directed link between each pair of nodes.
 #[derive(Debug)]
 pub struct Network {
-    replica_ids: usize,
+    replica_count: usize,
     /// The current conditions.
-    pub weather: Weather,
+    pub conditions: NetworkConditions,
     /// Whether each link is cut, as a row-major matrix with a row for each sender.
     cut: Vec<bool>,
     /// The counters so far.
@@ -51,13 +51,13 @@ pub struct Network {
 }
 
 impl Network {
-    /// Creates a reliable network of `replica_ids` nodes.
+    /// Creates a reliable network of `replica_count` nodes.
     #[must_use]
-    pub fn new(replica_ids: usize) -> Network {
+    pub fn new(replica_count: usize) -> Network {
         Network {
-            replica_ids,
-            weather: Weather::default(),
-            cut: vec![false; replica_ids * replica_ids],
+            replica_count,
+            conditions: NetworkConditions::default(),
+            cut: vec![false; replica_count * replica_count],
             traffic: Traffic::default(),
             cut_now: 0,
         }
@@ -65,7 +65,7 @@ impl Network {
 
     /// Cuts a link in one direction.
     pub fn cut(&mut self, from: usize, to: usize) {
-        if let Some(link) = self.cut.get_mut(from * self.replica_ids + to) {
+        if let Some(link) = self.cut.get_mut(from * self.replica_count + to) {
             *link = true;
         }
     }
@@ -78,12 +78,12 @@ impl Network {
 
     /// Whether the link is intact in this direction.
     #[must_use]
-    pub fn is_whole(&self, from: usize, to: usize) -> bool {
-        self.cut.get(from * self.replica_ids + to) != Some(&true)
+    pub fn is_intact(&self, from: usize, to: usize) -> bool {
+        self.cut.get(from * self.replica_count + to) != Some(&true)
     }
 
     /// Repairs all links.
-    pub fn mend(&mut self) {
+    pub fn repair(&mut self) {
         self.cut.fill(false);
         self.cut_now = 0;
     }
@@ -97,7 +97,7 @@ impl Network {
         random: &mut Random,
     ) -> [Option<Time>; 2] {
         self.traffic.sent += 1;
-        if !self.is_whole(from, to) {
+        if !self.is_intact(from, to) {
             self.traffic.cut += 1;
             self.cut_now += 1;
             return [None, None];
@@ -109,12 +109,12 @@ impl Network {
     /// not affect.
     pub fn pass(&mut self, now: Time, random: &mut Random) -> [Option<Time>; 2] {
         let chance = random.below(1_000);
-        if chance < self.weather.lost {
+        if chance < self.conditions.lost {
             self.traffic.lost += 1;
             return [None, None];
         }
         let first = Some(now + self.delay(random));
-        if chance >= 1_000 - self.weather.doubled {
+        if chance >= 1_000 - self.conditions.doubled {
             self.traffic.doubled += 1;
             return [first, Some(now + self.delay(random) * 4)];
         }
@@ -123,10 +123,10 @@ impl Network {
 
     fn delay(&mut self, random: &mut Random) -> Duration {
         let least = Duration::from_micros(50);
-        if self.weather.late > 0 && random.below(1_000) < self.weather.late {
+        if self.conditions.late > 0 && random.below(1_000) < self.conditions.late {
             self.traffic.late += 1;
             return random.between(Duration::from_millis(20), Duration::from_millis(1_500));
         }
-        random.between(least, least + self.weather.delay)
+        random.between(least, least + self.conditions.delay)
     }
 }

@@ -40,7 +40,7 @@ pub struct Payout {
 
 /// A nested call to the other server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Post {
+pub struct NestedCall {
     /// The session and sequence number by which the other server recognises a retry.
     pub id: RequestId,
     /// The request whose method makes the call.
@@ -55,7 +55,7 @@ pub enum Act {
     /// Submits this step to the journal.
     Journal(Step),
     /// Sends a nested call.
-    Call(Post),
+    Call(NestedCall),
     /// Returns with this total paid.
     End(i64),
 }
@@ -137,9 +137,9 @@ impl Payout {
     }
 
     /// Returns the call that is waiting for its reply.
-    pub fn post(&self) -> Post {
+    pub fn post(&self) -> NestedCall {
         let (sequence, amount) = self.calls.last().copied().unwrap_or_default();
-        Post {
+        NestedCall {
             id: RequestId {
                 session: self.session,
                 sequence,

@@ -18,13 +18,13 @@ use cmsl_runtime::protocol::{
 use cmsl_runtime::wire::Part;
 
 use crate::disk::Disk;
-use crate::payout::Post;
+use crate::payout::NestedCall;
 
 /// A protocol state machine with its service and disk.
 #[derive(Debug, Clone)]
 pub struct Replica<S, P = Executive> {
     /// The protocol state machine, or `None` while the replica is down.
-    pub replica_id: Option<P>,
+    pub protocol: Option<P>,
     /// The disk, which survives a crash.
     pub disk: Disk,
     /// The replicated service.
@@ -70,9 +70,9 @@ pub enum Done {
     /// An input to pass to the protocol.
     Input(Input<'static>),
     /// A nested call to another server. Only a `Payout` makes these.
-    Call(Post),
+    Call(NestedCall),
     /// The hash of the committed state at a log index.
-    Settled(LogIndex, [u8; 32]),
+    StateHashed(LogIndex, [u8; 32]),
     /// The service rejected a delta or a snapshot.
     Damaged(String),
 }
@@ -80,7 +80,7 @@ pub enum Done {
 impl<S: Default, P> Default for Replica<S, P> {
     fn default() -> Self {
         Replica {
-            replica_id: None,
+            protocol: None,
             disk: Disk::default(),
             service: S::default(),
             operations: VecDeque::new(),
@@ -98,8 +98,8 @@ impl<S: Service + Default> Replica<S> {
         let (recovered, mut out) = (self.disk.recovered(), Vec::new());
         self.service = S::default();
         self.operations.clear();
-        let replica_id = Executive::recover(config, seed, now, &recovered, &mut out);
-        self.replica_id = Some(replica_id.expect("cannot recover from the disk"));
+        let protocol = Executive::recover(config, seed, now, &recovered, &mut out);
+        self.protocol = Some(protocol.expect("cannot recover from the disk"));
         self.perform_all(out, now, seed)
     }
 
@@ -109,8 +109,8 @@ impl<S: Service + Default> Replica<S> {
     #[must_use]
     pub fn step(&mut self, input: Input<'_>, now: Time, seed: u64) -> Vec<Output> {
         let mut out = Vec::new();
-        if let Some(replica_id) = &mut self.replica_id {
-            replica_id.step(input, now, &mut out);
+        if let Some(protocol) = &mut self.protocol {
+            protocol.step(input, now, &mut out);
         }
         self.perform_all(out, now, seed)
     }
@@ -152,9 +152,9 @@ impl<S: Service + Default> Replica<S> {
                     self.work(now, seed)
                 }
             };
-            if let Some((input, replica_id)) = input.zip(self.replica_id.as_mut()) {
+            if let Some((input, protocol)) = input.zip(self.protocol.as_mut()) {
                 let mut out = Vec::new();
-                replica_id.step(input, now, &mut out);
+                protocol.step(input, now, &mut out);
                 queue.extend(out);
             }
         }
@@ -167,7 +167,7 @@ impl<S: Service + Default> Replica<S> {
         let environment = Environment::isolated(now.nanos(), seed);
         match self.perform(operation, &environment)? {
             Done::Input(input) => Some(input),
-            Done::Call(_) | Done::Settled(..) => None,
+            Done::Call(_) | Done::StateHashed(..) => None,
             Done::Damaged(what) => panic!("{what}"),
         }
     }
@@ -176,7 +176,7 @@ impl<S: Service + Default> Replica<S> {
 impl<S: Service + Default, P> Replica<S, P> {
     /// Stops the process, which loses everything that is not on the disk.
     pub fn stop(&mut self) {
-        self.replica_id = None;
+        self.protocol = None;
         self.service = S::default();
         self.operations.clear();
     }
@@ -235,7 +235,7 @@ impl<S: Service + Default, P> Replica<S, P> {
                 let execution = service.execute(&call, environment);
                 return Some(Done::Input(executed(ticket, execution)));
             }
-            Operation::Committed(number) => return Some(Done::Settled(number, service.hash())),
+            Operation::Committed(number) => return Some(Done::StateHashed(number, service.hash())),
             Operation::TakeSnapshot(number) => {
                 let state = service.snapshot().into();
                 return Some(Done::Input(Input::SnapshotTaken {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::bank::Call;
 use super::faults::Swarm;
-use super::network::Weather;
+use super::network::NetworkConditions;
 use cmsl_runtime::protocol::Output;
 use cmsl_runtime::protocol::executive::Message;
 
@@ -20,11 +20,11 @@ pub struct Scenario {
     /// A short description.
     pub name: &'static str,
     /// Number of replicas.
-    pub replica_ids: usize,
+    pub replica_count: usize,
     /// The script of each client.
     pub clients: Vec<Script>,
     /// The scripted events, sorted by time.
-    pub happenings: Vec<(Duration, Happening)>,
+    pub scripted_events: Vec<(Duration, ScriptedEvent)>,
     /// The time at which all faults end.
     pub lasts: Duration,
     /// Maximum duration of a disk sync.
@@ -67,13 +67,13 @@ pub enum Asked {
 
 /// A scripted fault or repair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Happening {
+pub enum ScriptedEvent {
     /// Cuts the link from the first replica to the second, in that direction only.
     Cut(usize, usize),
     /// Cuts all links of a replica.
     Isolate(usize),
     /// Repairs all links.
-    Mend,
+    Repair,
     /// Suspends a replica for this duration.
     Pause(usize, Duration),
     /// Stops a replica's disk from syncing for this duration.
@@ -123,9 +123,9 @@ impl Scenario {
     pub fn calm(name: &'static str) -> Scenario {
         Scenario {
             name,
-            replica_ids: 3,
+            replica_count: 3,
             clients: Vec::new(),
-            happenings: Vec::new(),
+            scripted_events: Vec::new(),
             lasts: Duration::from_millis(400),
             sync: Duration::from_micros(200),
             slow_methods: false,
@@ -139,9 +139,9 @@ impl Scenario {
     /// Converts the scenario's settings to a `Swarm` without random faults.
     pub(super) fn swarm(&self) -> Swarm {
         Swarm {
-            weather: Weather {
+            conditions: NetworkConditions {
                 delay: Duration::from_micros(200),
-                ..Weather::default()
+                ..NetworkConditions::default()
             },
             lasting: Duration::from_millis(100),
             sync: self.sync,

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::{Asked, Call, Happening, Scenario, Script};
+use super::{Asked, Call, Scenario, Script, ScriptedEvent};
 
 /// The time at which clients start, in milliseconds.
 const BEGIN: u64 = 200;
@@ -28,7 +28,7 @@ fn client(home: usize, calls: &[Call]) -> Script {
 }
 
 /// Returns a client on host `home` that keeps `depth` requests in flight.
-fn hasty(home: usize, depth: usize, calls: &[Call]) -> Script {
+fn pipelining_client(home: usize, depth: usize, calls: &[Call]) -> Script {
     Script {
         pace: Duration::ZERO,
         depth,
@@ -85,14 +85,17 @@ fn requests() -> Vec<Scenario> {
             ..calm("two clients at once")
         },
         Scenario {
-            clients: vec![hasty(1, 4, &deposits(6))],
+            clients: vec![pipelining_client(1, 4, &deposits(6))],
             window: 2,
             batch_max: 1,
             sync: ms(2),
             ..calm("a full window")
         },
         Scenario {
-            clients: vec![hasty(1, 3, &deposits(4)), hasty(2, 3, &deposits(4))],
+            clients: vec![
+                pipelining_client(1, 3, &deposits(4)),
+                pipelining_client(2, 3, &deposits(4)),
+            ],
             window: 1,
             sync: ms(3),
             ..calm("commands with several executions")
@@ -129,26 +132,26 @@ fn disturbed_requests() -> Vec<Scenario> {
     vec![
         Scenario {
             clients: vec![client(1, &deposits(3))],
-            happenings: vec![(ms(BEGIN), Happening::Stall(0, ms(300)))],
+            scripted_events: vec![(ms(BEGIN), ScriptedEvent::Stall(0, ms(300)))],
             lasts: ms(700),
             ..calm("a leader whose disk stalls")
         },
         Scenario {
             clients: vec![client(1, &deposits(2))],
-            happenings: vec![
-                (ms(BEGIN), Happening::Cut(0, 1)),
-                (ms(BEGIN + 250), Happening::Mend),
+            scripted_events: vec![
+                (ms(BEGIN), ScriptedEvent::Cut(0, 1)),
+                (ms(BEGIN + 250), ScriptedEvent::Repair),
             ],
             lasts: ms(600),
             ..calm("answers that are lost and asked for again")
         },
         Scenario {
-            replica_ids: 1,
+            replica_count: 1,
             clients: vec![client(0, &deposits(3))],
             ..calm("one device alone")
         },
         Scenario {
-            replica_ids: 2,
+            replica_count: 2,
             clients: vec![client(1, &deposits(3))],
             ..calm("two devices")
         },
@@ -159,11 +162,11 @@ fn lost_proposals() -> Vec<Scenario> {
     let calm = Scenario::calm;
     vec![
         Scenario {
-            clients: vec![hasty(1, 2, &deposits(3))],
-            happenings: vec![
-                (ms(BEGIN), Happening::Cut(1, 0)),
-                (ms(BEGIN), Happening::Cut(2, 0)),
-                (ms(900), Happening::Mend),
+            clients: vec![pipelining_client(1, 2, &deposits(3))],
+            scripted_events: vec![
+                (ms(BEGIN), ScriptedEvent::Cut(1, 0)),
+                (ms(BEGIN), ScriptedEvent::Cut(2, 0)),
+                (ms(900), ScriptedEvent::Repair),
             ],
             lasts: ms(1_100),
             ..calm("an election in the middle, and proposals that are proposed again")
@@ -173,21 +176,21 @@ fn lost_proposals() -> Vec<Scenario> {
                 client(0, &[Call::Lottery(0)]),
                 client(1, &[Call::Lottery(1)]),
             ],
-            happenings: vec![
-                (ms(BEGIN), Happening::Cut(0, 1)),
-                (ms(BEGIN), Happening::Cut(0, 2)),
-                (ms(900), Happening::Mend),
+            scripted_events: vec![
+                (ms(BEGIN), ScriptedEvent::Cut(0, 1)),
+                (ms(BEGIN), ScriptedEvent::Cut(0, 2)),
+                (ms(900), ScriptedEvent::Repair),
             ],
             lasts: ms(1_100),
             ..calm("a proposal that reaches nobody")
         },
         Scenario {
             clients: vec![client(0, &[Call::Lottery(0), Call::Lottery(0)])],
-            happenings: vec![
-                (ms(BEGIN), Happening::Cut(0, 1)),
-                (ms(BEGIN), Happening::Cut(1, 0)),
-                (ms(BEGIN), Happening::Cut(2, 0)),
-                (ms(900), Happening::Mend),
+            scripted_events: vec![
+                (ms(BEGIN), ScriptedEvent::Cut(0, 1)),
+                (ms(BEGIN), ScriptedEvent::Cut(1, 0)),
+                (ms(BEGIN), ScriptedEvent::Cut(2, 0)),
+                (ms(900), ScriptedEvent::Repair),
             ],
             lasts: ms(1_100),
             ..calm("a vote that the leader does not hear of")
@@ -200,11 +203,11 @@ fn elections() -> Vec<Scenario> {
     vec![
         Scenario {
             clients: vec![client(1, &deposits(2))],
-            happenings: vec![
-                (ms(300), Happening::Isolate(0)),
-                (ms(750), Happening::Mend),
-                (ms(900), Happening::Isolate(1)),
-                (ms(1_400), Happening::Mend),
+            scripted_events: vec![
+                (ms(300), ScriptedEvent::Isolate(0)),
+                (ms(750), ScriptedEvent::Repair),
+                (ms(900), ScriptedEvent::Isolate(1)),
+                (ms(1_400), ScriptedEvent::Repair),
             ],
             lasts: ms(1_500),
             ..calm("two elections")
@@ -212,43 +215,46 @@ fn elections() -> Vec<Scenario> {
         // Two replicas campaign at the same time.
         Scenario {
             clients: vec![client(1, &deposits(2))],
-            happenings: vec![(ms(0), Happening::Isolate(0)), (ms(500), Happening::Mend)],
+            scripted_events: vec![
+                (ms(0), ScriptedEvent::Isolate(0)),
+                (ms(500), ScriptedEvent::Repair),
+            ],
             lasts: ms(700),
             ..calm("promises to two who stand at once")
         },
         // The leader is paused, and resumes without having detected its successor.
         Scenario {
-            clients: vec![hasty(1, 2, &deposits(2)), reader(0, &[0, 1])],
-            happenings: vec![(ms(BEGIN), Happening::Pause(0, ms(500)))],
+            clients: vec![pipelining_client(1, 2, &deposits(2)), reader(0, &[0, 1])],
+            scripted_events: vec![(ms(BEGIN), ScriptedEvent::Pause(0, ms(500)))],
             lasts: ms(900),
             ..calm("a leader that stood still and does not know")
         },
         // The replicas form a line: 0 and 1 are connected only to 2.
         Scenario {
             clients: vec![client(2, &deposits(3))],
-            happenings: vec![
-                (ms(BEGIN), Happening::Cut(0, 1)),
-                (ms(BEGIN), Happening::Cut(1, 0)),
-                (ms(700), Happening::Mend),
+            scripted_events: vec![
+                (ms(BEGIN), ScriptedEvent::Cut(0, 1)),
+                (ms(BEGIN), ScriptedEvent::Cut(1, 0)),
+                (ms(700), ScriptedEvent::Repair),
             ],
             lasts: ms(800),
             ..calm("devices in a row")
         },
         Scenario {
             clients: vec![client(1, &deposits(3))],
-            happenings: (0..3)
-                .map(|replica_id| (ms(300), Happening::Crash(replica_id, ms(20))))
+            scripted_events: (0..3)
+                .map(|replica_id| (ms(300), ScriptedEvent::Crash(replica_id, ms(20))))
                 .collect(),
             lasts: ms(800),
             ..calm("all crash at once")
         },
         Scenario {
-            replica_ids: 5,
+            replica_count: 5,
             clients: vec![client(1, &deposits(3))],
-            happenings: vec![
-                (ms(BEGIN), Happening::Isolate(3)),
-                (ms(BEGIN), Happening::Isolate(4)),
-                (ms(500), Happening::Mend),
+            scripted_events: vec![
+                (ms(BEGIN), ScriptedEvent::Isolate(3)),
+                (ms(BEGIN), ScriptedEvent::Isolate(4)),
+                (ms(500), ScriptedEvent::Repair),
             ],
             lasts: ms(700),
             ..calm("five devices of which two are cut off")
@@ -271,9 +277,9 @@ fn nested_calls() -> Vec<Scenario> {
         },
         Scenario {
             clients: vec![client(1, &payouts)],
-            happenings: vec![
-                (ms(BEGIN + 3), Happening::Isolate(0)),
-                (ms(800), Happening::Mend),
+            scripted_events: vec![
+                (ms(BEGIN + 3), ScriptedEvent::Isolate(0)),
+                (ms(800), ScriptedEvent::Repair),
             ],
             sync: ms(2),
             lasts: ms(1_000),
@@ -281,7 +287,10 @@ fn nested_calls() -> Vec<Scenario> {
         },
         Scenario {
             clients: vec![client(1, &payouts), client(2, &deposits(3))],
-            happenings: vec![(ms(150), Happening::Isolate(2)), (ms(500), Happening::Mend)],
+            scripted_events: vec![
+                (ms(150), ScriptedEvent::Isolate(2)),
+                (ms(500), ScriptedEvent::Repair),
+            ],
             snapshot_bytes: 100,
             log_keep: 0,
             lasts: ms(800),
@@ -292,7 +301,12 @@ fn nested_calls() -> Vec<Scenario> {
 
 fn transfers() -> Vec<Scenario> {
     let calm = Scenario::calm;
-    let away = || vec![(ms(150), Happening::Isolate(2)), (ms(400), Happening::Mend)];
+    let away = || {
+        vec![
+            (ms(150), ScriptedEvent::Isolate(2)),
+            (ms(400), ScriptedEvent::Repair),
+        ]
+    };
     vec![
         Scenario {
             clients: vec![client(1, &deposits(5))],
@@ -302,7 +316,7 @@ fn transfers() -> Vec<Scenario> {
         },
         Scenario {
             clients: vec![client(1, &deposits(6))],
-            happenings: away(),
+            scripted_events: away(),
             snapshot_bytes: 300,
             log_keep: 0,
             lasts: ms(600),
@@ -310,14 +324,14 @@ fn transfers() -> Vec<Scenario> {
         },
         Scenario {
             clients: vec![client(1, &deposits(6))],
-            happenings: away(),
+            scripted_events: away(),
             lasts: ms(600),
             ..calm("a transfer of commands")
         },
         Scenario {
             clients: vec![client(1, &deposits(6))],
-            happenings: [(150, 2), (200, 0)]
-                .map(|(at, replica_id)| (ms(at), Happening::Crash(replica_id, ms(250))))
+            scripted_events: [(150, 2), (200, 0)]
+                .map(|(at, replica_id)| (ms(at), ScriptedEvent::Crash(replica_id, ms(250))))
                 .to_vec(),
             snapshot_bytes: 300,
             log_keep: 0,

@@ -52,7 +52,7 @@ impl Seeds {
         let (plan, begun) = (plan(seed), elapsed());
         let (report, history) = record(seed, &plan, check::all());
         let lasted = report.lasted.as_secs_f64();
-        if plan.replica_ids == 3 {
+        if plan.replica_count == 3 {
             self.three.0 += (elapsed() - begun).as_secs_f64();
             self.three.1 += lasted;
         }
@@ -73,9 +73,9 @@ impl Seeds {
         self.seconds += lasted;
         self.traces = self.traces.wrapping_add(report.trace);
         let mut found = |what: String| {
-            let replica_ids = plan.replica_ids;
+            let replica_count = plan.replica_count;
             self.violations
-                .push(format!("seed {seed} with {replica_ids} replicas: {what}"));
+                .push(format!("seed {seed} with {replica_count} replicas: {what}"));
         };
         if let Some(violation) = &report.violation {
             found(violation.to_string());

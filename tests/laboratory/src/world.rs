@@ -13,14 +13,14 @@ use std::time::Duration;
 
 use event::Event;
 
-use super::agenda::Agenda;
 use super::check::{self, Property, Violation, observe};
 use super::client::{Action, Client};
+use super::event_queue::EventQueue;
 use super::faults::{self, Copies, Counts, Fault, Plan, Swarm};
 use super::history::{History, Observation};
 use super::host::Host;
 use super::network::{Network, Traffic};
-use super::payout::Post;
+use super::payout::NestedCall;
 use super::replica::Done;
 use super::scenario::{Moment, is_effect};
 use cmsl_runtime::clock::Time;
@@ -31,11 +31,11 @@ use cmsl_runtime::protocol::{
 use cmsl_runtime::wire::Wire;
 
 /// Maximum duration of the fault injection phase.
-const FAULTY_MAX: Duration = Duration::from_secs(150);
+const FAULT_PHASE_MAX: Duration = Duration::from_secs(150);
 
 /// Within this time after the last fault, all requests must be answered and all replicas must be
 /// equal.
-const HEALING_MAX: Duration = Duration::from_secs(6);
+const RECOVERY_MAX: Duration = Duration::from_secs(6);
 
 /// Number of requests that each client makes after the faults have ended.
 const REQUESTS_AFTER: u32 = 2;
@@ -71,7 +71,7 @@ pub struct Report {
 }
 
 /// Events that arrive during a pause are handled within this time after it ends.
-const RESUMING: Duration = Duration::from_millis(1);
+const RESUME_JITTER: Duration = Duration::from_millis(1);
 
 /// Number of recent messages to each replica that are kept for replay.
 const PAST_MAX: usize = 48;
@@ -81,11 +81,11 @@ struct World {
     swarm: Swarm,
     random: Random,
     now: Time,
-    events: Agenda<Event>,
+    events: EventQueue<Event>,
     hosts: Vec<Host>,
     network: Network,
     /// The time at which the current link cuts are repaired.
-    mend_at: Time,
+    repair_at: Time,
     clients: Vec<Client>,
     faults: Counts,
     /// Decides when disks revert to older copies. It has its own random generator, so that it does
@@ -125,7 +125,7 @@ pub fn record(seed: u64, plan: &Plan, judges: Vec<Box<dyn Property>>) -> (Report
     let mut world = World::with(seed, plan, Swarm::generate);
     world.properties = judges;
     world.clients = (0..world.swarm.clients)
-        .map(|index| Client::new(index, plan.replica_ids, &world.swarm, &mut world.random))
+        .map(|index| Client::new(index, plan.replica_count, &world.swarm, &mut world.random))
         .collect();
     world.play();
     world.report(seed)
@@ -136,9 +136,9 @@ impl World {
     fn with(seed: u64, plan: &Plan, swarm: impl FnOnce(&mut Random) -> Swarm) -> World {
         let mut random = Random::new(seed ^ 0x5eed_0000_0000_0000);
         let swarm = swarm(&mut random);
-        let mut network = Network::new(plan.replica_ids);
-        network.weather = swarm.weather;
-        let hosts = (0..plan.replica_ids)
+        let mut network = Network::new(plan.replica_count);
+        network.conditions = swarm.conditions;
+        let hosts = (0..plan.replica_count)
             .map(|_| Host::new(Duration::from_millis(random.below(3_600_000))))
             .collect();
         let history = History {
@@ -151,10 +151,10 @@ impl World {
             swarm,
             random,
             now: Time::ZERO,
-            events: Agenda::default(),
+            events: EventQueue::default(),
             hosts,
             network,
-            mend_at: Time::ZERO,
+            repair_at: Time::ZERO,
             clients: Vec::new(),
             faults: Counts::default(),
             copies: Copies::generate(seed),
@@ -222,9 +222,9 @@ impl World {
                     self.hosts
                         .get(host)?
                         .replica
-                        .replica_id
+                        .protocol
                         .as_ref()
-                        .map(|replica_id| replica_id.status())
+                        .map(|protocol| protocol.status())
                 })
                 .map(|status| (status.replica_id, status.committed))
                 .collect();
@@ -254,12 +254,12 @@ impl World {
     }
 
     /// Whether the run is over: the faults have ended, and either all requests are answered and all
-    /// replicas have caught up, or `HEALING_MAX` has passed.
+    /// replicas have caught up, or `RECOVERY_MAX` has passed.
     fn is_over(&self) -> bool {
         let Some(healed) = self.healed else {
             return false;
         };
-        if self.now.since(healed) > HEALING_MAX {
+        if self.now.since(healed) > RECOVERY_MAX {
             return true;
         }
         if !self.owed.is_empty() || !self.clients.iter().all(Client::is_done) {
@@ -274,15 +274,15 @@ impl World {
             .unwrap_or_default();
         self.hosts.iter().all(|host| {
             host.replica
-                .replica_id
+                .protocol
                 .as_ref()
-                .is_some_and(|replica_id| replica_id.last_committed() == last)
+                .is_some_and(|protocol| protocol.last_committed() == last)
                 && host.busy(self.now).is_none()
         })
     }
 
     fn handle(&mut self, event: Event) {
-        if let Some(event) = self.put_off(event) {
+        if let Some(event) = self.defer_or_drop(event) {
             match event {
                 Event::Message { to, from, message } => {
                     self.mark(digest(&message));
@@ -338,16 +338,16 @@ impl World {
                 } => self.outside_answered(host, id, receipt),
                 Event::Restart { host } => self.restart(host),
                 Event::Client { client } => self.client_turn(client),
-                Event::Fault if self.scripted.is_some() => self.next_happening(),
+                Event::Fault if self.scripted.is_some() => self.next_scripted_event(),
                 Event::Fault => self.next_fault(),
-                Event::Mend => self.mend(),
+                Event::Repair => self.repair(),
             }
         }
     }
 
     /// Returns the event if it can be handled now. Drops stale events and events for a host that is
     /// down, and postpones events for a paused host.
-    fn put_off(&mut self, event: Event) -> Option<Event> {
+    fn defer_or_drop(&mut self, event: Event) -> Option<Event> {
         let (host, incarnation) = match &event {
             Event::Message { to, .. } | Event::Request { to, .. } => (*to, None),
             Event::Wake { host, incarnation }
@@ -363,7 +363,7 @@ impl World {
         };
         let now = self.now;
         let host = self.hosts.get_mut(host)?;
-        host.replica.replica_id.as_ref()?;
+        host.replica.protocol.as_ref()?;
         if incarnation.is_some_and(|incarnation| incarnation != host.incarnation) {
             return None;
         }
@@ -377,7 +377,7 @@ impl World {
             }
             // Events that arrived over different links during the pause are handled in random
             // order.
-            let late = self.random.between(Duration::ZERO, RESUMING);
+            let late = self.random.between(Duration::ZERO, RESUME_JITTER);
             let until = host.paused_until + late;
             self.at(until, event);
             return None;
@@ -390,14 +390,14 @@ impl World {
         let mut out = std::mem::take(&mut self.out);
         let now = self.now;
         if let Some(host) = self.hosts.get_mut(index)
-            && let Some(replica_id) = &mut host.replica.replica_id
+            && let Some(protocol) = &mut host.replica.protocol
         {
-            replica_id.step(input, now + host.offset, &mut out);
+            protocol.step(input, now + host.offset, &mut out);
             self.perform(index, &mut out);
             self.out = out;
             self.work(index);
             while let Some((index, done)) = self.soon.pop_front() {
-                self.go_on(index, Some(done));
+                self.resume_method(index, Some(done));
             }
         }
     }

@@ -108,7 +108,7 @@ impl World {
     }
 
     /// Advances a random host: it starts, sends heartbeats, receives one, or completes a write.
-    fn go_on(&mut self) {
+    fn random_step(&mut self) {
         let (at, count) = (self.any(), self.hosts.len());
         let host = &mut self.hosts[at];
         let Some(running) = &mut host.running else {
@@ -171,7 +171,7 @@ fn hosts_bootstrap_one_cluster_despite_faults() {
             } else if step == FAULTY {
                 world.cut.clear();
             }
-            world.go_on();
+            world.random_step();
             world.check();
         }
         for host in &world.hosts {

@@ -1,7 +1,7 @@
 //! Model-checks three replicas up to a limit on the number of states. Agreement, dependence,
 //! promises and exactly-once execution must hold in every state.
 
-use cmsl_laboratory::exhaustive::{Bounds, Searched, search};
+use cmsl_laboratory::exhaustive::{Bounds, SearchResult, search};
 
 const BOUNDS: Bounds = Bounds {
     ballots: 2,
@@ -10,7 +10,7 @@ const BOUNDS: Bounds = Bounds {
     states: 1_000_000,
 };
 
-fn hold(states: usize) -> Searched {
+fn hold(states: usize) -> SearchResult {
     let searched = search(Bounds { states, ..BOUNDS });
     println!("{searched:?}");
     assert_eq!(searched.violation, None);

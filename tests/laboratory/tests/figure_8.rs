@@ -26,7 +26,7 @@ fn laboratory() -> Lab {
 }
 
 /// Steps 1 to 8.
-fn until_p_recovers(lab: &mut Lab) {
+fn until_first_commit(lab: &mut Lab) {
     // 1, 2, 3
     lab.run_until_sends("p");
     assert_eq!(lab.deliver("p", "q"), "NextBallot(17, 1)");
@@ -90,7 +90,7 @@ fn until_r_leads(lab: &mut Lab) {
 #[test]
 fn supply_chain_matches_the_figure() {
     let mut lab = laboratory();
-    until_p_recovers(&mut lab);
+    until_first_commit(&mut lab);
     until_r_leads(&mut lab);
     // 20, 21, 22: k = transfer(A, C, 500) fails at first, and succeeds after l = transfer(B, A,
     // 200)
@@ -115,7 +115,7 @@ fn supply_chain_matches_the_figure() {
 #[test]
 fn a_transfer_is_never_committed_without_the_one_it_depends_on() {
     let mut lab = laboratory();
-    until_p_recovers(&mut lab);
+    until_first_commit(&mut lab);
     until_r_leads(&mut lab);
     lab.request("r", 4, "transfer A C 500");
     lab.request("r", 5, "transfer B A 200");

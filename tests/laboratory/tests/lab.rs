@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use cmsl_laboratory::group::{Group, Wired};
+use cmsl_laboratory::group::{Group, InFlight};
 use cmsl_runtime::object::{Damaged, Environment, Execution, Service, Verdict};
 use cmsl_runtime::protocol::executive::{Ballot, Command, Config, Message, Record};
 use cmsl_runtime::protocol::{Bytes, Input, LogIndex, MayLead, ReplicaId, WriteSequence};
@@ -113,7 +113,7 @@ impl Lab {
     }
 
     /// Removes and returns the messages in flight that match `accept`.
-    fn take(&mut self, accept: impl Fn(&Wired) -> bool) -> Vec<Wired> {
+    fn take(&mut self, accept: impl Fn(&InFlight) -> bool) -> Vec<InFlight> {
         let wires = std::mem::take(&mut self.group.wires);
         let (taken, rest) = wires.into_iter().partition(accept);
         self.group.wires = rest;
@@ -146,7 +146,7 @@ impl Lab {
 
     /// Delivers a fabricated message.
     pub fn tell(&mut self, from: &str, to: &str, message: &Message) {
-        let wired = Wired {
+        let wired = InFlight {
             from: self.index(from),
             to: self.index(to),
             message: Bytes::from(message.to_bytes()),
@@ -199,12 +199,12 @@ impl Lab {
     }
 }
 
-fn is_heartbeat(wired: &Wired) -> bool {
+fn is_heartbeat(wired: &InFlight) -> bool {
     wired.message.first() == Some(&Message::HEARTBEAT)
 }
 
 /// Formats a message in the patent's notation.
-fn show(wired: &Wired) -> String {
+fn show(wired: &InFlight) -> String {
     let message = Message::from_bytes(&wired.message).unwrap();
     match &message {
         Message::NextBallot { ballot, first } => {

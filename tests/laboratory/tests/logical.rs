@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use cmsl_laboratory::logical::{Cluster, Figures, Setup, run};
+use cmsl_laboratory::logical::{Cluster, Counters, Setup, run};
 use cmsl_laboratory::{Answer, Call, Unsynced};
 use cmsl_runtime::protocol::multicast::Storage;
 use cmsl_runtime::protocol::{Bytes, LogIndex, Refusal};
@@ -24,7 +24,7 @@ fn cluster(hosts: usize, members: usize, storage: Storage) -> Cluster {
 fn delivered(cluster: &Cluster, host: usize) -> String {
     let history = cluster.hosts[host]
         .replica
-        .replica_id
+        .protocol
         .as_ref()
         .unwrap()
         .history();
@@ -70,13 +70,13 @@ fn waits_for_build(cluster: &Cluster, host: usize) -> bool {
 
 #[test]
 fn seeds_cover_all_kinds_of_fault_without_a_violation() {
-    let mut all = Figures::default();
+    let mut all = Counters::default();
     for seed in 0..SEEDS {
         let report = run(seed);
         assert_eq!(report.violation, None, "seed {seed}");
-        assert!(report.figures.of("cuts") > 0, "seed {seed}");
-        assert!(report.figures.of("wrong suspicions") > 0, "seed {seed}");
-        all.add(&report.figures);
+        assert!(report.counters.of("cuts") > 0, "seed {seed}");
+        assert!(report.counters.of("wrong suspicions") > 0, "seed {seed}");
+        all.add(&report.counters);
     }
     for kind in [
         "crashes",
@@ -105,7 +105,7 @@ fn delivery_waits_for_a_missing_message_with_a_smaller_stamp() {
     let mut cluster = cluster(3, 3, Storage::Volatile);
     cluster.network.cut(0, 2);
     cluster.request(0, 0xa, Call::Deposit(0, 1));
-    cluster.network.mend();
+    cluster.network.repair();
     cluster.request(1, 0xb, Call::Deposit(0, 1));
     cluster.pass(2);
     (0..3).for_each(|host| assert_eq!(delivered(&cluster, host), ""));
@@ -150,7 +150,7 @@ fn differing(members: usize, host: usize, storage: Storage) -> Cluster {
     let mut cluster = cluster(members, members, storage);
     assert_eq!(deposit(&mut cluster, 0, 1), Some(1));
     cluster.pass(100);
-    cluster.hosts[host].miscounts = true;
+    cluster.hosts[host].diverges = true;
     cluster.request(0, 2, Call::Lottery(1));
     cluster
 }
@@ -158,7 +158,7 @@ fn differing(members: usize, host: usize, storage: Storage) -> Cluster {
 fn assert_equal_members(cluster: &Cluster) {
     assert_eq!(members(cluster).len(), cluster.hosts.len());
     for host in &cluster.hosts {
-        assert!(!host.miscounts && host.status().unwrap().votes);
+        assert!(!host.diverges && host.status().unwrap().votes);
         assert_eq!(
             host.replica.service.balance(1),
             cluster.hosts[0].replica.service.balance(1)
@@ -195,7 +195,7 @@ fn two_diverged_members_report_the_call_and_wait_for_a_restart() {
         assert_eq!(deposit(&mut cluster, 0, 3), None);
         cluster.start(1);
         // With a disk, the host restarts from its own snapshot, which has the diverged amount.
-        cluster.hosts[1].miscounts = storage == Storage::Whole;
+        cluster.hosts[1].diverges = storage == Storage::Whole;
         cluster.pass(1_000);
         assert_equal_members(&cluster);
         assert_eq!(deposit(&mut cluster, 1, 4), Some(2));
@@ -297,7 +297,7 @@ fn expelled_replica_does_not_replace_the_last_member() {
         cluster.suspect(0, 1, Duration::from_secs(1));
         assert_eq!(deposit(&mut cluster, 0, 1), Some(1));
         cluster.kill(0, Unsynced::Lost);
-        cluster.network.mend();
+        cluster.network.repair();
         cluster.pass(10_000);
         assert_eq!(deposit(&mut cluster, 1, 2), None);
         cluster.start(0);

@@ -32,8 +32,8 @@ struct Linked {
 struct Links(Vec<Vec<bool>>);
 
 impl Links {
-    fn whole(replica_ids: usize) -> Links {
-        Links(vec![vec![true; replica_ids]; replica_ids])
+    fn whole(replica_count: usize) -> Links {
+        Links(vec![vec![true; replica_count]; replica_count])
     }
 
     fn cut(&mut self, from: usize, to: usize) {
@@ -54,31 +54,31 @@ impl Links {
     }
 
     fn are_two_way(&self) -> bool {
-        let replica_ids = 0..self.0.len();
-        let mut pairs = replica_ids
+        let replicas = 0..self.0.len();
+        let mut pairs = replicas
             .clone()
-            .flat_map(|one| replica_ids.clone().map(move |other| (one, other)));
+            .flat_map(|one| replicas.clone().map(move |other| (one, other)));
         pairs.all(|(one, other)| self.hold(one, other) == self.hold(other, one))
     }
 
     /// Whether some replica forms a quorum with the replicas to which it has two-way links.
     fn connect_a_quorum(&self) -> bool {
-        let replica_ids = self.0.len();
-        (0..replica_ids).any(|one| {
-            let others = (0..replica_ids).filter(|other| *other != one);
+        let replica_count = self.0.len();
+        (0..replica_count).any(|one| {
+            let others = (0..replica_count).filter(|other| *other != one);
             let connected = others.filter(|other| self.hold(one, *other) && self.hold(*other, one));
-            1 + connected.count() > replica_ids / 2
+            1 + connected.count() > replica_count / 2
         })
     }
 }
 
 /// Returns all combinations of two-way link cuts.
-fn cuts(replica_ids: usize) -> impl Iterator<Item = Links> {
-    let pairs: Vec<(usize, usize)> = (0..replica_ids)
-        .flat_map(|one| (one + 1..replica_ids).map(move |other| (one, other)))
+fn cuts(replica_count: usize) -> impl Iterator<Item = Links> {
+    let pairs: Vec<(usize, usize)> = (0..replica_count)
+        .flat_map(|one| (one + 1..replica_count).map(move |other| (one, other)))
         .collect();
     (0..1_u64 << pairs.len()).map(move |cut| {
-        let mut links = Links::whole(replica_ids);
+        let mut links = Links::whole(replica_count);
         for (bit, (one, other)) in pairs.iter().enumerate() {
             if cut >> bit & 1 == 1 {
                 links.cut_between(*one, *other);
@@ -89,11 +89,11 @@ fn cuts(replica_ids: usize) -> impl Iterator<Item = Links> {
 }
 
 impl Linked {
-    fn new(replica_ids: usize, seed: u64) -> Linked {
+    fn new(replica_count: usize, seed: u64) -> Linked {
         let configuration = Configuration::new(vec![ReplicaId(0)]).unwrap();
         Linked {
-            group: Group::new(replica_ids, seed, |_, _| {}).started(),
-            links: Links::whole(replica_ids),
+            group: Group::new(replica_count, seed, |_, _| {}).started(),
+            links: Links::whole(replica_count),
             election_max: Config::new(ReplicaId(0), configuration).election_max,
             sequence: 0,
         }
@@ -143,7 +143,7 @@ impl Linked {
 
 /// Returns the longest wait for a reply after the links are cut, or `None` on timeout. The replica
 /// `behind`, if given, is isolated beforehand so that it misses some commands.
-fn away(links: &Links, behind: Option<usize>, seed: u64) -> Option<Duration> {
+fn longest_wait(links: &Links, behind: Option<usize>, seed: u64) -> Option<Duration> {
     let mut group = Linked::new(links.0.len(), seed);
     for _ in 0..20 {
         group.answers()?;
@@ -172,15 +172,15 @@ fn away(links: &Links, behind: Option<usize>, seed: u64) -> Option<Duration> {
 
 /// Returns a generator of links with up to `most` random cuts, each made by `cut`.
 fn some_cuts(
-    replica_ids: usize,
+    replica_count: usize,
     most: u64,
     cut: fn(&mut Links, usize, usize),
 ) -> impl FnMut() -> Links {
     let mut random = Random::new(1);
     move || {
-        let mut links = Links::whole(replica_ids);
+        let mut links = Links::whole(replica_count);
         for _ in 0..=random.below(most) {
-            let [one, other] = [(); 2].map(|()| random.below(replica_ids as u64));
+            let [one, other] = [(); 2].map(|()| random.below(replica_count as u64));
             cut(&mut links, one as usize, other as usize);
         }
         links
@@ -194,7 +194,7 @@ fn answer_soon(cases: impl Iterator<Item = (Links, Option<usize>)>) {
     let times: Vec<Duration> = connected
         .zip(0..)
         .map(|((links, behind), seed)| {
-            let time = away(&links, behind, seed);
+            let time = longest_wait(&links, behind, seed);
             time.unwrap_or_else(|| {
                 panic!("seed {seed}: timed out with {links:?}, lagging replica {behind:?}")
             })

@@ -17,8 +17,8 @@ fn seeds() -> u64 {
 #[test]
 fn seeds_have_no_violation() {
     for seed in 0..seeds() {
-        let replica_ids = if seed % 2 == 0 { 3 } else { 5 };
-        let report = run(seed, &Plan::usual(replica_ids));
+        let replica_count = if seed % 2 == 0 { 3 } else { 5 };
+        let report = run(seed, &Plan::usual(replica_count));
         assert_eq!(report.violation, None, "seed {seed}");
     }
 }
@@ -53,13 +53,13 @@ fn cost(scenario: &Scenario) -> String {
 
 /// Formats the total cost of some seeds, with faults and a network that loses, duplicates and
 /// delays messages.
-fn cost_among_faults(replica_ids: usize) -> String {
+fn cost_among_faults(replica_count: usize) -> String {
     let reports: Vec<Report> = (0..SEEDS)
-        .map(|seed| run(seed, &Plan::usual(replica_ids)))
+        .map(|seed| run(seed, &Plan::usual(replica_count)))
         .collect();
     let sum = |of: fn(&Report) -> u64| reports.iter().map(of).sum::<u64>();
     format!(
-        "{SEEDS} seeds of {replica_ids} devices: {} messages, {} effects, {} commands, {} requests in sequence and {} reads answered, {:?}",
+        "{SEEDS} seeds of {replica_count} devices: {} messages, {} effects, {} commands, {} requests in sequence and {} reads answered, {:?}",
         sum(|report| report.traffic.sent),
         sum(|report| report.effects.iter().sum()),
         sum(|report| report.committed),

@@ -19,7 +19,7 @@ use cmsl_runtime::protocol::{
 /// Overhead of each message on the wire, in bytes.
 const HEADERS: usize = 70;
 /// Interval at which the client looks for the leader and sends its current request.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 const fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
@@ -110,8 +110,8 @@ impl World {
 
     fn step(&mut self, index: usize, input: Input<'_>) {
         let mut out = Vec::new();
-        let replica_id = self.replicas[index].replica_id.as_mut().unwrap();
-        replica_id.step(input, self.now, &mut out);
+        let protocol = self.replicas[index].replica_id.as_mut().unwrap();
+        protocol.step(input, self.now, &mut out);
         self.perform(index, out);
     }
 
@@ -234,7 +234,7 @@ impl World {
                 Event::Wake(_) => {}
                 Event::Client => {
                     self.ask();
-                    self.at(self.now + LOOK, Event::Client);
+                    self.at(self.now + POLL_INTERVAL, Event::Client);
                 }
             }
         }
@@ -278,9 +278,9 @@ impl World {
 fn longest(pace: Pace, least: u64) -> Duration {
     let groups = [3, 5]
         .into_iter()
-        .flat_map(|replica_ids| (0..5).map(move |seed| (replica_ids, seed)));
-    let times = groups.map(|(replica_ids, seed)| {
-        let mut world = World::new(&vec![pace; replica_ids], seed);
+        .flat_map(|replica_count| (0..5).map(move |seed| (replica_count, seed)));
+    let times = groups.map(|(replica_count, seed)| {
+        let mut world = World::new(&vec![pace; replica_count], seed);
         let took = world.first_answer();
         // Let the other initial candidates give up.
         world.pass(ms(3_000));

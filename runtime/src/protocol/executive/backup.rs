@@ -104,7 +104,7 @@ mod tests {
         );
         let state = b"the state".to_vec().into();
         let _ = bench.step(Input::SnapshotTaken { log_index, state });
-        let (taken, parts) = bench.replica_id.snapshot().unwrap();
+        let (taken, parts) = bench.replica.snapshot().unwrap();
         assert_eq!(taken, log_index);
         Backup::read(&parts.concat().into()).unwrap()
     }
@@ -123,7 +123,7 @@ mod tests {
         let alone = Configuration::new(vec![ReplicaId(0)]).unwrap();
         let config = Config::new(ReplicaId(0), alone);
         let mut out = Vec::new();
-        let mut replica_id = Executive::recover(config, 1, now, &recovered, &mut out).unwrap();
+        let mut replica = Executive::recover(config, 1, now, &recovered, &mut out).unwrap();
         let installed = Output::Install {
             log_index: LogIndex(3),
             state: b"another".to_vec().into(),
@@ -131,13 +131,13 @@ mod tests {
         assert_eq!(out, [installed]);
         // As the only member, the replica becomes leader once its election timeout expires.
         let mut at = now;
-        while replica_id.status().role != Role::Leading {
+        while replica.status().role != Role::Leading {
             at = at + std::time::Duration::from_millis(100);
             out.clear();
-            replica_id.step(Input::Tick, at, &mut out);
+            replica.step(Input::Tick, at, &mut out);
             for output in std::mem::take(&mut out) {
                 if let Output::Persist { write_sequence, .. } = output {
-                    replica_id.step(Input::Durable { write_sequence }, at, &mut out);
+                    replica.step(Input::Durable { write_sequence }, at, &mut out);
                 }
             }
         }
@@ -151,7 +151,7 @@ mod tests {
             call: bytes("call"),
         };
         out.clear();
-        replica_id.step(Input::Request(request), at, &mut out);
+        replica.step(Input::Request(request), at, &mut out);
         let refused = Output::Refused {
             id,
             why: Refusal::UnknownSession,

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// A replica whose writes become durable instantly.
 pub(super) struct Harness {
-    pub(super) replica_id: Executive,
+    pub(super) replica: Executive,
     pub(super) now: Time,
 }
 
@@ -61,28 +61,29 @@ pub(super) fn command(number: u64) -> Arc<Command> {
 }
 
 impl Harness {
-    pub(super) fn new(replica_ids: u16) -> Harness {
-        let configuration = Configuration::new((0..replica_ids).map(ReplicaId).collect()).unwrap();
+    pub(super) fn new(replica_count: u16) -> Harness {
+        let configuration =
+            Configuration::new((0..replica_count).map(ReplicaId).collect()).unwrap();
         let config = Config::new(ReplicaId(0), configuration);
         Harness {
-            replica_id: Executive::new(config, 1, Time::ZERO),
+            replica: Executive::new(config, 1, Time::ZERO),
             now: Time::ZERO,
         }
     }
 
-    /// Returns the first replica of a group of size `replica_ids`, as a candidate.
-    pub(super) fn trying(replica_ids: u16) -> Harness {
-        let mut bench = Harness::new(replica_ids);
-        while matches!(bench.replica_id.role, RoleState::Following) {
+    /// Returns the first replica of a group of size `replica_count`, as a candidate.
+    pub(super) fn trying(replica_count: u16) -> Harness {
+        let mut bench = Harness::new(replica_count);
+        while matches!(bench.replica.role, RoleState::Following) {
             bench.now = bench.now + Duration::from_millis(50);
             for input in [None, Some(Input::Tick)] {
                 input.map(|tick| bench.step(tick));
-                for other in 1..replica_ids {
+                for other in 1..replica_count {
                     bench.deliver(other, &bench.heartbeat());
                 }
             }
         }
-        assert!(matches!(bench.replica_id.role, RoleState::Trying(_)));
+        assert!(matches!(bench.replica.role, RoleState::Trying(_)));
         bench
     }
 
@@ -90,7 +91,7 @@ impl Harness {
     pub(super) fn leading() -> Harness {
         let mut bench = Harness::trying(3);
         bench.promises(1, frontier());
-        assert!(matches!(bench.replica_id.role, RoleState::Leading(_)));
+        assert!(matches!(bench.replica.role, RoleState::Leading(_)));
         bench
     }
 
@@ -108,7 +109,7 @@ impl Harness {
     }
 
     pub(super) fn ballot(&self) -> Ballot {
-        self.replica_id.last_tried
+        self.replica.last_tried
     }
 
     /// Returns the heartbeat of a peer that knows of no leader and grants any pre-vote.
@@ -140,7 +141,7 @@ impl Harness {
     /// durable.
     pub(super) fn step(&mut self, input: Input<'_>) -> Vec<Output> {
         let (mut all, mut out) = (Vec::new(), Vec::new());
-        self.replica_id.step(input, self.now, &mut out);
+        self.replica.step(input, self.now, &mut out);
         while !out.is_empty() {
             let write_sequences: Vec<_> = out
                 .iter()
@@ -152,7 +153,7 @@ impl Harness {
             all.append(&mut out);
             for write_sequence in write_sequences {
                 let durable = Input::Durable { write_sequence };
-                self.replica_id.step(durable, self.now, &mut out);
+                self.replica.step(durable, self.now, &mut out);
             }
         }
         all.retain(|output| !matches!(output, Output::Wake { .. } | Output::Persist { .. }));
@@ -175,9 +176,9 @@ impl Harness {
             from,
             message: &message,
         };
-        self.replica_id.step(input, self.now, &mut out);
-        self.now = self.now + self.replica_id.config.heartbeat;
-        self.replica_id.step(Input::Tick, self.now, &mut out);
+        self.replica.step(input, self.now, &mut out);
+        self.now = self.now + self.replica.config.heartbeat;
+        self.replica.step(Input::Tick, self.now, &mut out);
         let records = out.iter().flat_map(|output| match output {
             Output::Persist { records, .. } => records.clone(),
             _ => Vec::new(),

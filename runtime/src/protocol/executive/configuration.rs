@@ -72,7 +72,7 @@ impl Wire for Configuration {
     }
 
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let replica_id = |log_index| u16::try_from(log_index).map(ReplicaId);
+        let replica_id = |id| u16::try_from(id).map(ReplicaId);
         let replica_ids = from.sequence(1, |from| {
             replica_id(from.varint()?).map_err(|_| WireError::BadValue("replica id"))
         })?;

@@ -33,23 +33,23 @@ impl Executive {
         recovered: &Recovered,
         out: &mut Vec<Output>,
     ) -> Result<Executive, Damaged> {
-        let mut replica_id = Executive::new(config, seed, now);
+        let mut replica = Executive::new(config, seed, now);
         if let Some(bytes) = &recovered.snapshot {
             let saved = Saved::from_part(bytes).map_err(|error| Damaged::new("snapshot", error))?;
-            replica_id.recover_snapshot(saved, out)?;
+            replica.recover_snapshot(saved, out)?;
         }
         for bytes in &recovered.records {
             let record =
                 Record::from_bytes(bytes).map_err(|error| Damaged::new("record", error))?;
-            replica_id.recover_record(record, out)?;
+            replica.recover_record(record, out)?;
         }
-        replica_id.forget_old_votes();
+        replica.forget_old_votes();
         if !recovered.records.is_empty() || recovered.snapshot.is_some() {
             // There may already be a leader, so wait for its heartbeats before campaigning.
-            replica_id.start_election_timer();
+            replica.start_election_timer();
         }
-        replica_id.invariants();
-        Ok(replica_id)
+        replica.invariants();
+        Ok(replica)
     }
 
     fn recover_snapshot(&mut self, saved: Saved, out: &mut Vec<Output>) -> Result<(), Damaged> {

@@ -22,24 +22,24 @@ fn undecodable_messages_and_unknown_senders_are_counted_and_ignored() {
             message: &[99, 0],
         };
         assert_eq!(bench.step(unreadable), []);
-        assert_eq!(bench.replica_id.status().garbage, 2 * count - 1);
+        assert_eq!(bench.replica.status().garbage, 2 * count - 1);
         // The sender is a non-member, or the replica itself.
         let from = if count == 2 { 0 } else { 7 };
         assert_eq!(bench.deliver(from, &message), []);
-        assert_eq!(bench.replica_id.status().garbage, 2 * count);
+        assert_eq!(bench.replica.status().garbage, 2 * count);
     }
-    assert_eq!(bench.replica_id.status().role, Role::Following);
+    assert_eq!(bench.replica.status().role, Role::Following);
 }
 
 #[test]
 fn reads_that_wait_for_a_quorum_count_as_waiting() {
     let mut bench = Harness::leading();
-    assert_eq!(bench.replica_id.status().waiting, 0);
+    assert_eq!(bench.replica.status().waiting, 0);
     let asked = bench.ask(read(1));
     bench.executed(&asked, "", Verdict::Completed);
-    assert_eq!(bench.replica_id.status().waiting, 1);
+    assert_eq!(bench.replica.status().waiting, 1);
     bench.confirmed(1, 1);
-    assert_eq!(bench.replica_id.status().waiting, 0);
+    assert_eq!(bench.replica.status().waiting, 0);
 }
 
 /// A different leader counts as a change. The same leader in a higher ballot does not.
@@ -60,7 +60,7 @@ fn leader_changes_are_counted() {
         heartbeat.leader_age = Some(Duration::ZERO);
         heartbeat.frontier = frontier();
         bench.deliver(leader, &Message::Heartbeat(heartbeat));
-        let status = bench.replica_id.status();
+        let status = bench.replica.status();
         assert_eq!(status.leader, Some(ReplicaId(leader)));
         changes.push(status.leader_changes);
     }
@@ -69,7 +69,7 @@ fn leader_changes_are_counted() {
 
 /// Whether a step fails an assertion after `damage` has been applied to the replica.
 fn stops(mut bench: Harness, damage: fn(&mut Executive)) -> bool {
-    damage(&mut bench.replica_id);
+    damage(&mut bench.replica);
     catch_unwind(AssertUnwindSafe(|| bench.step(Input::Tick))).is_err()
 }
 
@@ -77,19 +77,17 @@ fn stops(mut bench: Harness, damage: fn(&mut Executive)) -> bool {
 fn replica_panics_when_an_invariant_is_violated() {
     let begin: [fn() -> Harness; 3] = [|| Harness::new(3), || Harness::trying(3), Harness::leading];
     let following: [fn(&mut Executive); 3] = [
-        |replica_id| replica_id.last_tried = replica_id.next_ballot.above(ReplicaId(0)),
-        |replica_id| {
+        |replica| replica.last_tried = replica.next_ballot.above(ReplicaId(0)),
+        |replica| {
             let (ballot, command) = (Ballot::ZERO, command(1));
             let vote = Vote { ballot, command };
-            replica_id
-                .prev_vote
-                .insert(replica_id.last_committed(), vote);
+            replica.prev_vote.insert(replica.last_committed(), vote);
         },
-        |replica_id| replica_id.executor.note_uncommitted(id(1)),
+        |replica| replica.executor.note_uncommitted(id(1)),
     ];
     let eligibility: [fn(&mut Executive); 2] = [
-        |replica_id| replica_id.next_ballot = replica_id.next_ballot.above(ReplicaId(1)),
-        |replica_id| replica_id.last_tried = Ballot::ZERO,
+        |replica| replica.next_ballot = replica.next_ballot.above(ReplicaId(1)),
+        |replica| replica.last_tried = Ballot::ZERO,
     ];
     let cases = following
         .map(|damage| (begin[0], damage))

@@ -15,8 +15,8 @@ use crate::protocol::{Output, RequestId};
 impl Logical {
     /// Handles an operator's order to abandon the method of request `id`.
     pub(super) fn handle_abandon(&mut self, id: RequestId, out: &mut Vec<Output>) {
-        if self.member.is_some() && self.vote.running_command() == Some(id) {
-            self.vote.suspend(out);
+        if self.member.is_some() && self.executor.running_command() == Some(id) {
+            self.executor.suspend(out);
             self.send_heartbeat(out);
         }
     }
@@ -27,18 +27,18 @@ impl Logical {
             // This replica is not a member. If another replica has passed the execution, the
             // members have decided without this one. If they abandoned the method, the recorded
             // value arrives during catch-up.
-            let execution = self.vote.execution();
-            if self.vote.is_suspended
+            let execution = self.executor.execution();
+            if self.executor.is_suspended
                 && self
                     .epochs
                     .others()
                     .any(|other| other.execution > execution)
             {
-                (self.vote.is_suspended, self.vote.local_value) = (false, None);
+                (self.executor.is_suspended, self.executor.local_value) = (false, None);
             }
             return;
         };
-        let (execution, delivered) = (self.vote.execution(), self.store.delivered());
+        let (execution, delivered) = (self.executor.execution(), self.store.delivered());
         let others = member
             .epoch
             .members
@@ -58,16 +58,16 @@ impl Logical {
             other.is_some_and(|other| other.execution > execution && other.delivered <= delivered)
         };
         if heard.clone().any(has_ended) {
-            self.vote.is_suspended = false;
-        } else if self.vote.is_suspended {
+            self.executor.is_suspended = false;
+        } else if self.executor.is_suspended {
             if heard.clone().all(has_suspended) {
-                self.vote.local_value = Some(RecordedValue::abandonment(execution));
+                self.executor.local_value = Some(RecordedValue::abandonment(execution));
             }
         } else if heard.clone().any(has_suspended)
-            && self.vote.running_command().is_some()
-            && !self.vote.is_abandoned()
+            && self.executor.running_command().is_some()
+            && !self.executor.is_abandoned()
         {
-            self.vote.suspend(out);
+            self.executor.suspend(out);
         }
     }
 }

@@ -89,8 +89,8 @@ impl Logical {
             .latest()
             .place(self.me.replica_id)
             .is_some();
-        if self.lags(self.vote.log_index())
-            && self.vote.local_value.is_none()
+        if self.lags(self.executor.log_index())
+            && self.executor.local_value.is_none()
             && !anew
             && !is_awaited
         {
@@ -180,8 +180,8 @@ impl Logical {
         match piece.filter(|piece| piece.log_index >= has.0) {
             Some(piece) => self.send([to], &Message::Snapshot(piece), out),
             None => {
-                self.vote.wants_snapshot |=
-                    self.vote.taking.is_none() && self.vote.log_index() >= has.0
+                self.executor.wants_snapshot |=
+                    self.executor.taking.is_none() && self.executor.log_index() >= has.0
             }
         }
     }
@@ -219,7 +219,7 @@ impl Logical {
         let is_of_use = number > delivered || (number == delivered && self.needs_snapshot());
         // If the driver is still taking a snapshot, that older one would be saved after this one.
         if self.member.is_some()
-            || self.vote.taking.is_some()
+            || self.executor.taking.is_some()
             || !is_of_use
             || total > SNAPSHOT_BYTES_MAX
         {

@@ -204,7 +204,7 @@ impl Logical {
             } => {
                 member.link.reported(place, &fragments, self.now);
                 member.order.acknowledged(place, &ack);
-                self.vote.hashes.heard(from, mark);
+                self.executor.hashes.heard(from, mark);
             }
             Traffic::Nak(nak) => member.repair(from, &nak, self.now, out),
         }
@@ -247,9 +247,9 @@ impl Logical {
                 "a delivered message must have been held"
             );
         }
-        for batch in self.store.after(self.vote.delivered()) {
+        for batch in self.store.after(self.executor.delivered()) {
             self.request_queue.delivered(batch.stamp);
-            self.vote.deliver(batch, out);
+            self.executor.deliver(batch, out);
         }
     }
 
@@ -263,7 +263,7 @@ impl Logical {
             self.send(member.epoch.replica_ids().nth(place), &nak, out);
         }
         if self.now >= member.again.min(self.beat) {
-            let ack = member.ack(self.vote.executed.mark);
+            let ack = member.ack(self.executor.executed.mark);
             self.send(member.epoch.replica_ids(), &ack, out);
             if self.now < member.lossy_until {
                 out.push(Output::Multicast {

@@ -101,10 +101,10 @@ impl Logical {
     /// Queues a client's request, or answers it immediately if it is a retry or must be refused.
     pub(super) fn handle_request(&mut self, request: Request, out: &mut Vec<Output>) {
         let (id, bytes, limits) = (request.id, request.call.len(), &self.config.limits);
-        if !self.vote.waiting.insert(id) {
+        if !self.executor.waiting.insert(id) {
             return;
         }
-        let is_full = self.vote.waiting.len() > limits.waiting_max
+        let is_full = self.executor.waiting.len() > limits.waiting_max
             || self.waiting_bytes() + bytes > limits.waiting_bytes_max;
         let at_once = if bytes > limits.command_bytes_max {
             Some(Err(Refusal::TooLarge))
@@ -119,13 +119,13 @@ impl Logical {
             // `Busy` means that earlier requests of the session have not been executed. They may
             // still be in flight, so this request is queued anyway.
             let known = self
-                .vote
+                .executor
                 .lookup(&request)
                 .filter(|known| !id.is_read() && *known != Err(Refusal::Busy));
             known.or(is_full.then_some(Err(Refusal::Busy)))
         };
         if let Some(outcome) = at_once {
-            return self.vote.answer(id, outcome, out);
+            return self.executor.answer(id, outcome, out);
         }
         self.request_queue.bytes += bytes;
         if id.is_read() {
@@ -137,7 +137,7 @@ impl Logical {
 
     /// Returns the total size of the unstamped requests and the unexecuted reads, in bytes.
     pub(super) fn waiting_bytes(&self) -> usize {
-        self.request_queue.bytes + self.vote.read_bytes
+        self.request_queue.bytes + self.executor.read_bytes
     }
 
     /// Whether this replica accepts requests: it must be a member, and be going to remain one.
@@ -158,9 +158,9 @@ impl Logical {
 
     /// Redirects all waiting clients to another member, if this replica no longer accepts requests.
     pub(super) fn redirect(&mut self, out: &mut Vec<Output>) {
-        if !self.vote.waiting.is_empty() && !self.takes_requests() {
+        if !self.executor.waiting.is_empty() && !self.takes_requests() {
             self.request_queue = RequestQueue::default();
-            self.vote.refuse_all(self.redirect_refusal(), out);
+            self.executor.refuse_all(self.redirect_refusal(), out);
         }
     }
 
@@ -184,7 +184,7 @@ impl Logical {
         }
         let recorded_value = self
             .request_queue
-            .recorded_value(self.vote.local_value.as_ref());
+            .recorded_value(self.executor.local_value.as_ref());
         let requests = if has_room && !member.link.is_full() {
             self.request_queue.requests(&self.config.limits)
         } else {
@@ -202,7 +202,7 @@ impl Logical {
             requests,
             recorded_value,
         });
-        self.vote.first_own.get_or_insert(batch.stamp);
+        self.executor.first_own.get_or_insert(batch.stamp);
         member.send(&batch);
         self.request_queue.stamped.push_back(Arc::clone(&batch));
         let place = member.place;
@@ -228,8 +228,10 @@ impl Logical {
             {
                 for read in reads {
                     request_queue.bytes -= read.call.len();
-                    self.vote.read_bytes += read.call.len();
-                    self.vote.reads.push_back((self.store.delivered(), read));
+                    self.executor.read_bytes += read.call.len();
+                    self.executor
+                        .reads
+                        .push_back((self.store.delivered(), read));
                 }
             }
             if request_queue.asked.is_some() || request_queue.unasked.is_empty() {

@@ -107,7 +107,7 @@ impl Logical {
             let (snapshot, rest) = Snapshot::split(bytes).map_err(damaged)?;
             let (records, serial) = Trailer::from_bytes(rest).map_err(damaged)?;
             self.skip_to(&snapshot, out);
-            (self.saved, self.serial) = (self.vote.log_index(), serial);
+            (self.saved, self.serial) = (self.executor.log_index(), serial);
             self.offered
                 .keep(self.saved, &snapshot.parts(&Trailer::default()), self.now);
             records
@@ -132,7 +132,7 @@ impl Logical {
         let Snapshot { executed, state } = snapshot.clone();
         let number = executed.mark.number;
         self.store.skip_to(number, executed.last);
-        self.vote.skip_to(executed, out);
+        self.executor.skip_to(executed, out);
         out.push(Output::Install {
             log_index: number,
             state,
@@ -152,12 +152,13 @@ impl Logical {
     /// Requests a snapshot when enough has been executed since the last one, or when the host is
     /// shutting down. The latter matters because a different build can only resume from a snapshot.
     pub(super) fn plan_snapshot(&mut self) {
-        let is_due = self.vote.bytes >= self.config.limits.snapshot_bytes.max(self.offered.bytes());
+        let is_due =
+            self.executor.bytes >= self.config.limits.snapshot_bytes.max(self.offered.bytes());
         let is_last = self.stops
             && !self.is_ready_to_stop()
-            && self.vote.log_index() == self.store.length()
-            && self.saving < self.vote.log_index();
-        self.vote.wants_snapshot |= (is_due || is_last) && self.vote.taking.is_none();
+            && self.executor.log_index() == self.store.length()
+            && self.saving < self.executor.log_index();
+        self.executor.wants_snapshot |= (is_due || is_last) && self.executor.taking.is_none();
     }
 
     /// Whether no final snapshot is needed before shutdown: either a different build could resume
@@ -176,7 +177,7 @@ impl Logical {
         state: Part,
         out: &mut Vec<Output>,
     ) {
-        let Some(executed) = self.vote.taking.take() else {
+        let Some(executed) = self.executor.taking.take() else {
             return;
         };
         assert_eq!(

@@ -3,9 +3,9 @@
 mod abandon;
 mod damage;
 mod epoch;
+mod executor;
 mod link;
 mod order;
-mod vote;
 
 use super::Stamp;
 use crate::clock::Time;

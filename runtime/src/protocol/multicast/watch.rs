@@ -35,13 +35,13 @@ impl Logical {
             holds: self.store.epoch,
             delivered: self.store.delivered(),
             length: self.store.length(),
-            mark: self.vote.executed.mark,
+            mark: self.executor.executed.mark,
             is_trusted: self.config.storage != Storage::Copied,
             can_execute: self.can_execute() && !self.is_outdated,
             is_slow: self.stable.is_writing() && self.stable.takes(self.now) > STALL_TIMEOUT / 2,
             stops: self.stops,
-            execution: self.vote.execution(),
-            is_suspended: self.vote.is_suspended,
+            execution: self.executor.execution(),
+            is_suspended: self.executor.is_suspended,
             hears: self
                 .epochs
                 .others()
@@ -64,7 +64,7 @@ impl Logical {
             .other(replica_id)
             .is_none_or(|known| known.member != other.member);
         if other.build == self.config.build {
-            self.vote.hashes.heard(replica_id, other.mark);
+            self.executor.hashes.heard(replica_id, other.mark);
         }
         self.epochs.hear(other, self.now);
         self.handle_group(&group, out);
@@ -100,14 +100,17 @@ impl Logical {
     /// history, and the commands in between are skipped.
     fn unexecuted(&self) -> impl Iterator<Item = &Arc<Batch>> {
         let has_requests = |batch: &&Arc<Batch>| !batch.requests.is_empty();
-        let mut history = self.store.after(self.vote.log_index()).filter(has_requests);
+        let mut history = self
+            .store
+            .after(self.executor.log_index())
+            .filter(has_requests);
         let ends = history.next().into_iter().chain(history.next_back());
         ends.chain(self.store.held.values().filter(has_requests))
     }
 
     /// Whether this replica is able to execute all of its outstanding requests.
     pub(super) fn can_execute(&self) -> bool {
-        self.unexecuted().all(|batch| self.vote.accepts(batch))
+        self.unexecuted().all(|batch| self.executor.accepts(batch))
     }
 
     /// Whether requests stamped by release 0.2.0 remain to be executed.
@@ -119,8 +122,8 @@ impl Logical {
     /// command.
     pub(super) fn lagging(&self) -> impl Iterator<Item = (ReplicaId, LogIndex)> {
         let executed = |replica_id| match replica_id == self.me.replica_id {
-            true => (replica_id, self.vote.log_index()),
-            false => (replica_id, self.vote.hashes.of(replica_id).executed),
+            true => (replica_id, self.executor.log_index()),
+            false => (replica_id, self.executor.hashes.of(replica_id).executed),
         };
         self.epochs
             .group
@@ -173,13 +176,13 @@ impl Logical {
     }
 
     pub(super) fn differs(&self, replica_id: ReplicaId) -> bool {
-        self.vote.hashes.of(replica_id).differs.is_some()
+        self.executor.hashes.of(replica_id).differs.is_some()
     }
 
     /// Whether some members have diverged from this replica, and no majority is known to agree with
     /// it.
     pub(super) fn is_in_doubt(&self) -> bool {
-        self.vote
+        self.executor
             .hashes
             .is_in_doubt(self.me.replica_id, self.epochs.group.active.replica_ids())
     }
@@ -195,7 +198,7 @@ impl Logical {
             .filter(|replica_id| self.differs(*replica_id))
             .collect();
         for replica_id in differing.difference(&self.differing) {
-            let other = self.vote.hashes.of(*replica_id);
+            let other = self.executor.hashes.of(*replica_id);
             let number = other.differs.unwrap_or_default();
             let later = self.store.after(number).count();
             let requests = self

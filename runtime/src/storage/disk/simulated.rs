@@ -167,7 +167,7 @@ impl Simulated {
         Ok(SimulatedReader {
             file: self.state().file(name)?,
             state: Arc::clone(&self.state),
-            place: 0,
+            position: 0,
         })
     }
 
@@ -282,16 +282,16 @@ impl Disk for Simulated {
 pub struct SimulatedReader {
     state: Arc<Mutex<State>>,
     file: u64,
-    place: usize,
+    position: usize,
 }
 
 impl io::Read for SimulatedReader {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let content = state.files.get(&self.file);
-        let rest = content.and_then(|content| content.bytes.get(self.place..));
+        let rest = content.and_then(|content| content.bytes.get(self.position..));
         let read = io::Read::read(&mut rest.unwrap_or(&[]), bytes)?;
-        self.place += read;
+        self.position += read;
         Ok(read)
     }
 }

@@ -18,7 +18,7 @@ impl Property for Hashes {
     }
 
     fn observe(&mut self, observation: &Observation<'_>, _history: &History) -> Result<(), String> {
-        let Observation::Settled {
+        let Observation::StateHashed {
             replica_id,
             number,
             hash,

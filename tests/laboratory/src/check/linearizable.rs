@@ -84,7 +84,7 @@ fn next_state(accounts: &mut [i64; ACCOUNTS], call: Call, answer: Answer) -> boo
         (Call::Deposit(account, amount), Answer::Balance(balance)) => {
             add(accounts, account, amount) == Some(balance)
         }
-        (Call::Lottery(account), Answer::ValueRecorded(amount, balance)) => {
+        (Call::Lottery(account), Answer::Won(amount, balance)) => {
             add(accounts, account, amount) == Some(balance)
         }
         (Call::Transfer(source, target, amount), Answer::Moved(left, there)) => {
@@ -179,7 +179,7 @@ mod tests {
         assert!(!next_state(
             &mut accounts,
             Call::Lottery(1),
-            Answer::ValueRecorded(3, 9)
+            Answer::Won(3, 9)
         ));
     }
 }

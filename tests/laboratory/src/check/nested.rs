@@ -25,7 +25,7 @@ impl Property for Nested {
             return Ok(());
         }
         let mut made: BTreeMap<RequestId, i64> = BTreeMap::new();
-        for (post, _) in history.posts.values() {
+        for (post, _) in history.nested_calls.values() {
             *made.entry(post.request).or_default() += post.amount;
         }
         let commands = history.committed.values();

@@ -19,7 +19,7 @@ use crate::disk::Disk;
 use crate::replica::Replica;
 
 /// The names of the properties that are checked for each replica.
-pub const BROKEN: [&str; 4] = [
+pub const REPLICA_PROPERTIES: [&str; 4] = [
     "dependence",
     "promises kept",
     "exactly once",
@@ -38,7 +38,7 @@ pub enum Event {
     /// The request of this client arrives.
     Request(u8),
     /// The election timeout expires, and the replica starts a ballot.
-    Stand,
+    Campaign,
     /// The replica crashes and restarts.
     Restart,
 }
@@ -59,14 +59,14 @@ pub struct Node {
     /// Whether the replica may crash. If not, its disk is never read and is cleared after each
     /// event.
     restarts: bool,
-    judged: Judged,
+    judged: CheckState,
     /// Number of ballots that the replica has started.
     pub ballots: u8,
 }
 
 /// The replica's behaviour so far, as far as the checks need it.
 #[derive(Debug, Clone, Default)]
-struct Judged {
+struct CheckState {
     promised: Option<Ballot>,
     votes: BTreeMap<LogIndex, (Ballot, CommandId)>,
     committed: Vec<Command>,
@@ -77,7 +77,7 @@ struct Judged {
 
 /// A summary of a replica's state, from which the model derives its actions and properties.
 #[derive(Debug)]
-pub struct Look {
+pub struct Summary {
     pub ballots: u8,
     pub takes_requests: bool,
     /// Digests of the committed commands.
@@ -118,7 +118,7 @@ impl Node {
             replica,
             index,
             restarts,
-            judged: Judged::default(),
+            judged: CheckState::default(),
             ballots: 0,
         }
     }
@@ -139,16 +139,16 @@ impl Node {
                 acknowledged: 0,
                 call: Bytes::from([client]),
             })),
-            Event::Stand => {
+            Event::Campaign => {
                 self.ballots += 1;
-                self.ask(|replica_id, out| replica_id.stand_now(out))
+                self.ask(|protocol, out| protocol.stand_now(out))
             }
             Event::Restart => {
                 self.judged.committed.clear();
                 self.replica.start(config(self.index), 0, NOW)
             }
         };
-        given.extend(self.ask(|replica_id, out| replica_id.forget_incidentals(out)));
+        given.extend(self.ask(|protocol, out| protocol.forget_incidentals(out)));
         self.note_votes();
         let mut sent = Vec::new();
         let mut answered = Vec::new();
@@ -176,20 +176,20 @@ impl Node {
     /// outputs.
     fn ask(&mut self, act: impl FnOnce(&mut Executive, &mut Vec<Output>)) -> Vec<Output> {
         let mut out = Vec::new();
-        if let Some(replica_id) = &mut self.replica.replica_id {
+        if let Some(replica_id) = &mut self.replica.protocol {
             act(replica_id, &mut out);
         }
         self.replica.perform_all(out, NOW, self.index as u64)
     }
 
     fn last_committed(&self) -> LogIndex {
-        let replica_id = self.replica.replica_id.as_ref();
-        replica_id.map_or(LogIndex(0), |replica_id| replica_id.last_committed())
+        let protocol = self.replica.protocol.as_ref();
+        protocol.map_or(LogIndex(0), |protocol| protocol.last_committed())
     }
 
     fn role(&self) -> Option<Role> {
-        let replica_id = self.replica.replica_id.as_ref();
-        replica_id.map(|replica_id| replica_id.status().role)
+        let protocol = self.replica.protocol.as_ref();
+        protocol.map(|protocol| protocol.status().role)
     }
 
     /// Records the votes that the current event wrote to disk.
@@ -218,7 +218,7 @@ impl Node {
             let committed = replies.any(|(_, committed, _)| *committed == reply);
             drop(replies);
             if !committed {
-                self.breaks(ONCE, format!("{id} was answered but not committed"));
+                self.record_violation(ONCE, format!("{id} was answered but not committed"));
             }
         }
     }
@@ -245,7 +245,10 @@ impl Node {
                 let knows = before <= self.last_committed()
                     || vote.is_some_and(|(voted, _)| voted >= ballot);
                 if !knows {
-                    self.breaks(DEPENDENCE, format!("voted for {id} without its precedent"));
+                    self.record_violation(
+                        DEPENDENCE,
+                        format!("voted for {id} without its precedent"),
+                    );
                 }
             }
             _ => {}
@@ -259,7 +262,7 @@ impl Node {
 
     fn promise(&mut self, ballot: Ballot) {
         if let Some(promised) = self.judged.promised.filter(|promised| *promised > ballot) {
-            self.breaks(
+            self.record_violation(
                 PROMISES,
                 format!("used {ballot} after promising {promised}"),
             );
@@ -268,18 +271,18 @@ impl Node {
     }
 
     fn commit(&mut self, number: LogIndex) {
-        let replica_id = self.replica.replica_id.as_ref();
-        let Some(command) = replica_id
-            .and_then(|replica_id| replica_id.committed(number))
+        let protocol = self.replica.protocol.as_ref();
+        let Some(command) = protocol
+            .and_then(|protocol| protocol.committed(number))
             .cloned()
         else {
-            self.breaks(DEPENDENCE, format!("{number} was committed after a gap"));
+            self.record_violation(DEPENDENCE, format!("{number} was committed after a gap"));
             return;
         };
         let committed = self.judged.committed.clone();
         let last = committed.last().map_or(CommandId::NULL, |last| last.id);
         if command.precedent != last {
-            self.breaks(
+            self.record_violation(
                 DEPENDENCE,
                 format!(
                     "{} was committed after {last}, which is not its precedent",
@@ -295,12 +298,12 @@ impl Node {
                 .iter()
                 .flat_map(|command| &command.entries);
             if earlier.filter(|other| other.id == entry.id).count() > 0 {
-                self.breaks(ONCE, format!("{} was committed twice", entry.id));
+                self.record_violation(ONCE, format!("{} was committed twice", entry.id));
             }
             state.extend(delta.iter());
             if **reply != *state {
                 let what = format!("{} returned {reply:?} instead of {state:?}", entry.id);
-                self.breaks(SEQUENCE, what);
+                self.record_violation(SEQUENCE, what);
             }
         }
         self.judged.committed.push(Command::clone(&command));
@@ -314,22 +317,23 @@ impl Node {
         );
         if settled != state {
             let what = format!("the state is {settled:?}, not {state:?}");
-            self.breaks(SEQUENCE, what);
+            self.record_violation(SEQUENCE, what);
         }
     }
 
-    fn breaks(&mut self, which: usize, what: String) {
+    fn record_violation(&mut self, which: usize, what: String) {
         let replica_id = self.index;
-        self.judged
-            .broken
-            .get_or_insert((BROKEN[which], format!("replica {replica_id}: {what}")));
+        self.judged.broken.get_or_insert((
+            REPLICA_PROPERTIES[which],
+            format!("replica {replica_id}: {what}"),
+        ));
     }
 
     /// Sends the commit index to the other replicas if it has advanced, as a heartbeat would.
     fn tell_frontier(&mut self, before: LogIndex, sent: &mut Vec<Envelope>) {
         let number = self.last_committed();
-        let replica_id = self.replica.replica_id.as_ref();
-        let command = replica_id.and_then(|replica_id| replica_id.committed(number));
+        let protocol = self.replica.protocol.as_ref();
+        let command = protocol.and_then(|protocol| protocol.committed(number));
         let Some(command) = command.filter(|_| number > before) else {
             return;
         };
@@ -352,8 +356,8 @@ impl Node {
         );
     }
 
-    pub fn look(&self, digest: impl Fn(&Command) -> u64) -> Look {
-        Look {
+    pub fn look(&self, digest: impl Fn(&Command) -> u64) -> Summary {
+        Summary {
             ballots: self.ballots,
             takes_requests: self.role() != Some(Role::Following),
             committed: self.judged.committed.iter().map(digest).collect(),

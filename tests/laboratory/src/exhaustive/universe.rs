@@ -9,13 +9,13 @@ use std::sync::{Arc, RwLock};
 use cmsl_runtime::protocol::executive::Message;
 use cmsl_runtime::wire::Wire;
 
-use super::replica::{Envelope, Event, Look, Node};
+use super::replica::{Envelope, Event, Node, Summary};
 use super::{Action, REPLICAS};
 
 /// The interning tables and the step cache, shared by the search threads.
 pub struct Universe {
-    nodes: RwLock<Numbered<(Arc<Node>, Arc<Look>)>>,
-    envelopes: RwLock<Numbered<Arc<Envelope>>>,
+    nodes: RwLock<Interner<(Arc<Node>, Arc<Summary>)>>,
+    envelopes: RwLock<Interner<Arc<Envelope>>>,
     steps: RwLock<HashMap<(u32, Event), Arc<Step>>>,
 }
 
@@ -23,18 +23,18 @@ pub struct Universe {
 #[derive(Debug)]
 pub struct Step {
     /// The id of the resulting replica state.
-    pub replica_id: u32,
+    pub state: u32,
     /// The ids of the messages sent.
     pub sent: Vec<u32>,
 }
 
 /// An interning table, which maps the 128-bit hash of a value to its index.
-struct Numbered<T> {
+struct Interner<T> {
     things: Vec<T>,
     numbers: HashMap<u128, u32>,
 }
 
-impl<T> Default for Numbered<T> {
+impl<T> Default for Interner<T> {
     fn default() -> Self {
         Self {
             things: Vec::new(),
@@ -43,7 +43,7 @@ impl<T> Default for Numbered<T> {
     }
 }
 
-impl<T> Numbered<T> {
+impl<T> Interner<T> {
     fn number(&mut self, identity: u128, thing: impl FnOnce() -> T) -> u32 {
         *self.numbers.entry(identity).or_insert_with(|| {
             self.things.push(thing());
@@ -108,7 +108,7 @@ impl Universe {
     }
 
     /// Returns the summary of a replica state.
-    pub fn look(&self, id: u32) -> Arc<Look> {
+    pub fn look(&self, id: u32) -> Arc<Summary> {
         Arc::clone(&self.nodes.read().unwrap().things[id as usize].1)
     }
 
@@ -131,7 +131,7 @@ impl Universe {
         };
         let sent = node.happen(event, envelope.as_deref());
         let step = Step {
-            replica_id: self.number_node(node),
+            state: self.number_node(node),
             sent: sent
                 .into_iter()
                 .map(|envelope| self.number_envelope(envelope))
@@ -172,8 +172,8 @@ impl Universe {
     }
 
     /// Returns the description of the first violation among these replica states.
-    pub fn broken(&self, replica_ids: &[u32]) -> Option<String> {
-        replica_ids
+    pub fn broken(&self, states: &[u32]) -> Option<String> {
+        states
             .iter()
             .find_map(|id| self.look(*id).broken.clone())
             .map(|(_, how)| how)

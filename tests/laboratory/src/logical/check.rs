@@ -9,7 +9,7 @@ use cmsl_runtime::protocol::multicast::{Group, Logical, Message, PACKET_BYTES_MA
 use cmsl_runtime::protocol::{Output, Protocol, ReplicaId};
 
 use crate::check::{self, Property};
-use crate::payout::Post;
+use crate::payout::NestedCall;
 use crate::{History, Observation, Violation};
 use deliveries::Deliveries;
 use epochs::Epochs;
@@ -67,8 +67,12 @@ impl Checkers {
     }
 
     /// Records a nested call, and checks that a retry has the same arguments as the original.
-    pub(super) fn posted(&mut self, post: Post) {
-        let (known, _) = *self.history.posts.entry(post.id).or_insert((post, 0));
+    pub(super) fn record_nested_call(&mut self, post: NestedCall) {
+        let (known, _) = *self
+            .history
+            .nested_calls
+            .entry(post.id)
+            .or_insert((post, 0));
         if known != post {
             self.judge(
                 "nested calls",

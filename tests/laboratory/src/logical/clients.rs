@@ -72,7 +72,7 @@ impl Cluster {
                     } else {
                         "requests answered"
                     };
-                    self.figures.count(kind, 1);
+                    self.counters.count(kind, 1);
                 }
             }
             Err(why) => {

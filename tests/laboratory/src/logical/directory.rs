@@ -76,10 +76,11 @@ impl Cluster {
             "{stage}: {} with members {hosts:?}",
             epoch.number
         ));
-        self.figures.count(stage, 1);
+        self.counters.count(stage, 1);
         self.checkers.decided(&group);
-        let keeps =
-            |member: &ReplicaId| self.hosts[usize::from(member.0)].forgot < group.active.number;
+        let keeps = |member: &ReplicaId| {
+            self.hosts[usize::from(member.0)].data_lost_in_epoch < group.active.number
+        };
         if let Some(member) = group
             .active
             .replica_ids()
@@ -113,7 +114,7 @@ impl Cluster {
         let host = &self.hosts[index];
         let Entry { group, wanted } = self.directory[host.known].clone();
         let me = replica_id(index);
-        let is_open = host.replica.replica_id.is_some();
+        let is_open = host.replica.protocol.is_some();
         if wanted.contains(&me) || group.replica_ids().any(|member| member == me) {
             if !is_open {
                 self.open(index, &group);
@@ -125,7 +126,7 @@ impl Cluster {
                 },
             );
             self.drive(index, Input::Group(&group));
-        } else if is_open && self.may_end(index) {
+        } else if is_open && self.may_stop(index) {
             self.count("replicas closed", index);
             self.close(index, Unsynced::Kept);
         }
@@ -133,32 +134,33 @@ impl Cluster {
 
     /// Whether the state survives if this host loses all its data. Both the active and the latest
     /// epoch need another member that has lost no data of that epoch.
-    pub(super) fn may_forget(&self, index: usize) -> bool {
+    pub(super) fn may_lose_data(&self, index: usize) -> bool {
         let survives = |epoch: &Epoch| {
             let mut members = epoch
                 .replica_ids()
                 .map(|replica_id| usize::from(replica_id.0));
-            members.any(|other| other != index && self.hosts[other].forgot < epoch.number)
+            members
+                .any(|other| other != index && self.hosts[other].data_lost_in_epoch < epoch.number)
         };
         survives(&self.group().active) && survives(self.group().latest())
     }
 
     /// Whether the state survives if this host's replica stops.
-    pub(super) fn may_end(&self, index: usize) -> bool {
-        self.setup.storage != Storage::Volatile || self.may_forget(index)
+    pub(super) fn may_stop(&self, index: usize) -> bool {
+        self.setup.storage != Storage::Volatile || self.may_lose_data(index)
     }
 
     pub(super) fn probe(&mut self, index: usize) {
         let (now, next) = (self.now, Local::Probe(self.hosts[index].incarnation));
         self.events.push(now + PROBE, Event::At(index, next));
         for other in 0..self.hosts.len() {
-            if self.network.is_whole(index, other) {
+            if self.network.is_intact(index, other) {
                 self.hosts[other].heard[index] = now;
             }
         }
         self.inform(index);
         self.tell_reachable(index);
-        self.end_if_at_rest(index);
+        self.stop_if_idle(index);
     }
 
     /// Makes host `index` suspect host `other` for the given time, even if `other` is reachable.

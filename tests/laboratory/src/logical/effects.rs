@@ -21,7 +21,7 @@ impl Cluster {
 
     pub(super) fn step(&mut self, index: usize, input: Input<'_>) {
         let host = &mut self.hosts[index];
-        if let Some(logical) = &mut host.replica.replica_id {
+        if let Some(logical) = &mut host.replica.protocol {
             let mut out = Vec::new();
             logical.step(input, self.now + host.offset, &mut out);
             self.perform(index, out);
@@ -30,7 +30,7 @@ impl Cluster {
 
     /// Performs outputs in order. A crash may occur between any two.
     pub(super) fn perform(&mut self, index: usize, out: Vec<Output>) {
-        let logical = self.hosts[index].replica.replica_id.as_ref();
+        let logical = self.hosts[index].replica.protocol.as_ref();
         self.checkers.stepped(
             replica_id(index),
             logical.expect("the replica is open"),
@@ -38,7 +38,7 @@ impl Cluster {
         );
         for output in out {
             let crash_in = self.hosts[index].crash_in.take();
-            if crash_in == Some(0) && self.may_end(index) {
+            if crash_in == Some(0) && self.may_stop(index) {
                 return self.crash(index);
             }
             let host = &mut self.hosts[index];

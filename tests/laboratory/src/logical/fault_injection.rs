@@ -20,7 +20,7 @@ pub(super) const MEMBERS_MAX: usize = 4;
 impl Cluster {
     /// Counts and logs an event at a host.
     pub(super) fn count(&mut self, kind: &'static str, index: usize) {
-        self.figures.count(kind, 1);
+        self.counters.count(kind, 1);
         self.note(format_args!("{kind}: host {index}"));
     }
 
@@ -50,7 +50,7 @@ impl Cluster {
     pub(super) fn inject(&mut self) {
         let (victim, lasting) = (self.victim(), self.lasting());
         let host = &self.hosts[victim];
-        let runs = host.replica.replica_id.is_some() && host.paused_until <= self.now;
+        let runs = host.replica.protocol.is_some() && host.paused_until <= self.now;
         match self.random.below(12) {
             0 | 1 => {
                 let other = self.victim();
@@ -66,12 +66,12 @@ impl Cluster {
                     .collect();
                 self.want(&hosts);
             }
-            3 if runs && self.random.one_in(2) && self.may_end(victim) => {
+            3 if runs && self.random.one_in(2) && self.may_stop(victim) => {
                 self.count("orderly stops", victim);
                 self.stop(victim);
                 // Stop now: later this host might be the last one that has the state.
                 if self.setup.storage == Storage::Volatile {
-                    self.end_if_at_rest(victim);
+                    self.stop_if_idle(victim);
                 }
             }
             _ => match self.setup.swarm.fault(&mut self.random) {
@@ -101,7 +101,7 @@ impl Cluster {
         self.note(format_args!(
             "cut: {kind:?} around {center} for {lasting:.0?}"
         ));
-        self.network.mend();
+        self.network.repair();
         faults::cut(
             kind,
             center,
@@ -109,14 +109,14 @@ impl Cluster {
             &mut self.network,
             &mut self.random,
         );
-        self.mend_at = self.now + lasting;
-        self.events.push(self.mend_at, Event::Mend);
+        self.repair_at = self.now + lasting;
+        self.events.push(self.repair_at, Event::Repair);
     }
 
     /// Crashes a host, unless that would lose the state. The host may also lose unsynced writes,
     /// recent directory entries, or its disk.
     pub(super) fn crash(&mut self, index: usize) {
-        if !self.hosts[index].is_up || !self.may_end(index) {
+        if !self.hosts[index].is_up || !self.may_stop(index) {
             return;
         }
         self.count("crashes", index);
@@ -135,18 +135,18 @@ impl Cluster {
 
     /// Occasionally erases the disk of a crashed host, or reverts it to an older copy.
     fn replace_disk(&mut self, index: usize) {
-        let injections = self.may_forget(index) && self.random.one_in(self.setup.disks_one_in);
+        let is_replaced = self.may_lose_data(index) && self.random.one_in(self.setup.disks_one_in);
         let latest = self.group().latest().number;
         let host = &mut self.hosts[index];
-        if !injections {
+        if !is_replaced {
             return;
         }
         let (disk, storage, kind) = match host.copy.clone().filter(|_| !self.random.one_in(3)) {
             Some(copy) => (copy, Storage::Copied, "disks replaced by copies"),
             None => (Disk::default(), Storage::Lost, "disks lost"),
         };
-        host.replica.disk.go_back(disk);
-        (host.storage, host.forgot) = (storage, latest);
+        host.replica.disk.revert_to(disk);
+        (host.storage, host.data_lost_in_epoch) = (storage, latest);
         self.count(kind, index);
     }
 
@@ -167,8 +167,8 @@ impl Cluster {
 
     /// Stops injecting faults, and runs until all current faults have ended.
     pub(super) fn heal(&mut self) {
-        self.network.mend();
-        (self.network.weather.lost, self.network.weather.late) = (0, 0);
+        self.network.repair();
+        (self.network.conditions.lost, self.network.conditions.late) = (0, 0);
         let swarm = &mut self.setup.swarm;
         (swarm.replay_one_in, swarm.slow_one_in) = (u64::MAX, u64::MAX);
         for host in &mut self.hosts {

@@ -26,7 +26,7 @@ pub struct Host {
     /// Whether this host's lotteries give different amounts than those of other hosts. The
     /// divergence lasts until the host installs a snapshot, and its results are not checked until
     /// then.
-    pub miscounts: bool,
+    pub diverges: bool,
     /// Whether the host's process is running.
     pub is_up: bool,
     pub(super) incarnation: u64,
@@ -37,7 +37,7 @@ pub struct Host {
     /// The index of the latest directory entry that the host has received.
     pub(super) known: usize,
     /// The number of the latest epoch at the time when the host last lost data.
-    pub(super) forgot: u64,
+    pub(super) data_lost_in_epoch: u64,
     /// `heard` is the time of the last probe from each host, and `suspects_until` the end of an
     /// injected suspicion of it.
     pub(super) heard: Vec<Time>,
@@ -60,14 +60,14 @@ impl Host {
         Host {
             replica: Replica::default(),
             build: 1,
-            miscounts: false,
+            diverges: false,
             is_up: false,
             incarnation: 0,
             storage: setup.storage,
             methods: Methods::default(),
             offset: Duration::from_millis(random.below(3_600_000)),
             known: 0,
-            forgot: 0,
+            data_lost_in_epoch: 0,
             heard: vec![Time::ZERO; setup.hosts],
             suspects_until: vec![Time::ZERO; setup.hosts],
             reachable: None,
@@ -83,7 +83,7 @@ impl Host {
     /// Returns the status of the replica, or `None` if it is closed.
     #[must_use]
     pub fn status(&self) -> Option<Status> {
-        self.replica.replica_id.as_ref().map(Protocol::status)
+        self.replica.protocol.as_ref().map(Protocol::status)
     }
 }
 
@@ -115,7 +115,7 @@ impl Cluster {
         self.drive(index, Input::MayLead(MayLead::HandOver));
     }
 
-    pub(super) fn end_if_at_rest(&mut self, index: usize) {
+    pub(super) fn stop_if_idle(&mut self, index: usize) {
         let host = &self.hosts[index];
         let Some(since) = host.stopping else {
             return;
@@ -152,7 +152,7 @@ impl Cluster {
         let (seed, now) = (self.random.bits(), self.now + host.offset);
         let mut out = Vec::new();
         match Logical::recover(config, seed, now, &host.replica.disk.recovered(), &mut out) {
-            Ok(logical) => host.replica.replica_id = Some(logical),
+            Ok(logical) => host.replica.protocol = Some(logical),
             Err(damaged) => return self.checkers.judge("recovery", Err(damaged.to_string())),
         }
         host.reachable = None;
@@ -163,7 +163,7 @@ impl Cluster {
 
     pub(super) fn close(&mut self, index: usize, unsynced: Unsynced) {
         if self.setup.storage == Storage::Volatile {
-            self.hosts[index].forgot = self.group().latest().number;
+            self.hosts[index].data_lost_in_epoch = self.group().latest().number;
         }
         self.checkers.closed(replica_id(index));
         let host = &mut self.hosts[index];

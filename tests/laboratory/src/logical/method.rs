@@ -18,7 +18,7 @@ use cmsl_runtime::protocol::{Bytes, Input, LogIndex, RequestId, Step, Ticket};
 use cmsl_runtime::wire::{Reader, Wire, Writer};
 
 use super::{Cluster, Event, Local, replica_id};
-use crate::payout::{OUTSIDE, Post};
+use crate::payout::{NestedCall, OUTSIDE};
 use crate::replica::{Done, Operation, executed};
 use crate::{Call, Observation};
 
@@ -52,7 +52,7 @@ struct Payout {
     account: u8,
     /// `post` is the latest nested call, and `recorded_values` the number of values consumed so
     /// far.
-    post: Post,
+    post: NestedCall,
     recorded_values: u8,
     has_recorded_value: bool,
     total: i64,
@@ -64,7 +64,7 @@ impl Cluster {
         while self.hosts[index].methods.busy_until <= self.now {
             let host = &mut self.hosts[index];
             if let Some(payout) = host.methods.payout.take() {
-                if !self.go_on(index, payout) {
+                if !self.advance_payout(index, payout) {
                     return;
                 }
             } else if let Some(operation) = host.replica.next_operation() {
@@ -104,7 +104,7 @@ impl Cluster {
                     .value()
                     .expect("the client's call is valid");
                 if let Call::Payout(account) = call {
-                    let post = Post {
+                    let post = NestedCall {
                         id: RequestId {
                             session: SESSION,
                             sequence: last.copied().unwrap_or(0),
@@ -125,15 +125,15 @@ impl Cluster {
                     return self.call_outside(index, payout);
                 }
                 let environment =
-                    Environment::isolated(time.nanos(), seed ^ u64::from(host.miscounts));
+                    Environment::isolated(time.nanos(), seed ^ u64::from(host.diverges));
                 let execution = host.replica.service.execute(&call.to_bytes(), &environment);
                 return self.end(index, (*ticket, *id, *time), execution);
             }
             Operation::Undo => drop(host.methods.entries.pop()),
             Operation::Install(_) => {
                 host.methods.entries.clear();
-                host.miscounts = false;
-                self.figures.count("snapshots installed", 1);
+                host.diverges = false;
+                self.counters.count("snapshots installed", 1);
             }
             _ => {}
         }
@@ -142,7 +142,7 @@ impl Cluster {
             .perform(operation, &Environment::isolated(0, 0))
         {
             Some(Done::Input(input)) => self.step(index, input),
-            Some(Done::Settled(number, hash)) => self.settled(index, number, hash),
+            Some(Done::StateHashed(number, hash)) => self.settled(index, number, hash),
             Some(Done::Damaged(what)) => self.checkers.judge("service", Err(what)),
             Some(Done::Call(_)) | None => {}
         }
@@ -151,7 +151,7 @@ impl Cluster {
     fn call_outside(&mut self, index: usize, mut payout: Payout) {
         payout.post.id.sequence += 1;
         payout.total += payout.post.amount;
-        self.checkers.posted(payout.post);
+        self.checkers.record_nested_call(payout.post);
         // If a value is already ordered, the method may receive it before or after it obtains its
         // own.
         let methods = &mut self.hosts[index].methods;
@@ -163,7 +163,7 @@ impl Cluster {
     }
 
     /// Performs the next step of a payout. Returns `false` if the payout has to wait.
-    fn go_on(&mut self, index: usize, mut payout: Payout) -> bool {
+    fn advance_payout(&mut self, index: usize, mut payout: Payout) -> bool {
         let (host, ticket) = (&mut self.hosts[index], payout.ticket);
         host.methods.ordered.retain(|(of, _)| *of >= ticket);
         if payout.recorded_values == CALLS || host.methods.cancelled >= Some(ticket) {
@@ -179,7 +179,7 @@ impl Cluster {
                 recorded_values: recorded_value.into_bytes().into(),
             };
             host.methods.payout = Some(payout);
-            self.figures.count("draws", 1);
+            self.counters.count("draws", 1);
             self.step(index, Input::Journal { ticket, step });
         } else if let Some((_, recorded_value)) = host.methods.ordered.pop_front() {
             payout.recorded_values += 1;
@@ -222,7 +222,7 @@ impl Cluster {
             "one history",
             checkers.deliveries.executed(number, host.build),
         );
-        if host.miscounts {
+        if host.diverges {
             return;
         }
         let id = |number| CommandId {
@@ -239,7 +239,7 @@ impl Cluster {
             entries,
         });
         let replica_id = replica_id(index);
-        checkers.observe(&Observation::Settled {
+        checkers.observe(&Observation::StateHashed {
             replica_id,
             number,
             hash,

@@ -17,17 +17,17 @@ use crate::client::Client;
 use crate::faults::Swarm;
 use crate::{Observation, Violation};
 
-/// Faults continue until the run has reached all these counts, or until `FAULTY_MAX` has passed.
+/// Faults continue until the run has reached all these counts, or until `FAULT_PHASE_MAX` has passed.
 const ENOUGH: [(&str, u64); 3] = [
     ("requests answered", 150),
     ("cuts", 4),
     ("wrong suspicions", 2),
 ];
-const FAULTY_MAX: Duration = Duration::from_secs(150);
+const FAULT_PHASE_MAX: Duration = Duration::from_secs(150);
 
 /// Within this time after the last fault, all requests must be answered and the group must have its
 /// target membership.
-const HEALING_MAX: Duration = Duration::from_secs(15);
+const RECOVERY_MAX: Duration = Duration::from_secs(15);
 
 /// Number of requests that each client makes after the faults have ended.
 const REQUESTS_AFTER: u32 = 2;
@@ -49,13 +49,13 @@ pub struct Setup {
 
 /// Event counters, by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Figures(BTreeMap<&'static str, u64>);
+pub struct Counters(BTreeMap<&'static str, u64>);
 
 /// The result of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
     /// The event counters.
-    pub figures: Figures,
+    pub counters: Counters,
     /// A log of the setup, the faults, the epochs and the final status of each replica.
     pub log: Vec<String>,
     /// The first violation found.
@@ -98,7 +98,7 @@ impl Setup {
     }
 }
 
-impl Figures {
+impl Counters {
     /// Returns the value of a counter.
     #[must_use]
     pub fn of(&self, kind: &str) -> u64 {
@@ -106,7 +106,7 @@ impl Figures {
     }
 
     /// Adds the counters of another run.
-    pub fn add(&mut self, other: &Figures) {
+    pub fn add(&mut self, other: &Counters) {
         other
             .0
             .iter()
@@ -118,7 +118,7 @@ impl Figures {
     }
 }
 
-impl fmt::Display for Figures {
+impl fmt::Display for Counters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0
             .iter()
@@ -132,7 +132,7 @@ pub fn run(seed: u64) -> Report {
     let mut random = Random::new(seed);
     let mut cluster = Cluster::new(Setup::generate(&mut random), random.bits());
     let played = catch_unwind(AssertUnwindSafe(|| {
-        cluster.suffer();
+        cluster.run_with_faults();
         cluster.recover();
     }));
     cluster.checkers.judge(
@@ -142,38 +142,38 @@ pub fn run(seed: u64) -> Report {
     for index in 0..cluster.hosts.len() {
         cluster.note(format!("{:?}", cluster.hosts[index].status()));
     }
-    let (mut figures, traffic) = (cluster.figures, cluster.network.traffic);
-    figures.count("seeds", 1);
-    figures.count("simulated seconds", cluster.now.since(Time::ZERO).as_secs());
-    figures.count("messages lost", traffic.lost);
-    figures.count("messages duplicated", traffic.doubled + traffic.replayed);
-    figures.count("messages late", traffic.late);
+    let (mut counters, traffic) = (cluster.counters, cluster.network.traffic);
+    counters.count("seeds", 1);
+    counters.count("simulated seconds", cluster.now.since(Time::ZERO).as_secs());
+    counters.count("messages lost", traffic.lost);
+    counters.count("messages duplicated", traffic.doubled + traffic.replayed);
+    counters.count("messages late", traffic.late);
     Report {
-        figures,
+        counters,
         log: cluster.log,
         violation: cluster.checkers.violation,
     }
 }
 
 impl Cluster {
-    fn suffer(&mut self) {
+    fn run_with_faults(&mut self) {
         for index in 0..self.setup.swarm.clients {
             let client = Client::new(index, self.hosts.len(), &self.setup.swarm, &mut self.random);
             self.clients.push(client);
             self.plan_turn(index as usize);
         }
         while self.checkers.violation.is_none()
-            && self.now < Time::ZERO + FAULTY_MAX
+            && self.now < Time::ZERO + FAULT_PHASE_MAX
             && ENOUGH
                 .iter()
-                .any(|(kind, least)| self.figures.of(kind) < *least)
+                .any(|(kind, least)| self.counters.of(kind) < *least)
         {
             // Faults become rarer over time, so that requests succeed even under a dense schedule.
-            let mercy = 2 + self.now.since(Time::ZERO).as_secs() as u32 / 4;
+            let backoff = 2 + self.now.since(Time::ZERO).as_secs() as u32 / 4;
             // Some faults start while the group is still recovering from the previous one.
             let most = match self.random.one_in(4) {
-                true => 4 * (self.setup.swarm.weather.delay + self.setup.swarm.sync),
-                false => self.setup.swarm.pause * mercy,
+                true => 4 * (self.setup.swarm.conditions.delay + self.setup.swarm.sync),
+                false => self.setup.swarm.pause * backoff,
             };
             let pause = self.random.between(Duration::ZERO, most);
             self.copy_disk();
@@ -188,11 +188,12 @@ impl Cluster {
             self.clients[client].limit(REQUESTS_AFTER);
             self.plan_turn(client);
         }
-        let end = self.now + HEALING_MAX;
-        while self.checkers.violation.is_none() && self.now < end && self.is_whole().is_err() {
+        let end = self.now + RECOVERY_MAX;
+        while self.checkers.violation.is_none() && self.now < end && self.check_recovered().is_err()
+        {
             self.advance(Duration::from_millis(50));
         }
-        self.checkers.judge("liveness", self.is_whole());
+        self.checkers.judge("liveness", self.check_recovered());
         self.checkers
             .observe(&Observation::Ended { committed: &[] });
         if let Some((index, replica_id, number, _)) = self.differences.first() {
@@ -204,7 +205,7 @@ impl Cluster {
     }
 
     /// Checks that the group has its target membership, and has executed and answered all requests.
-    fn is_whole(&self) -> Result<(), String> {
+    fn check_recovered(&self) -> Result<(), String> {
         let (group, wanted) = (self.group(), &self.entry().wanted);
         let members: BTreeSet<ReplicaId> = group.active.replica_ids().collect();
         if members != *wanted || group.next.is_some() {

@@ -80,12 +80,12 @@ impl World {
     pub(super) fn send(&mut self, index: usize, to: ReplicaId, message: Bytes) {
         let from = ReplicaId(index as u16);
         if let Some(host) = self.hosts.get(index)
-            && let Some(replica_id) = &host.replica.replica_id
+            && let Some(protocol) = &host.replica.protocol
             && message.first() != Some(&Message::HEARTBEAT)
         {
             match Message::from_bytes(&message) {
                 Ok(message) => {
-                    let committed = replica_id.last_committed();
+                    let committed = protocol.last_committed();
                     let disk = &host.replica.disk;
                     let sent = Observation::Sent {
                         from,
@@ -273,9 +273,9 @@ impl World {
             match host.work(now, slow, &mut self.random) {
                 Some(Some(Done::Input(input))) => inputs.push_back(input),
                 Some(Some(Done::Call(post))) => self.call_outside(index, post),
-                Some(Some(Done::Settled(number, hash))) => {
+                Some(Some(Done::StateHashed(number, hash))) => {
                     let replica_id = ReplicaId(index as u16);
-                    self.observe(&Observation::Settled {
+                    self.observe(&Observation::StateHashed {
                         replica_id,
                         number,
                         hash,
@@ -317,9 +317,9 @@ impl World {
         let mut out = std::mem::take(&mut self.out);
         let now = self.now;
         if let Some(host) = self.hosts.get_mut(index)
-            && let Some(replica_id) = &mut host.replica.replica_id
+            && let Some(protocol) = &mut host.replica.protocol
         {
-            replica_id.step(input, now + host.offset, &mut out);
+            protocol.step(input, now + host.offset, &mut out);
             self.perform(index, &mut out);
         }
         out.clear();
@@ -328,12 +328,12 @@ impl World {
 
     /// Checks a command that a replica has committed, and adds it to the history.
     pub(super) fn note_committed(&mut self, index: usize, number: LogIndex) {
-        let replica_id = self
+        let protocol = self
             .hosts
             .get(index)
-            .and_then(|host| host.replica.replica_id.as_ref());
-        let Some(command) = replica_id
-            .and_then(|replica_id| replica_id.committed(number))
+            .and_then(|host| host.replica.protocol.as_ref());
+        let Some(command) = protocol
+            .and_then(|protocol| protocol.committed(number))
             .cloned()
         else {
             let property = "dependence";
@@ -341,9 +341,9 @@ impl World {
             self.violation = Some(Violation { property, what });
             return;
         };
-        let replica_id = ReplicaId(index as u16);
+        let protocol = ReplicaId(index as u16);
         self.observe(&Observation::Committed {
-            replica_id,
+            protocol,
             command: &command,
         });
         if let Entry::Vacant(place) = self.history.committed.entry(command.log_index()) {

@@ -1,6 +1,6 @@
 //! The events in the simulator's queue.
 
-use crate::payout::Post;
+use crate::payout::NestedCall;
 use cmsl_runtime::protocol::{Bytes, RequestId};
 
 #[derive(Debug)]
@@ -42,12 +42,12 @@ pub(super) enum Event {
     Call {
         host: usize,
         incarnation: u64,
-        post: Post,
+        post: NestedCall,
     },
     CallAgain {
         host: usize,
         incarnation: u64,
-        post: Post,
+        post: NestedCall,
     },
     Called {
         host: usize,
@@ -62,5 +62,5 @@ pub(super) enum Event {
         client: usize,
     },
     Fault,
-    Mend,
+    Repair,
 }

@@ -5,12 +5,12 @@ use crate::faults::Cut;
 use crate::scenario::Unsynced;
 
 /// The time within which an isolated leader detects that it is cut off.
-const NOTICED: Duration = Duration::from_millis(700);
+const ISOLATION_DETECTED: Duration = Duration::from_millis(700);
 
 impl World {
     pub(super) fn config(&self, index: usize) -> Option<Config> {
-        let replica_ids = members::first(&self.plan);
-        let mut config = Config::new(ReplicaId(index as u16), Configuration::new(replica_ids)?);
+        let members = members::first(&self.plan);
+        let mut config = Config::new(ReplicaId(index as u16), Configuration::new(members)?);
         let is_copied = self.hosts.get(index).is_some_and(|host| host.is_copied);
         (config.voter, config.is_recovering) = (!is_copied, is_copied);
         config.window = self.swarm.window;
@@ -30,13 +30,13 @@ impl World {
         let Some(host) = self.hosts.get_mut(index) else {
             return;
         };
-        if host.replica.replica_id.is_some() {
+        if host.replica.protocol.is_some() {
             return;
         }
         let mut out = Vec::new();
         let recovered = host.replica.disk.recovered();
         match Executive::recover(config, seed, now + host.offset, &recovered, &mut out) {
-            Ok(replica_id) => host.replica.replica_id = Some(replica_id),
+            Ok(replica_id) => host.replica.protocol = Some(replica_id),
             Err(error) => {
                 let what = error.to_string();
                 self.violation = Some(Violation {
@@ -62,22 +62,22 @@ impl World {
         if self
             .hosts
             .get(index)
-            .is_none_or(|host| host.replica.replica_id.is_none())
+            .is_none_or(|host| host.replica.protocol.is_none())
         {
             return;
         }
         let down = self
             .random
             .between(Duration::from_millis(5), self.swarm.lasting);
-        self.fall(index, Unsynced::Chance, down);
+        self.crash_for(index, Unsynced::Chance, down);
     }
 
     /// Crashes a running replica and schedules its restart after `down`.
-    pub(super) fn fall(&mut self, index: usize, unsynced: Unsynced, down: Duration) {
+    pub(super) fn crash_for(&mut self, index: usize, unsynced: Unsynced, down: Duration) {
         let Some(host) = self.hosts.get_mut(index) else {
             return;
         };
-        if host.replica.replica_id.is_none() {
+        if host.replica.protocol.is_none() {
             return;
         }
         self.faults.crashes += 1;
@@ -85,7 +85,7 @@ impl World {
             self.faults.writes_lost += 1;
         }
         if self.scripted.is_none() {
-            self.grow_old(index);
+            self.maybe_revert_disk(index);
         }
         self.at(self.now + down, Event::Restart { host: index });
     }
@@ -93,18 +93,18 @@ impl World {
     /// May revert a crashed replica's disk to an older copy, or take a copy for later. Only one
     /// replica at a time has stale storage, because data that two replicas lose may be
     /// unrecoverable.
-    fn grow_old(&mut self, index: usize) {
+    fn maybe_revert_disk(&mut self, index: usize) {
         let others = self.hosts.iter().any(|host| host.is_copied);
         let Some(host) = self.hosts.get_mut(index) else {
             return;
         };
         match host.copy.take() {
-            Some(copy) if !others && self.copies.injections() => {
-                host.replica.disk.go_back(copy);
+            Some(copy) if !others && self.copies.should_inject() => {
+                host.replica.disk.revert_to(copy);
                 host.is_copied = true;
                 self.faults.copies += 1;
             }
-            Some(copy) if !self.copies.injections() => host.copy = Some(copy),
+            Some(copy) if !self.copies.should_inject() => host.copy = Some(copy),
             _ => host.copy = Some(host.replica.disk.clone()),
         }
     }
@@ -122,9 +122,9 @@ impl World {
     fn leader(&self) -> Option<usize> {
         let leads = |host: &Host| {
             host.replica
-                .replica_id
+                .protocol
                 .as_ref()
-                .map(|replica_id| replica_id.status())
+                .map(|protocol| protocol.status())
                 .filter(|status| status.role == Role::Leading)
         };
         let leader = self
@@ -141,7 +141,7 @@ impl World {
             return;
         }
         let enough = self.commands >= self.plan.commands && self.faults.total() >= self.plan.faults;
-        if enough || self.now.since(Time::ZERO) > FAULTY_MAX {
+        if enough || self.now.since(Time::ZERO) > FAULT_PHASE_MAX {
             self.heal();
             return;
         }
@@ -150,11 +150,11 @@ impl World {
         let done = self.inject(fault);
         // Faults become rarer over time, so that a run reaches its number of commands even under a
         // dense schedule.
-        let mercy = 1 + u32::try_from(self.now.since(Time::ZERO).as_secs() / 4).unwrap_or(0);
+        let backoff = 1 + u32::try_from(self.now.since(Time::ZERO).as_secs() / 4).unwrap_or(0);
         let pause = self
             .random
             .between(Duration::from_millis(20), self.swarm.pause * 2);
-        self.at(done.max(self.now + pause * mercy), Event::Fault);
+        self.at(done.max(self.now + pause * backoff), Event::Fault);
     }
 
     /// Injects a fault. Returns the earliest time at which the next fault may start.
@@ -175,7 +175,10 @@ impl World {
             Fault::Cut(kind) => self.cut(kind, victim, until),
             Fault::Depose => {
                 let victim = self.leader().unwrap_or(victim);
-                let until = self.now + self.random.between(NOTICED / 2, NOTICED);
+                let until = self.now
+                    + self
+                        .random
+                        .between(ISOLATION_DETECTED / 2, ISOLATION_DETECTED);
                 self.cut(Cut::Isolated, victim, until);
                 return until;
             }
@@ -196,32 +199,32 @@ impl World {
     }
 
     fn cut(&mut self, kind: Cut, victim: usize, until: Time) {
-        let replica_ids = self.plan.replica_ids;
-        self.network.mend();
+        let replica_count = self.plan.replica_count;
+        self.network.repair();
         faults::cut(
             kind,
             victim,
-            replica_ids,
+            replica_count,
             &mut self.network,
             &mut self.random,
         );
-        self.mend_at = until;
-        self.at(until, Event::Mend);
+        self.repair_at = until;
+        self.at(until, Event::Repair);
     }
 
     /// Repairs all links, unless a later cut has postponed the repair.
-    pub(super) fn mend(&mut self) {
-        if self.now >= self.mend_at {
-            self.network.mend();
+    pub(super) fn repair(&mut self) {
+        if self.now >= self.repair_at {
+            self.network.repair();
         }
     }
 
     /// Ends all faults and restarts all replicas. From now on, the group must recover.
     pub(super) fn heal(&mut self) {
         self.healed = Some(self.now);
-        self.network.mend();
-        self.network.weather.lost = 0;
-        self.network.weather.late = 0;
+        self.network.repair();
+        self.network.conditions.lost = 0;
+        self.network.conditions.late = 0;
         for host in &mut self.hosts {
             host.crash_in = None;
             host.paused_until = host.paused_until.min(self.now);

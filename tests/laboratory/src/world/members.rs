@@ -19,8 +19,8 @@ pub(super) struct Members {
 
 /// Returns the initial members of a plan's group.
 pub(super) fn first(plan: &Plan) -> Vec<ReplicaId> {
-    let replica_ids = plan.changing.unwrap_or(plan.replica_ids);
-    (0..replica_ids)
+    let replica_count = plan.changing.unwrap_or(plan.replica_count);
+    (0..replica_count)
         .map(|replica_id| ReplicaId(replica_id as u16))
         .collect()
 }
@@ -35,15 +35,15 @@ impl Members {
 
     /// Picks a random target membership: usually three replicas, sometimes all of them. Any number
     /// of members may change at once.
-    fn generate(&mut self, replica_ids: usize) {
+    fn generate(&mut self, replica_count: usize) {
         let size = if self.chance.one_in(4) {
-            replica_ids
+            replica_count
         } else {
             3
         };
         let mut wanted = BTreeSet::new();
-        while wanted.len() < size.min(replica_ids) {
-            let replica_id = ReplicaId(self.chance.below(replica_ids as u64) as u16);
+        while wanted.len() < size.min(replica_count) {
+            let replica_id = ReplicaId(self.chance.below(replica_count as u64) as u16);
             wanted.insert(replica_id);
         }
         self.wanted = wanted;
@@ -56,7 +56,7 @@ impl World {
         if self.plan.changing.is_none() || !self.members.chance.one_in(CHANGED_ONE_IN) {
             return;
         }
-        self.members.generate(self.plan.replica_ids);
+        self.members.generate(self.plan.replica_count);
         for host in 0..self.hosts.len() {
             self.tell_members(host);
         }
@@ -65,8 +65,13 @@ impl World {
     /// Passes the target membership to a replica.
     pub(super) fn tell_members(&mut self, index: usize) {
         if self.plan.changing.is_some() {
-            let replica_ids = self.members.wanted.clone();
-            self.drive(index, Input::Members { replica_ids });
+            let wanted = self.members.wanted.clone();
+            self.drive(
+                index,
+                Input::Members {
+                    replica_ids: wanted,
+                },
+            );
         }
     }
 }

@@ -11,7 +11,7 @@ const SLOW_MAX: Duration = Duration::from_millis(900);
 
 impl World {
     /// Sends a nested call from a host and schedules its retry.
-    pub(super) fn call_outside(&mut self, host: usize, post: Post) {
+    pub(super) fn call_outside(&mut self, host: usize, post: NestedCall) {
         let Some(incarnation) = self.hosts.get(host).map(|host| host.incarnation) else {
             return;
         };
@@ -37,16 +37,20 @@ impl World {
     }
 
     /// Retries a call if the method is still waiting for its reply.
-    pub(super) fn call_again(&mut self, host: usize, post: Post) {
+    pub(super) fn call_again(&mut self, host: usize, post: NestedCall) {
         if self.hosts.get(host).is_some_and(|host| host.calls(&post)) {
             self.call_outside(host, post);
         }
     }
 
     /// Handles a call at the external server, and checks that a retry has the same arguments.
-    pub(super) fn outside_is_called(&mut self, host: usize, incarnation: u64, post: Post) {
+    pub(super) fn outside_is_called(&mut self, host: usize, incarnation: u64, post: NestedCall) {
         let fresh = self.random.below(1_000) as i64;
-        let (known, receipt) = *self.history.posts.entry(post.id).or_insert((post, fresh));
+        let (known, receipt) = *self
+            .history
+            .nested_calls
+            .entry(post.id)
+            .or_insert((post, fresh));
         if known != post {
             let property = "nested calls";
             let what = format!("{known:?} was retried as {post:?}");
@@ -75,15 +79,15 @@ impl World {
         let random = &mut self.random;
         let host = self.hosts.get_mut(index);
         let done = host.and_then(|host| host.called(id, receipt, random));
-        self.go_on(index, done);
+        self.resume_method(index, done);
     }
 
     /// Performs the next action of a resumed method.
-    pub(super) fn go_on(&mut self, index: usize, done: Option<Done>) {
+    pub(super) fn resume_method(&mut self, index: usize, done: Option<Done>) {
         match done {
             Some(Done::Input(input)) => self.drive(index, input),
             Some(Done::Call(post)) => self.call_outside(index, post),
-            Some(Done::Settled(..) | Done::Damaged(_)) | None => {}
+            Some(Done::StateHashed(..) | Done::Damaged(_)) | None => {}
         }
     }
 }

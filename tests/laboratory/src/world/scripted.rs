@@ -1,7 +1,7 @@
 //! Runs a scripted scenario instead of random faults.
 
 use super::*;
-use crate::scenario::{CrashAt, Happening, Scenario, Unsynced};
+use crate::scenario::{CrashAt, Scenario, ScriptedEvent, Unsynced};
 
 /// The seed for the remaining randomness in a scenario.
 const SEED: u64 = 0xca1f;
@@ -9,7 +9,7 @@ const SEED: u64 = 0xca1f;
 /// The remaining events of a scenario, and the planned crash.
 #[derive(Debug, Default)]
 pub(super) struct Scripted {
-    happenings: VecDeque<(Duration, Happening)>,
+    scripted_events: VecDeque<(Duration, ScriptedEvent)>,
     lasts: Duration,
     crash: Option<CrashAt>,
 }
@@ -20,18 +20,18 @@ pub(super) struct Scripted {
 pub fn play(scenario: &Scenario, plan: &Plan, crash: Option<CrashAt>) -> Report {
     let plan = Plan {
         changing: None,
-        replica_ids: scenario.replica_ids,
+        replica_count: scenario.replica_count,
         ..plan.clone()
     };
     let mut world = World::with(SEED, &plan, |_| scenario.swarm());
     world.clients = (0..)
         .zip(&scenario.clients)
         .map(|(index, script)| {
-            Client::scripted(index, scenario.replica_ids, script, &mut world.random)
+            Client::scripted(index, scenario.replica_count, script, &mut world.random)
         })
         .collect();
     world.scripted = Some(Scripted {
-        happenings: scenario.happenings.iter().copied().collect(),
+        scripted_events: scenario.scripted_events.iter().copied().collect(),
         lasts: scenario.lasts,
         crash,
     });
@@ -57,7 +57,7 @@ impl World {
             return false;
         };
         self.crashed_as_planned = true;
-        self.fall(index, crash.unsynced, crash.down);
+        self.crash_for(index, crash.unsynced, crash.down);
         true
     }
 
@@ -71,13 +71,13 @@ impl World {
     }
 
     /// Performs the next scripted event if it is due. Ends all faults at the end of the scenario.
-    pub(super) fn next_happening(&mut self) {
+    pub(super) fn next_scripted_event(&mut self) {
         let Some(scripted) = &mut self.scripted else {
             return;
         };
         let now = self.now.since(Time::ZERO);
-        let due = scripted.happenings.pop_front_if(|(at, _)| *at <= now);
-        let next = scripted.happenings.front().map(|(at, _)| *at);
+        let due = scripted.scripted_events.pop_front_if(|(at, _)| *at <= now);
+        let next = scripted.scripted_events.front().map(|(at, _)| *at);
         let lasts = scripted.lasts;
         match due {
             Some((_, happening)) => self.happen(happening),
@@ -91,27 +91,27 @@ impl World {
         self.at(at.max(self.now), Event::Fault);
     }
 
-    fn happen(&mut self, happening: Happening) {
+    fn happen(&mut self, happening: ScriptedEvent) {
         match happening {
-            Happening::Cut(from, to) => self.network.cut(from, to),
-            Happening::Isolate(replica_id) => (0..self.hosts.len())
+            ScriptedEvent::Cut(from, to) => self.network.cut(from, to),
+            ScriptedEvent::Isolate(replica_id) => (0..self.hosts.len())
                 .filter(|other| *other != replica_id)
                 .for_each(|other| self.network.cut_both(replica_id, other)),
-            Happening::Mend => self.network.mend(),
-            Happening::Pause(replica_id, lasting) => {
+            ScriptedEvent::Repair => self.network.repair(),
+            ScriptedEvent::Pause(replica_id, lasting) => {
                 if let Some(host) = self.hosts.get_mut(replica_id) {
                     host.paused_until = self.now + lasting;
                     host.pause_noticed = false;
                 }
             }
-            Happening::Stall(replica_id, lasting) => {
+            ScriptedEvent::Stall(replica_id, lasting) => {
                 if let Some(host) = self.hosts.get_mut(replica_id) {
                     host.stalled_until = self.now + lasting;
                     host.stall_noticed = false;
                 }
             }
-            Happening::Crash(replica_id, down) => {
-                self.fall(replica_id, Unsynced::Chance, down);
+            ScriptedEvent::Crash(replica_id, down) => {
+                self.crash_for(replica_id, Unsynced::Chance, down);
             }
         }
     }

@@ -46,7 +46,7 @@ fn knowing_two() -> Harness {
     let commands = vec![command(1), command(2)];
     let frontier = up_to(2);
     bench.deliver(1, &Message::Commands { commands, frontier });
-    assert_eq!(bench.replica_id.last_committed(), LogIndex(2));
+    assert_eq!(bench.replica.last_committed(), LogIndex(2));
     bench
 }
 
@@ -57,29 +57,29 @@ fn ballot_not_owned_by_the_sender_is_ignored() {
     assert_eq!(said(&mut bench, 2, &asks(ballot)), []);
     assert_eq!(said(&mut bench, 2, &Message::Confirm { ballot, round }), []);
     assert_eq!(said(&mut bench, 2, &proposes(ballot, 1)), []);
-    assert_eq!(bench.replica_id.status().garbage, 1);
+    assert_eq!(bench.replica.status().garbage, 1);
     // A ballot cannot propose a command that a later ballot created.
     assert_eq!(said(&mut bench, 1, &proposes(self::ballot(0, 1), 1)), []);
-    assert_eq!(bench.replica_id.status().garbage, 2);
-    assert_eq!(bench.replica_id.next_ballot, Ballot::ZERO);
+    assert_eq!(bench.replica.status().garbage, 2);
+    assert_eq!(bench.replica.next_ballot, Ballot::ZERO);
 }
 
 #[test]
 fn non_voter_never_promises_votes_or_confirms() {
     let mut bench = Harness::new(3);
-    bench.replica_id.config.voter = false;
+    bench.replica.config.voter = false;
     let (ballot, round) = (ballot(1, 1), 1);
     assert_eq!(said(&mut bench, 1, &asks(ballot)), []);
     assert_eq!(said(&mut bench, 1, &proposes(ballot, 1)), []);
     assert_eq!(said(&mut bench, 1, &Message::Confirm { ballot, round }), []);
     for _ in 0..20 {
-        bench.now = bench.now + bench.replica_id.config.heartbeat;
+        bench.now = bench.now + bench.replica.config.heartbeat;
         bench.deliver(1, &bench.heartbeat());
         bench.step(Input::Tick);
-        assert_eq!(bench.replica_id.status().role, Role::Following);
+        assert_eq!(bench.replica.status().role, Role::Following);
     }
-    assert_eq!(bench.replica_id.next_ballot, Ballot::ZERO);
-    assert!(bench.replica_id.prev_vote.is_empty());
+    assert_eq!(bench.replica.next_ballot, Ballot::ZERO);
+    assert!(bench.replica.prev_vote.is_empty());
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn lower_ballot_is_rejected_with_the_promised_ballot() {
         message: &message,
     };
     let mut out = Vec::new();
-    bench.replica_id.step(input, bench.now, &mut out);
+    bench.replica.step(input, bench.now, &mut out);
     let writes = |output: &Output| matches!(output, Output::Persist { .. });
     assert!(!out.iter().any(writes), "{out:?}");
     assert_eq!(votes(&said(&mut bench, 1, &proposes(ballot(5, 1), 1))), [1]);
@@ -140,18 +140,18 @@ fn proposal_too_far_ahead_is_not_kept() {
     for log_index in [2 + EARLY_MAX, 3 + EARLY_MAX] {
         assert_eq!(said(&mut bench, 1, &proposes(ballot, log_index)), []);
     }
-    let kept: Vec<LogIndex> = bench.replica_id.early.keys().copied().collect();
+    let kept: Vec<LogIndex> = bench.replica.early.keys().copied().collect();
     assert_eq!(kept, [LogIndex(2 + EARLY_MAX)]);
 }
 
 #[test]
 fn early_proposals_are_bounded_in_bytes() {
     let mut bench = knowing_two();
-    bench.replica_id.config.window_bytes = command(4).size();
+    bench.replica.config.window_bytes = command(4).size();
     for log_index in [6, 4, 7, 5] {
         assert_eq!(said(&mut bench, 1, &proposes(ballot(1, 1), log_index)), []);
     }
-    let kept: Vec<LogIndex> = bench.replica_id.early.keys().copied().collect();
+    let kept: Vec<LogIndex> = bench.replica.early.keys().copied().collect();
     assert_eq!(kept, [LogIndex(4), LogIndex(5)]);
 }
 
@@ -165,7 +165,7 @@ fn obsolete_early_proposal_is_dropped() {
     said(&mut bench, 2, &asks(higher));
     let out = said(&mut bench, 2, &proposes(higher, 1));
     assert_eq!(votes(&out), [1]);
-    assert!(bench.replica_id.early.is_empty());
+    assert!(bench.replica.early.is_empty());
 }
 
 #[test]
@@ -217,9 +217,9 @@ fn candidate_that_votes_for_early_proposal_becomes_follower() {
     let mut bench = Harness::trying(3);
     let higher = bench.ballot().above(ReplicaId(2));
     assert_eq!(said(&mut bench, 2, &proposes(higher, 2)), []);
-    assert_eq!(bench.replica_id.status().role, Role::Trying);
+    assert_eq!(bench.replica.status().role, Role::Trying);
     let (commands, frontier) = (vec![command(1)], up_to(1));
     let out = said(&mut bench, 1, &Message::Commands { commands, frontier });
     assert_eq!(votes(&out), [2]);
-    assert_eq!(bench.replica_id.status().role, Role::Following);
+    assert_eq!(bench.replica.status().role, Role::Following);
 }

@@ -39,9 +39,9 @@ fn pass(bench: &mut Harness, millis: u64) {
     bench.now = bench.now + Duration::from_millis(millis);
 }
 
-fn reachable(bench: &mut Harness, replica_ids: &[u16]) {
-    let replica_ids = replica_ids.iter().copied().map(ReplicaId).collect();
-    bench.step(Input::Reachable { replica_ids });
+fn reachable(bench: &mut Harness, replica_count: &[u16]) {
+    let replica_count = replica_count.iter().copied().map(ReplicaId).collect();
+    bench.step(Input::Reachable { replica_count });
 }
 
 /// Returns a follower that has just received heartbeats from replica 2 and from the leader, replica
@@ -58,7 +58,7 @@ fn led() -> Harness {
 /// and grants pre-votes.
 fn stands_after(bench: &mut Harness) -> u64 {
     let before = bench.now;
-    while bench.replica_id.status().role == Role::Following {
+    while bench.replica.status().role == Role::Following {
         pass(bench, 1);
         let passed = bench.now.since(before);
         assert!(passed < Duration::from_secs(1));
@@ -77,10 +77,10 @@ fn silent_peer_or_one_way_link_is_not_connected() {
     deaf.hears = 0b110;
     bench.deliver(2, &Message::Heartbeat(deaf));
     bench.deliver(1, &Message::Heartbeat(heartbeat(Stands::No, None)));
-    let config = bench.replica_id.config.clone();
+    let config = bench.replica.config.clone();
     let (hears, connected) = (config.election_min, config.election_min);
     let at = |time: Time| {
-        let election = &bench.replica_id.election;
+        let election = &bench.replica.election;
         (
             election.hears(hears, time).0,
             election.connected(&config, time).0,
@@ -95,13 +95,13 @@ fn silent_peer_or_one_way_link_is_not_connected() {
 #[test]
 fn leader_hint_expires_without_contact() {
     let mut bench = led();
-    assert_eq!(bench.replica_id.leader_hint(), Some(ReplicaId(1)));
+    assert_eq!(bench.replica.leader_hint(), Some(ReplicaId(1)));
     let heard = bench.now;
-    let patience = bench.replica_id.config.election_max;
-    bench.replica_id.now = heard + patience - Duration::from_nanos(1);
-    assert_eq!(bench.replica_id.leader_hint(), Some(ReplicaId(1)));
-    bench.replica_id.now = heard + patience;
-    assert_eq!(bench.replica_id.leader_hint(), None);
+    let patience = bench.replica.config.election_max;
+    bench.replica.now = heard + patience - Duration::from_nanos(1);
+    assert_eq!(bench.replica.leader_hint(), Some(ReplicaId(1)));
+    bench.replica.now = heard + patience;
+    assert_eq!(bench.replica.leader_hint(), None);
 }
 
 #[test]
@@ -112,8 +112,8 @@ fn indirectly_reachable_leader_is_neither_hinted_nor_deposed() {
     while bench.now.since(before) < Duration::from_secs(2) {
         bench.deliver(2, &Message::Heartbeat(heartbeat(Stands::No, Some(0))));
         bench.step(Input::Tick);
-        assert_eq!(bench.replica_id.status().role, Role::Following);
-        assert_eq!(bench.replica_id.leader_hint(), None);
+        assert_eq!(bench.replica.status().role, Role::Following);
+        assert_eq!(bench.replica.leader_hint(), None);
         pass(&mut bench, 50);
     }
 }
@@ -132,7 +132,7 @@ fn connected_candidate_is_not_disrupted() {
             let word = granting(&bench, word.clone());
             bench.deliver(1, &word);
             bench.step(Input::Tick);
-            followed &= bench.replica_id.status().role == Role::Following;
+            followed &= bench.replica.status().role == Role::Following;
             pass(&mut bench, 50);
         }
         assert_eq!(followed, undisturbed);
@@ -146,12 +146,12 @@ fn ballot_owner_counts_as_alive_until_the_timeout() {
     let ballot = leader();
     bench.deliver(1, &Message::NextBallot { ballot, first });
     let heard = bench.now;
-    let silence = bench.replica_id.config.election_min;
-    assert!(bench.replica_id.owner_is_alive());
-    bench.replica_id.now = heard + silence - Duration::from_nanos(1);
-    assert!(bench.replica_id.owner_is_alive());
-    bench.replica_id.now = heard + silence;
-    assert!(!bench.replica_id.owner_is_alive());
+    let silence = bench.replica.config.election_min;
+    assert!(bench.replica.owner_is_alive());
+    bench.replica.now = heard + silence - Duration::from_nanos(1);
+    assert!(bench.replica.owner_is_alive());
+    bench.replica.now = heard + silence;
+    assert!(!bench.replica.owner_is_alive());
 }
 
 /// Without contact with a leader, a replica campaigns after 150 to 300 ms. If the leader is
@@ -163,8 +163,8 @@ fn unreachable_leader_shortens_the_election_timeout() {
     assert!((150..=300).contains(&took), "{took} ms");
     let mut bench = led();
     reachable(&mut bench, &[0, 2]);
-    assert_eq!(bench.replica_id.leader_hint(), None);
-    let connected = bench.replica_id.status().connected;
+    assert_eq!(bench.replica.leader_hint(), None);
+    let connected = bench.replica.status().connected;
     assert_eq!(connected, [ReplicaId(0), ReplicaId(2)]);
     let took = stands_after(&mut bench);
     assert!((50..=100).contains(&took), "{took} ms");
@@ -176,15 +176,15 @@ fn unreachable_follower_affects_only_connectivity() {
     for alive in [&[0, 1][..], &[1]] {
         let mut bench = led();
         reachable(&mut bench, alive);
-        assert_eq!(bench.replica_id.leader_hint(), Some(ReplicaId(1)));
-        let connected = bench.replica_id.status().connected;
+        assert_eq!(bench.replica.leader_hint(), Some(ReplicaId(1)));
+        let connected = bench.replica.status().connected;
         assert_eq!(connected, [ReplicaId(0), ReplicaId(1)]);
         let took = stands_after(&mut bench);
         assert!((150..=300).contains(&took), "{took} ms");
     }
     let mut bench = led();
     reachable(&mut bench, &[0, 1, 2]);
-    assert_eq!(bench.replica_id.status().connected.len(), 3);
+    assert_eq!(bench.replica.status().connected.len(), 3);
 }
 
 /// Evidence from before the leader was reported unreachable is disregarded, but later evidence
@@ -219,7 +219,7 @@ fn leader_with_a_quorum_keeps_its_ballot() {
         pass(&mut bench, 50);
         bench.deliver(1, &bench.heartbeat());
         bench.step(Input::Tick);
-        assert_eq!(bench.replica_id.status().role, Role::Leading);
+        assert_eq!(bench.replica.status().role, Role::Leading);
     }
     assert_eq!(bench.ballot(), ballot);
 }
@@ -231,15 +231,15 @@ fn leader_without_a_quorum_steps_down() {
     let mut bench = Harness::leading();
     let before = bench.now;
     let silence = Duration::from_millis(150);
-    let patience = bench.replica_id.config.election_max;
-    while bench.replica_id.status().role == Role::Leading {
+    let patience = bench.replica.config.election_max;
+    while bench.replica.status().role == Role::Leading {
         pass(&mut bench, 10);
         bench.step(Input::Tick);
         let passed = bench.now.since(before);
         assert!(passed < Duration::from_secs(1));
     }
     let passed = bench.now.since(before);
-    let beat = bench.replica_id.config.heartbeat;
+    let beat = bench.replica.config.heartbeat;
     let expected = silence + patience..=silence + patience + beat;
     assert!(expected.contains(&passed), "{passed:?}");
     let mut bench = Harness::leading();
@@ -247,7 +247,7 @@ fn leader_without_a_quorum_steps_down() {
         for _ in 0..6 {
             pass(&mut bench, 50);
             bench.step(Input::Tick);
-            assert_eq!(bench.replica_id.status().role, Role::Leading);
+            assert_eq!(bench.replica.status().role, Role::Leading);
         }
         bench.deliver(1, &bench.heartbeat());
     }
@@ -267,16 +267,16 @@ fn new_ballot_exceeds_all_promises_of_peers() {
 /// wait longer, as does any restarted replica. A sole member does not wait.
 #[test]
 fn first_replica_of_a_new_group_campaigns_first() {
-    let waits = |replica_ids: u16, replica_id: u16, promised: Ballot| {
+    let waits = |replica_count: u16, replica_id: u16, promised: Ballot| {
         let range = (0..50).map(|seed| {
             let configuration =
-                Configuration::new((0..replica_ids).map(ReplicaId).collect()).unwrap();
-            let config = Config::new(ReplicaId(replica_id), configuration);
+                Configuration::new((0..replica_count).map(ReplicaId).collect()).unwrap();
+            let config = Config::new(ReplicaId(replica), configuration);
             let now = Time::from_nanos(1_000_000_000);
-            let mut replica_id = Executive::new(config, seed, now);
-            replica_id.next_ballot = promised;
-            replica_id.start_election_timer();
-            replica_id.election.election_at.since(now).as_millis() as u64
+            let mut replica = Executive::new(config, seed, now);
+            replica.next_ballot = promised;
+            replica.start_election_timer();
+            replica.election.election_at.since(now).as_millis() as u64
         });
         let range: BTreeSet<u64> = range.collect();
         (*range.first().unwrap(), *range.last().unwrap())

@@ -46,7 +46,7 @@ fn executes(out: &[Output]) -> Vec<u64> {
 /// Delivers an event and returns the requested wake-up time.
 fn wake(bench: &mut Harness, input: Input<'_>) -> Time {
     let mut out = Vec::new();
-    bench.replica_id.step(input, bench.now, &mut out);
+    bench.replica.step(input, bench.now, &mut out);
     let mut wakes = out.iter().filter_map(|output| match output {
         Output::Wake { at } => Some(*at),
         _ => None,
@@ -57,7 +57,7 @@ fn wake(bench: &mut Harness, input: Input<'_>) -> Time {
 #[test]
 fn oversized_call_or_result_is_refused() {
     let mut bench = Harness::leading();
-    bench.replica_id.config.command_bytes_max = 10;
+    bench.replica.config.command_bytes_max = 10;
     let why = Refusal::TooLarge;
     for id in [id(1), read(1)] {
         let out = asks(&mut bench, id, "eleven bytes"[..11].as_ref());
@@ -80,24 +80,24 @@ fn oversized_call_or_result_is_refused() {
 #[test]
 fn queue_length_is_limited() {
     let mut bench = Harness::leading();
-    bench.replica_id.config.waiting_max = 2;
+    bench.replica.config.waiting_max = 2;
     let busy = Refusal::Busy;
     for sequence in 1..=3 {
         let out = bench.ask(id(sequence));
         assert_eq!(executes(&out), if sequence == 1 { vec![1] } else { vec![] });
     }
-    assert_eq!(bench.replica_id.status().waiting, 2);
+    assert_eq!(bench.replica.status().waiting, 2);
     assert_eq!(bench.ask(id(4)), [refused(id(4), busy)]);
     // A retry of a queued request is accepted.
     assert_eq!(bench.ask(id(3)), []);
-    assert_eq!(bench.replica_id.status().waiting, 2);
+    assert_eq!(bench.replica.status().waiting, 2);
 }
 
 #[test]
 fn queue_size_in_bytes_is_limited() {
     for ask in [id as fn(u64) -> RequestId, read] {
         let mut bench = Harness::leading();
-        bench.replica_id.config.waiting_bytes_max = 10;
+        bench.replica.config.waiting_bytes_max = 10;
         let mut is_refused = |sequence, call| {
             let busy = refused(ask(sequence), Refusal::Busy);
             asks(&mut bench, ask(sequence), call).contains(&busy)
@@ -113,7 +113,7 @@ fn queue_size_in_bytes_is_limited() {
 #[test]
 fn full_queue_evicts_stuck_requests() {
     let mut bench = Harness::leading();
-    bench.replica_id.config.waiting_max = 2;
+    bench.replica.config.waiting_max = 2;
     for sequence in [3, 4] {
         assert_eq!(bench.ask(id(sequence)), []);
     }
@@ -126,7 +126,7 @@ fn full_queue_evicts_stuck_requests() {
 #[test]
 fn queue_limit_also_applies_to_reads() {
     let mut bench = Harness::leading();
-    bench.replica_id.config.waiting_max = 2;
+    bench.replica.config.waiting_max = 2;
     for number in 1..=2 {
         bench.ask(read(number));
     }
@@ -158,10 +158,7 @@ fn committed_step_resumes_only_a_waiting_execution() {
     let mut bench = Harness::leading();
     bench.ask(id(1));
     for sequence in 1..=2 {
-        assert_eq!(
-            bench.replica_id.executor.step_is_committed(id(sequence)),
-            None
-        );
+        assert_eq!(bench.replica.executor.step_is_committed(id(sequence)), None);
     }
 }
 
@@ -173,7 +170,7 @@ fn follower_executes_nothing() {
     for sequence in [1, 2] {
         assert_eq!(bench.ask(id(sequence)), [refused(id(sequence), nobody)]);
     }
-    assert_eq!(bench.replica_id.status().waiting, 0);
+    assert_eq!(bench.replica.status().waiting, 0);
     let mut command = Command::clone(&command(1));
     command.entries.push(Entry {
         id: id(1),
@@ -194,10 +191,10 @@ fn follower_executes_nothing() {
 #[test]
 fn deposed_leader_cancels_and_rolls_back() {
     let mut bench = Harness::leading();
-    bench.replica_id.config.window = 1;
+    bench.replica.config.window = 1;
     let asked = bench.ask(id(1));
     bench.executed(&asked, "change", Verdict::Completed);
-    bench.replica_id.config.window = 2;
+    bench.replica.config.window = 2;
     let ticket = ticket(&bench.ask(id(2)));
     bench.ask(id(3));
     let ballot = bench.ballot().above(ReplicaId(2));
@@ -223,7 +220,7 @@ fn slow_execution_does_not_delay_finished_ones() {
     }
     let asked = bench.executed(&asked, "change", Verdict::Completed);
     assert_eq!(executes(&asked), [2]);
-    let delay = bench.replica_id.config.batch_delay;
+    let delay = bench.replica.config.batch_delay;
     let execution = Execution {
         delta: bytes("change"),
         reply: bytes("answer"),
@@ -246,7 +243,7 @@ fn failed_precondition_is_final_after_group_delay() {
     let asked = bench.ask(id(1));
     let failed = Verdict::PreconditionFailed;
     assert_eq!(bench.executed(&asked, "", failed), [Output::Undo]);
-    let delay = bench.replica_id.config.group_delay;
+    let delay = bench.replica.config.group_delay;
     assert_eq!(wake(&mut bench, Input::Tick), bench.now + delay);
     bench.now = bench.now + delay - Duration::from_nanos(1);
     assert_eq!(bench.step(Input::Tick), []);
@@ -263,7 +260,7 @@ fn executing_read_suspends_deadlines() {
     let mut bench = Harness::leading();
     let asked = bench.ask(id(1));
     bench.executed(&asked, "", Verdict::PreconditionFailed);
-    let due = bench.now + bench.replica_id.config.group_delay;
+    let due = bench.now + bench.replica.config.group_delay;
     let request = Request {
         id: read(1),
         acknowledged: 0,
@@ -287,7 +284,7 @@ fn batch_is_closed_at_count_or_size_limit() {
     ];
     for (limit, expected) in limits {
         let mut bench = Harness::leading();
-        limit(&mut bench.replica_id.config);
+        limit(&mut bench.replica.config);
         let mut asked = bench.ask(id(1));
         for sequence in 2..=5 {
             bench.ask(id(sequence));
@@ -308,9 +305,9 @@ fn full_window_blocks_execution() {
         let mut bench = Harness::leading();
         if by_bytes {
             // A command counts as 64 bytes plus its execution.
-            bench.replica_id.config.window_bytes = 2 * (64 + 64 + 12);
+            bench.replica.config.window_bytes = 2 * (64 + 64 + 12);
         } else {
-            bench.replica_id.config.window = 2;
+            bench.replica.config.window = 2;
         }
         for sequence in 1..=2 {
             let asked = bench.ask(id(sequence));
@@ -334,6 +331,6 @@ fn full_window_blocks_execution() {
 fn rollback_without_an_execution_panics() {
     let mut bench = Harness::leading();
     let asked = bench.ask(id(1));
-    bench.replica_id.executor.ahead = 0;
+    bench.replica.executor.ahead = 0;
     bench.executed(&asked, "", Verdict::PreconditionFailed);
 }

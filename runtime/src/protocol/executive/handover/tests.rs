@@ -48,9 +48,9 @@ fn slow_leader_hands_over_to_best_connected_peer() {
     // If the successor does not take over, the leader stops asking.
     assert!(named.last().unwrap().1 < SLOW_PERIOD * 4);
     // The replica keeps reporting its round-trip time as leader, however fast its idle links are.
-    assert!(bench.replica_id.round_trip_as_leader() > Some(ms(70)));
+    assert!(bench.replica.round_trip_as_leader() > Some(ms(70)));
     successors(&mut bench, ms(1), ms(1));
-    assert!(bench.replica_id.round_trip_as_leader() > Some(ms(70)));
+    assert!(bench.replica.round_trip_as_leader() > Some(ms(70)));
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn handover_request_is_accepted_only_from_the_leader() {
         bench.deliver(1, &Message::NextBallot { ballot, first });
         word.advice = Advice::Lead;
         bench.deliver(from, &Message::Heartbeat(word));
-        assert_eq!(bench.replica_id.status().role, role);
+        assert_eq!(bench.replica.status().role, role);
     }
 }
 
@@ -86,7 +86,7 @@ fn stopping_leader_hands_over_immediately_and_times_out() {
     successors(&mut bench, ms(1), ms(1));
     let out = bench.step(Input::MayLead(MayLead::HandOver));
     assert_eq!(receivers(&out, asks_to_lead), [2]);
-    assert_eq!(bench.replica_id.status().role, Role::Leading);
+    assert_eq!(bench.replica.status().role, Role::Leading);
     successors(&mut bench, ms(1), ms(1));
-    assert_eq!(bench.replica_id.status().role, Role::Following);
+    assert_eq!(bench.replica.status().role, Role::Following);
 }

@@ -163,15 +163,15 @@ fn step_of_finished_execution_is_cancelled() {
 #[test]
 fn step_waits_for_room_in_the_window() {
     let mut bench = Harness::leading();
-    bench.replica_id.config.window = 1;
+    bench.replica.config.window = 1;
     let first = bench.ask(id(1));
     bench.ask(id(2));
     let asked = bench.executed(&first, "change", Verdict::Completed);
     assert_eq!(executes(&asked), []);
-    bench.replica_id.config.window = 2;
+    bench.replica.config.window = 2;
     let asked = bench.ask(id(3));
     let ticket = ticket(&asked);
-    bench.replica_id.config.window = 1;
+    bench.replica.config.window = 1;
     let step = step(7, &[(2, 1)], "");
     let out = bench.step(Input::Journal { ticket, step });
     assert_eq!(messages(out, |_| true), []);
@@ -206,7 +206,7 @@ fn an_open_request_is_executed_before_all_others() {
     assert_eq!(bench.ask(id(1)), []);
     let id_ = command.id;
     let out = bench.deliver(1, &Message::Voted { ballot, id: id_ });
-    assert_eq!(bench.replica_id.last_committed(), log_index);
+    assert_eq!(bench.replica.last_committed(), log_index);
     assert_eq!(executes(&out), [id(1)]);
     let told = out.iter().find_map(|output| match output {
         Output::Execute { journaled, .. } => journaled.clone(),
@@ -218,14 +218,14 @@ fn an_open_request_is_executed_before_all_others() {
     // its calls have been sent.
     let ticket = ticket(&out);
     let execution = Execution {
-        delta: Bytes::from(vec![0; bench.replica_id.config.answer_bytes_max()]),
+        delta: Bytes::from(vec![0; bench.replica.config.answer_bytes_max()]),
         reply: bytes("answer"),
         verdict: Verdict::PreconditionFailed,
     };
     let out = bench.step(Input::Executed { ticket, execution });
     assert_eq!(proposals(&out).len(), 1);
     // The other requests run next, and the formerly open request is not among them.
-    assert_eq!(bench.replica_id.status().waiting, 1);
+    assert_eq!(bench.replica.status().waiting, 1);
     let out = voted(&mut bench, 2);
     assert_eq!(executes(&out), [id(2)]);
 }

@@ -14,13 +14,13 @@ fn proposing() -> Harness {
     let first = leader(&bench).proposals[0].command.id;
     let ballot = bench.ballot();
     bench.deliver(1, &Message::Voted { ballot, id: first });
-    assert_eq!(bench.replica_id.last_committed(), LogIndex(1));
+    assert_eq!(bench.replica.last_committed(), LogIndex(1));
     assert_eq!(leader(&bench).proposals.len(), 3);
     bench
 }
 
 fn leader(bench: &Harness) -> &Leader {
-    match &bench.replica_id.role {
+    match &bench.replica.role {
         RoleState::Leading(leader) => leader,
         RoleState::Following | RoleState::Trying(_) => panic!("expected the replica to be leader"),
     }
@@ -29,7 +29,7 @@ fn leader(bench: &Harness) -> &Leader {
 #[test]
 fn proposals_with_a_gap_do_not_continue_the_committed_log() {
     let bench = proposing();
-    let last = bench.replica_id.log.last();
+    let last = bench.replica.log.last();
     let leader = leader(&bench);
     assert!(leader.continues(last));
     let other = |id: CommandId| CommandId {
@@ -63,7 +63,7 @@ fn votes_for_other_commands_or_ballots_do_not_count() {
         ballot: ballot.above(ReplicaId(1)),
         ..next
     };
-    let committed = bench.replica_id.log.last();
+    let committed = bench.replica.log.last();
     for (ballot, id) in [
         (ballot, committed),
         (ballot, beyond),
@@ -78,7 +78,7 @@ fn votes_for_other_commands_or_ballots_do_not_count() {
             .iter()
             .any(|out| matches!(out, Output::Reply { .. }))
     );
-    assert_eq!(bench.replica_id.last_committed(), LogIndex(2));
+    assert_eq!(bench.replica.last_committed(), LogIndex(2));
 }
 
 /// If a peer reports a different command as committed, the leader steps down and catches up.
@@ -91,7 +91,7 @@ fn success_from_peer_commits_only_matching_proposals() {
         id: second,
     };
     bench.deliver(1, &Message::Success { frontier });
-    assert_eq!(bench.replica_id.last_committed(), second.log_index);
+    assert_eq!(bench.replica.last_committed(), second.log_index);
     assert_eq!(leader(&bench).proposals.len(), 1);
     let third = leader(&bench).proposals[0].command.id;
     let id = CommandId {
@@ -103,7 +103,7 @@ fn success_from_peer_commits_only_matching_proposals() {
         id,
     };
     let asked = bench.deliver(1, &Message::Success { frontier });
-    assert!(matches!(bench.replica_id.role, RoleState::Following));
+    assert!(matches!(bench.replica.role, RoleState::Following));
     let first = third.log_index;
     let asked = messages(asked, |message| matches!(message, Message::CatchUp { .. }));
     assert_eq!(asked, [Message::CatchUp { first }]);
@@ -115,7 +115,7 @@ fn leader_writes_each_command_only_once() {
     let mut bench = proposing();
     let ballot = bench.ballot();
     let id = leader(&bench).proposals[0].command.id;
-    let first = bench.replica_id.log.last();
+    let first = bench.replica.log.last();
     let written = bench.writes(1, &Message::Voted { ballot, id });
     assert_eq!(written, [first, id].map(Record::Committed));
 }
@@ -125,7 +125,7 @@ fn leader_writes_each_command_only_once() {
 fn commit_is_announced_as_configured() {
     for announce in [Announce::Piggybacked, Announce::InFull] {
         let mut bench = proposing();
-        bench.replica_id.config.announce = announce;
+        bench.replica.config.announce = announce;
         let ballot = bench.ballot();
         let command = Arc::clone(&leader(&bench).proposals[0].command);
         let id = command.id;

@@ -37,7 +37,7 @@ fn voted() -> Harness {
         };
         bench.deliver(1, &proposal);
     }
-    assert_eq!(bench.replica_id.prev_vote.len(), 3);
+    assert_eq!(bench.replica.prev_vote.len(), 3);
     bench
 }
 
@@ -47,12 +47,12 @@ fn voted_commands_are_committed_without_catch_up() {
     let frontier = up_to(2);
     let out = bench.deliver(2, &Message::Success { frontier });
     assert_eq!(asks(out), [] as [u64; 0]);
-    assert_eq!(bench.replica_id.last_committed(), LogIndex(2));
-    let left: Vec<LogIndex> = bench.replica_id.prev_vote.keys().copied().collect();
+    assert_eq!(bench.replica.last_committed(), LogIndex(2));
+    let left: Vec<LogIndex> = bench.replica.prev_vote.keys().copied().collect();
     assert_eq!(left, [LogIndex(3)]);
     let out = bench.deliver(2, &Message::Success { frontier: up_to(3) });
     assert_eq!(asks(out), [] as [u64; 0]);
-    assert_eq!(bench.replica_id.last_committed(), LogIndex(3));
+    assert_eq!(bench.replica.last_committed(), LogIndex(3));
 }
 
 #[test]
@@ -71,11 +71,11 @@ fn votes_for_other_commands_are_not_committed() {
         frontier: frontier(),
     };
     bench.deliver(2, &learnt);
-    assert_eq!(bench.replica_id.last_committed(), LogIndex(1));
+    assert_eq!(bench.replica.last_committed(), LogIndex(1));
     let frontier = up_to(2);
     let out = bench.deliver(2, &Message::Success { frontier });
     assert_eq!(asks(out), [2]);
-    assert_eq!(bench.replica_id.last_committed(), LogIndex(1));
+    assert_eq!(bench.replica.last_committed(), LogIndex(1));
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn catch_up_continues_while_responses_make_progress() {
     assert_eq!(asks(bench.deliver(1, &tells(&[], 3))), [] as [u64; 0]);
     assert_eq!(asks(bench.deliver(1, &tells(&[1], 3))), [2]);
     assert_eq!(asks(bench.deliver(1, &tells(&[2, 3], 3))), [] as [u64; 0]);
-    assert_eq!(bench.replica_id.last_committed(), LogIndex(3));
+    assert_eq!(bench.replica.last_committed(), LogIndex(3));
     assert_eq!(asks(bench.deliver(2, &tells(&[1], 2))), [] as [u64; 0]);
 }
 
@@ -110,7 +110,7 @@ fn catch_up_request_is_resent_after_a_timeout() {
         let out = bench.deliver(1, &Message::Success { frontier });
         messages(out, |message| matches!(message, Message::CatchUp { .. })).len()
     };
-    let beat = bench.replica_id.config.heartbeat;
+    let beat = bench.replica.config.heartbeat;
     let nearly = beat - Duration::from_nanos(1);
     assert_eq!(asked(&mut bench, beat), 1);
     assert_eq!(asked(&mut bench, nearly), 0);

@@ -29,7 +29,7 @@ fn round_trip_excludes_time_held_by_the_peer() {
     bench.step(Input::Tick);
     bench.now = bench.now + ms(1_000);
     answer_late(&mut bench, ms(100));
-    let measured = bench.replica_id.quorum_round_trip().unwrap();
+    let measured = bench.replica.quorum_round_trip().unwrap();
     assert!((ms(99)..=ms(101)).contains(&measured), "{measured:?}");
 }
 
@@ -39,8 +39,8 @@ fn distant_peer_gets_a_longer_timeout() {
         let mut bench = Harness::leading();
         answer_late(&mut bench, round_trip);
         let connected = |time: Time| {
-            let config = &bench.replica_id.config;
-            bench.replica_id.election.connected(config, time).len()
+            let config = &bench.replica.config;
+            bench.replica.election.connected(config, time).len()
         };
         assert_eq!(connected(bench.now + silence - ms(5)), 3);
         assert_eq!(connected(bench.now + silence + ms(5)), 1);

@@ -34,7 +34,7 @@ fn heartbeat(frontier: Frontier) -> Message {
 }
 
 fn role(bench: &Harness) -> Role {
-    bench.replica_id.status().role
+    bench.replica.status().role
 }
 
 /// Returns the membership changes proposed to the two peers.
@@ -63,7 +63,7 @@ fn caught_up_replica_joins_and_leader_keeps_its_ballot() {
     };
     assert_eq!(changes(&proposed), [group(&[0, 1, 3])]);
     let told = voted(&mut bench, 1, &proposed);
-    assert_eq!(bench.replica_id.configuration(), &group(&[0, 1, 3]));
+    assert_eq!(bench.replica.configuration(), &group(&[0, 1, 3]));
     assert_eq!(role(&bench), Role::Leading);
     // The removed replica is notified too.
     let committed = receivers(&told, |message| matches!(message, Message::Commands { .. }));
@@ -91,7 +91,7 @@ fn removed_leader_steps_down() {
     let proposed = wants(&mut bench, &[1, 2, 3]);
     voted(&mut bench, 1, &proposed);
     assert_eq!(role(&bench), Role::Following);
-    assert!(!bench.replica_id.status().votes);
+    assert!(!bench.replica.status().votes);
 }
 
 #[test]

@@ -71,7 +71,7 @@ fn no_ballot_starts_without_pre_votes() {
         bench.deliver(2, &Message::Heartbeat(word));
         let asks = |message: &Message| matches!(message, Message::Heartbeat(heartbeat) if heartbeat.stands == Stands::Asks);
         asked += receivers(&bench.step(Input::Tick), asks).len();
-        let status = bench.replica_id.status();
+        let status = bench.replica.status();
         assert_eq!((status.role, status.round), (Role::Following, 0));
     }
     assert!(asked > 0);

@@ -29,7 +29,7 @@ fn read_is_rolled_back_and_answered_when_a_quorum_confirms() {
     assert_eq!(rounds(asked), [1, 1]);
     assert_eq!(bench.confirmed(1, 1), [reply(read(1), "answer")]);
     assert_eq!(bench.confirmed(2, 1), []);
-    assert_eq!(bench.replica_id.last_committed(), LogIndex(0));
+    assert_eq!(bench.replica.last_committed(), LogIndex(0));
 }
 
 #[test]
@@ -185,7 +185,7 @@ fn single_replica_needs_no_confirmation() {
 #[test]
 fn reads_and_writes_take_turns() {
     let mut bench = Harness::new(1);
-    bench.replica_id.config.batch_max = 2;
+    bench.replica.config.batch_max = 2;
     bench.step(Input::Tick);
     let mut asked = bench.ask(read(1));
     for number in 2..=5 {
@@ -224,14 +224,14 @@ fn all_reads_that_wait_are_counted() {
     for number in 2..=4 {
         bench.ask(read(number));
     }
-    assert_eq!(bench.replica_id.status().waiting, 4);
+    assert_eq!(bench.replica.status().waiting, 4);
 }
 
 /// Once the held replies reach the size limit, no read is executed until some have been sent.
 #[test]
 fn held_replies_are_limited_in_size() {
     let mut bench = Harness::leading();
-    bench.replica_id.config.window_bytes = 2 * "answer".len();
+    bench.replica.config.window_bytes = 2 * "answer".len();
     for number in 1..=2 {
         let asked = bench.ask(read(number));
         bench.executed(&asked, "", Verdict::Completed);

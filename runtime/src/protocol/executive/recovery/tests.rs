@@ -62,26 +62,26 @@ fn recovers(snapshot: Option<Part>, records: &[Record]) -> Result<Executive, Dam
 #[test]
 fn peer_state_is_restored_from_a_snapshot() {
     for peer_state in [Ballot::ZERO, ballot(3, 0)] {
-        let replica_id = recovers(Some(saved(peer_state, ballot(3, 0))), &[]).unwrap();
-        assert_eq!(replica_id.peer_state, peer_state);
+        let replica = recovers(Some(saved(peer_state, ballot(3, 0))), &[]).unwrap();
+        assert_eq!(replica.peer_state, peer_state);
     }
 }
 
 #[test]
 fn started_and_promised_ballots_are_restored() {
     let tried = Record::Tried(ballot(3, 0));
-    let replica_id = recovers(None, std::slice::from_ref(&tried)).unwrap();
-    assert_eq!(replica_id.last_tried, ballot(3, 0));
-    assert_eq!(replica_id.next_ballot, ballot(3, 0));
+    let replica = recovers(None, std::slice::from_ref(&tried)).unwrap();
+    assert_eq!(replica.last_tried, ballot(3, 0));
+    assert_eq!(replica.next_ballot, ballot(3, 0));
     let promised = Record::Promised(ballot(3, 1));
-    let replica_id = recovers(None, &[tried.clone(), promised, tried]).unwrap();
-    assert_eq!(replica_id.last_tried, ballot(3, 0));
-    assert_eq!(replica_id.next_ballot, ballot(3, 1));
-    let replica_id = recovers(None, &[Record::Voted(vote(4, 1))]).unwrap();
-    assert_eq!(replica_id.next_ballot, ballot(4, 1));
-    let replica_id = recovers(Some(saved(ballot(5, 0), ballot(6, 1))), &[]).unwrap();
-    assert_eq!(replica_id.last_tried, ballot(5, 0));
-    assert_eq!(replica_id.next_ballot, ballot(6, 1));
+    let replica = recovers(None, &[tried.clone(), promised, tried]).unwrap();
+    assert_eq!(replica.last_tried, ballot(3, 0));
+    assert_eq!(replica.next_ballot, ballot(3, 1));
+    let replica = recovers(None, &[Record::Voted(vote(4, 1))]).unwrap();
+    assert_eq!(replica.next_ballot, ballot(4, 1));
+    let replica = recovers(Some(saved(ballot(5, 0), ballot(6, 1))), &[]).unwrap();
+    assert_eq!(replica.last_tried, ballot(5, 0));
+    assert_eq!(replica.next_ballot, ballot(6, 1));
 }
 
 #[test]
@@ -106,17 +106,17 @@ fn old_records_do_no_harm() {
         Record::Committed(command(1).id),
         Record::Learnt(command(2)),
     ];
-    let replica_id = recovers(Some(saved(ballot(2, 0), ballot(6, 1))), &old).unwrap();
-    assert_eq!(replica_id.last_committed(), LogIndex(2));
-    let votes: Vec<&Vote> = replica_id.prev_vote.values().collect();
+    let replica = recovers(Some(saved(ballot(2, 0), ballot(6, 1))), &old).unwrap();
+    assert_eq!(replica.last_committed(), LogIndex(2));
+    let votes: Vec<&Vote> = replica.prev_vote.values().collect();
     assert_eq!(votes, [&vote(2, 3)]);
     let later = [
         old,
         [2, 3, 4, 5, 6].map(|round| Record::Voted(vote(round, 3))),
     ]
     .concat();
-    let replica_id = recovers(Some(saved(ballot(2, 0), ballot(6, 1))), &later).unwrap();
-    let votes: Vec<&Vote> = replica_id.prev_vote.values().collect();
+    let replica = recovers(Some(saved(ballot(2, 0), ballot(6, 1))), &later).unwrap();
+    let votes: Vec<&Vote> = replica.prev_vote.values().collect();
     assert_eq!(votes, [&vote(6, 3)]);
 }
 
@@ -125,15 +125,15 @@ fn old_records_do_no_harm() {
 fn committed_record_takes_commands_from_the_votes() {
     let votes = [1, 2, 3].map(|log_index| Record::Voted(vote(1, log_index)));
     let records = |mark| [&votes[..], &[Record::Committed(mark)]].concat();
-    let replica_id = recovers(None, &records(command(2).id)).unwrap();
-    assert_eq!(replica_id.last_committed(), LogIndex(2));
-    let left: Vec<LogIndex> = replica_id.prev_vote.keys().copied().collect();
+    let replica = recovers(None, &records(command(2).id)).unwrap();
+    assert_eq!(replica.last_committed(), LogIndex(2));
+    let left: Vec<LogIndex> = replica.prev_vote.keys().copied().collect();
     assert_eq!(left, [LogIndex(3)]);
     let mut other = command(2).id;
     other.ballot = other.ballot.above(ReplicaId(2));
     for unknown in [other, command(4).id] {
-        let replica_id = recovers(None, &records(unknown)).unwrap();
-        assert_eq!(replica_id.last_committed(), LogIndex(0));
+        let replica = recovers(None, &records(unknown)).unwrap();
+        assert_eq!(replica.last_committed(), LogIndex(0));
     }
     // A command that does not continue the log is skipped.
     let mut stranger = Command::clone(&command(2));
@@ -141,8 +141,8 @@ fn committed_record_takes_commands_from_the_votes() {
     stranger.precedent.log_index = LogIndex(1);
     for stranger in [command(3), Arc::new(stranger)] {
         let records = [command(1), stranger].map(Record::Learnt);
-        let replica_id = recovers(None, &records).unwrap();
-        assert_eq!(replica_id.last_committed(), LogIndex(1));
+        let replica = recovers(None, &records).unwrap();
+        assert_eq!(replica.last_committed(), LogIndex(1));
     }
 }
 
@@ -156,14 +156,14 @@ fn bytes_min_matches_shortest_record() {
 #[test]
 fn restarted_replica_does_not_campaign_immediately() {
     let promised = Record::Promised(ballot(1, 1));
-    for replica_id in [
+    for replica in [
         recovers(None, &[promised]),
         recovers(Some(saved(ballot(2, 0), ballot(6, 1))), &[]),
     ] {
-        let replica_id = replica_id.unwrap();
+        let replica = replica.unwrap();
         let now = Time::ZERO;
-        let mut bench = Harness { replica_id, now };
-        while bench.replica_id.status().role == Role::Following {
+        let mut bench = Harness { replica, now };
+        while bench.replica.status().role == Role::Following {
             bench.now = bench.now + Duration::from_millis(10);
             assert!(bench.now.since(now) < Duration::from_secs(1));
             bench.deliver(1, &bench.heartbeat());

@@ -79,7 +79,7 @@ fn pieces_are_assembled_in_order() {
         state: b"the state".to_vec().into(),
     };
     assert!(out.contains(&installed), "{out:?}");
-    assert_eq!(bench.replica_id.last_committed(), LogIndex(5));
+    assert_eq!(bench.replica.last_committed(), LogIndex(5));
     // Receiving the whole snapshot again has no effect.
     assert_eq!(bench.deliver(1, &piece(5, 0, usize::MAX)), []);
 }
@@ -125,7 +125,7 @@ fn different_snapshot_restarts_the_transfer() {
         assert!(installs(
             &bench.deliver(from, &piece(log_index, 12, usize::MAX))
         ));
-        assert_eq!(bench.replica_id.last_committed(), LogIndex(log_index));
+        assert_eq!(bench.replica.last_committed(), LogIndex(log_index));
     }
 }
 
@@ -140,7 +140,7 @@ fn obsolete_or_oversized_snapshot_aborts_the_transfer() {
     for end in [piece(0, 0, 10), too_large] {
         let mut bench = receiving();
         assert_eq!(bench.deliver(1, &end), []);
-        assert!(bench.replica_id.snapshots.incoming.is_none());
+        assert!(bench.replica.snapshots.incoming.is_none());
     }
     let largest = Message::Snapshot {
         log_index: LogIndex(6),
@@ -170,8 +170,8 @@ fn catch_up_resumes_after_the_snapshot_is_installed() {
 fn undecodable_snapshot_is_dropped() {
     let mut bench = receiving();
     assert_eq!(bench.deliver(1, &piece(5, 10, 10)), []);
-    assert!(bench.replica_id.snapshots.incoming.is_none());
-    assert_eq!(bench.replica_id.garbage, 1);
+    assert!(bench.replica.snapshots.incoming.is_none());
+    assert_eq!(bench.replica.garbage, 1);
     let out = bench.deliver(1, &piece(5, 0, usize::MAX));
     assert!(installs(&out));
 }
@@ -260,10 +260,10 @@ fn another_replica_resumes_the_transfer() {
 #[test]
 fn checksum_mismatch_restarts_the_transfer() {
     let mut bench = Harness::new(3);
-    bench.replica_id.config.piece_bytes = 10;
+    bench.replica.config.piece_bytes = 10;
     let now = bench.now;
     let parts = shared(5).parts();
-    bench.replica_id.snapshots.keep(LogIndex(5), &parts, now);
+    bench.replica.snapshots.keep(LogIndex(5), &parts, now);
     let more = Message::MoreSnapshot {
         log_index: LogIndex(5),
         offset: 10,
@@ -279,12 +279,12 @@ fn checksum_mismatch_restarts_the_transfer() {
 #[test]
 fn a_snapshot_is_kept_while_it_is_copied() {
     let mut bench = Harness::new(3);
-    bench.replica_id.config.piece_bytes = 10;
+    bench.replica.config.piece_bytes = 10;
     let now = bench.now;
     let snapshots = |bench: &mut Harness, log_index| {
         let (now, parts) = (bench.now, shared(log_index).parts());
         bench
-            .replica_id
+            .replica
             .snapshots
             .keep(LogIndex(log_index), &parts, now);
     };
@@ -312,13 +312,13 @@ fn a_snapshot_is_kept_while_it_is_copied() {
 #[test]
 fn piece_starts_at_the_requested_offset() {
     let mut bench = Harness::new(3);
-    bench.replica_id.config.piece_bytes = 10;
+    bench.replica.config.piece_bytes = 10;
     let all = encoded(&shared(5));
     let total = all.len();
     let own = Part::from(b"what is no part of it".to_vec());
     let saved: Vec<Part> = shared(5).parts().into_iter().chain([own]).collect();
     let now = bench.now;
-    bench.replica_id.snapshots.keep(LogIndex(5), &saved, now);
+    bench.replica.snapshots.keep(LogIndex(5), &saved, now);
     let mut told = |log_index, offset| {
         let log_index = LogIndex(log_index);
         let before = usize::try_from(offset).unwrap_or(total).min(total);
@@ -360,8 +360,8 @@ fn snapshots(out: &[Output]) -> (Vec<u64>, Vec<u64>) {
 #[test]
 fn a_snapshot_is_taken_when_enough_was_committed() {
     let mut bench = Harness::new(3);
-    bench.replica_id.config.log_keep = 0;
-    bench.replica_id.config.snapshot_bytes = 2 * command(1).size();
+    bench.replica.config.log_keep = 0;
+    bench.replica.config.snapshot_bytes = 2 * command(1).size();
     let committed = |bench: &mut Harness, log_index| {
         let (commands, frontier) = (vec![command(log_index)], up_to(log_index));
         snapshots(&bench.deliver(1, &Message::Commands { commands, frontier }))
@@ -377,7 +377,7 @@ fn a_snapshot_is_taken_when_enough_was_committed() {
     assert_eq!(committed(&mut bench, 4), (vec![], vec![]));
     assert_eq!(taken(&mut bench, 3, 0), (vec![], vec![]));
     assert_eq!(taken(&mut bench, 2, 200), (vec![], vec![2]));
-    assert_eq!(bench.replica_id.log.base(), LogIndex(2));
+    assert_eq!(bench.replica.log.base(), LogIndex(2));
     // The snapshot exceeds 200 bytes, so the next one is due after four commands.
     assert_eq!(committed(&mut bench, 5), (vec![], vec![]));
     assert_eq!(committed(&mut bench, 6), (vec![6], vec![]));
@@ -415,7 +415,7 @@ fn snapshot_includes_the_session_table() {
 #[test]
 fn replica_that_cannot_take_a_snapshot_compacts_with_the_leaders() {
     let mut bench = Harness::new(3);
-    bench.replica_id.config.log_keep = 0;
+    bench.replica.config.log_keep = 0;
     let (commands, frontier) = ((1..=3).map(command).collect(), up_to(3));
     bench.deliver(1, &Message::Commands { commands, frontier });
     let ballot = Ballot::ZERO.above(ReplicaId(1));
@@ -430,6 +430,6 @@ fn replica_that_cannot_take_a_snapshot_compacts_with_the_leaders() {
         (snapshots(&out), installs(&out)),
         ((vec![], vec![2]), false)
     );
-    let kept = [2, 3].map(|log_index| bench.replica_id.committed(LogIndex(log_index)).is_some());
+    let kept = [2, 3].map(|log_index| bench.replica.committed(LogIndex(log_index)).is_some());
     assert_eq!(kept, [false, true]);
 }

@@ -14,8 +14,8 @@ fn ballot(round: u64, replica_id: u16) -> Ballot {
 fn without_vote(is_recovering: bool) -> Harness {
     let mut bench = Harness::new(3);
     (
-        bench.replica_id.config.voter,
-        bench.replica_id.config.is_recovering,
+        bench.replica.config.voter,
+        bench.replica.config.is_recovering,
     ) = (false, is_recovering);
     bench
 }
@@ -47,11 +47,8 @@ fn replica_votes_again_once_all_peers_have_reported() {
     let out = bench.deliver(2, &peer_state(3, 2, 2));
     assert_eq!(out, [Output::Votes { again: true }]);
     // The replica adopts the highest promise, and the vote with the highest ballot.
-    assert_eq!(bench.replica_id.holds().ballot, ballot(5, 1));
-    assert_eq!(
-        bench.replica_id.prev_vote[&LogIndex(1)].ballot,
-        ballot(2, 2)
-    );
+    assert_eq!(bench.replica.holds().ballot, ballot(5, 1));
+    assert_eq!(bench.replica.prev_vote[&LogIndex(1)].ballot, ballot(2, 2));
     assert!(!bench.deliver(1, &next_ballot()).is_empty());
 }
 
@@ -73,10 +70,10 @@ fn replica_catches_up_before_voting_again() {
     };
     bench.deliver(1, &commands);
     let mut votes = Vec::new();
-    bench.replica_id.resend_state_requests(&mut votes);
-    bench.replica_id.end_step(false, &mut votes);
-    assert!(bench.replica_id.prev_vote.is_empty());
-    assert!(!bench.replica_id.config.is_recovering);
+    bench.replica.resend_state_requests(&mut votes);
+    bench.replica.end_step(false, &mut votes);
+    assert!(bench.replica.prev_vote.is_empty());
+    assert!(!bench.replica.config.is_recovering);
 }
 
 #[test]

@@ -2,9 +2,9 @@
 
 use super::{at, stamp};
 use crate::protocol::executive::{Config, Configuration};
+use crate::protocol::multicast::executor::Executor;
 use crate::protocol::multicast::hashes::Hashes;
 use crate::protocol::multicast::snapshot::Executed;
-use crate::protocol::multicast::vote::Vote;
 use crate::protocol::multicast::{Batch, Mark, RecordedValue, Rules};
 use crate::protocol::{
     Bytes, Execution, LogIndex, Mode, Output, Refusal, ReplicaId, Request, RequestId, Step, Ticket,
@@ -30,17 +30,17 @@ fn step(index: u8, value: u8) -> Step {
 }
 
 /// Delivers a batch with these requests and, optionally, a recorded value for the first execution.
-fn deliver(vote: &mut Vote, sequences: &[u64], step: Option<Step>) -> Vec<Output> {
+fn deliver(executor: &mut Executor, sequences: &[u64], step: Option<Step>) -> Vec<Output> {
     let recorded_value = step.map(|step| RecordedValue {
         execution: (LogIndex(1), 0),
         step,
     });
-    deliver_as(vote, Rules::Current, sequences, recorded_value)
+    deliver_as(executor, Rules::Current, sequences, recorded_value)
 }
 
 /// Delivers a batch. A legacy batch gets a build that differs from the replica's.
 fn deliver_as(
-    vote: &mut Vote,
+    executor: &mut Executor,
     rules: Rules,
     sequences: &[u64],
     recorded_value: Option<RecordedValue>,
@@ -51,7 +51,7 @@ fn deliver_as(
         call: Bytes::default(),
     };
     let batch = Batch {
-        stamp: stamp(vote.delivered().0 + 1, 1),
+        stamp: stamp(executor.delivered().0 + 1, 1),
         build: BUILD + u64::from(rules == Rules::Legacy),
         rules,
         now: at(40),
@@ -60,12 +60,12 @@ fn deliver_as(
         recorded_value,
     };
     let mut out = Vec::new();
-    vote.deliver(&Arc::new(batch), &mut out);
-    vote.run(&mut out);
+    executor.deliver(&Arc::new(batch), &mut out);
+    executor.run(&mut out);
     out
 }
 
-fn end_first(vote: &mut Vote) -> Vec<Output> {
+fn end_first(executor: &mut Executor) -> Vec<Output> {
     let limits = Config::new(
         ReplicaId(0),
         Configuration::new(vec![ReplicaId(0)]).unwrap(),
@@ -76,21 +76,21 @@ fn end_first(vote: &mut Vote) -> Vec<Output> {
         verdict: Verdict::Completed,
     };
     let mut out = Vec::new();
-    vote.end(Ticket(1), execution, &limits, &mut out);
-    vote.run(&mut out);
+    executor.end(Ticket(1), execution, &limits, &mut out);
+    executor.run(&mut out);
     out
 }
 
 #[test]
 fn duplicate_and_out_of_order_requests_are_not_executed() {
-    let mut vote = Vote::new(BUILD, Executed::default());
-    vote.waiting.extend([id(1), id(3)]);
+    let mut executor = Executor::new(BUILD, Executed::default());
+    executor.waiting.extend([id(1), id(3)]);
     let [
         Output::Execute {
             stamped: Some(stamped),
             ..
         },
-    ] = deliver(&mut vote, &[1, 1, 3], None)[..]
+    ] = deliver(&mut executor, &[1, 1, 3], None)[..]
     else {
         panic!("expected exactly one execution to start");
     };
@@ -109,42 +109,42 @@ fn duplicate_and_out_of_order_requests_are_not_executed() {
             log_index: LogIndex(1),
         },
     ];
-    assert_eq!(end_first(&mut vote), expected);
+    assert_eq!(end_first(&mut executor), expected);
 }
 
 #[test]
 fn first_ordered_recorded_value_wins_and_its_calls_keep_their_numbers() {
-    let mut vote = Vote::new(BUILD, Executed::default());
-    deliver(&mut vote, &[1], None);
-    vote.recorded_value(Ticket(1), step(0, 10), &mut Vec::new());
-    assert_eq!(vote.local_value.as_ref().unwrap().step, step(0, 10));
+    let mut executor = Executor::new(BUILD, Executed::default());
+    deliver(&mut executor, &[1], None);
+    executor.recorded_value(Ticket(1), step(0, 10), &mut Vec::new());
+    assert_eq!(executor.local_value.as_ref().unwrap().step, step(0, 10));
     let counts = Output::ValueRecorded {
         ticket: Ticket(1),
         step: step(0, 20),
     };
-    assert_eq!(deliver(&mut vote, &[], Some(step(0, 20))), [counts]);
-    assert_eq!(deliver(&mut vote, &[], Some(step(0, 10))), []);
-    vote.recorded_value(Ticket(1), step(0, 30), &mut Vec::new());
-    assert_eq!(vote.local_value, None);
-    end_first(&mut vote);
+    assert_eq!(deliver(&mut executor, &[], Some(step(0, 20))), [counts]);
+    assert_eq!(deliver(&mut executor, &[], Some(step(0, 10))), []);
+    executor.recorded_value(Ticket(1), step(0, 30), &mut Vec::new());
+    assert_eq!(executor.local_value, None);
+    end_first(&mut executor);
     assert_eq!(
-        *vote.executed.journal.tell(id(2)).unwrap().last,
+        *executor.executed.journal.tell(id(2)).unwrap().last,
         [(4, 1)].into()
     );
 }
 
 #[test]
 fn mark_advances_only_after_a_complete_command() {
-    let mut vote = Vote::new(BUILD, Executed::default());
-    deliver(&mut vote, &[1, 2], None);
-    end_first(&mut vote);
-    assert_eq!(vote.executed.mark, Mark::default());
+    let mut executor = Executor::new(BUILD, Executed::default());
+    deliver(&mut executor, &[1, 2], None);
+    end_first(&mut executor);
+    assert_eq!(executor.executed.mark, Mark::default());
 }
 
 #[test]
 fn batch_of_another_build_is_not_executed() {
-    let mut vote = Vote::new(BUILD + 1, Executed::default());
-    assert_eq!(deliver(&mut vote, &[1], None), []);
+    let mut executor = Executor::new(BUILD + 1, Executed::default());
+    assert_eq!(deliver(&mut executor, &[1], None), []);
 }
 
 #[test]
@@ -179,48 +179,54 @@ fn takes_snapshot(out: &[Output]) -> bool {
 
 #[test]
 fn snapshot_waits_until_legacy_replay_is_complete() {
-    let mut vote = Vote::new(BUILD, Executed::default());
+    let mut executor = Executor::new(BUILD, Executed::default());
     assert_eq!(
-        begun(&deliver_as(&mut vote, Rules::Legacy, &[1], None)),
+        begun(&deliver_as(&mut executor, Rules::Legacy, &[1], None)),
         Some(Mode::Legacy)
     );
-    let mut longer = vote.clone();
-    assert!(takes_snapshot(&end_first(&mut vote)));
+    let mut longer = executor.clone();
+    assert!(takes_snapshot(&end_first(&mut executor)));
     deliver_as(&mut longer, Rules::Legacy, &[2], None);
     assert!(!takes_snapshot(&end_first(&mut longer)));
 }
 
 #[test]
 fn extra_recorded_value_stops_legacy_replay() {
-    let mut vote = Vote::new(BUILD, Executed::default());
-    deliver_as(&mut vote, Rules::Legacy, &[1], None);
+    let mut executor = Executor::new(BUILD, Executed::default());
+    deliver_as(&mut executor, Rules::Legacy, &[1], None);
     let later = RecordedValue {
         execution: (LogIndex(2), 0),
         step: step(0, 1),
     };
-    deliver_as(&mut vote, Rules::Legacy, &[2], None);
-    deliver_as(&mut vote, Rules::Legacy, &[], Some(later));
+    deliver_as(&mut executor, Rules::Legacy, &[2], None);
+    deliver_as(&mut executor, Rules::Legacy, &[], Some(later));
     let mut out = Vec::new();
-    vote.recorded_value(Ticket(1), step(0, 2), &mut out);
-    vote.run(&mut out);
+    executor.recorded_value(Ticket(1), step(0, 2), &mut out);
+    executor.run(&mut out);
     assert_eq!(out, [Output::Cancel { ticket: Ticket(1) }, Output::Undo]);
     assert_eq!(
-        (vote.local_value.is_some(), vote.log_index()),
+        (executor.local_value.is_some(), executor.log_index()),
         (false, LogIndex(0))
     );
 }
 
 #[test]
 fn abandoned_method_is_cancelled_and_then_skipped() {
-    let mut vote = Vote::new(BUILD, Executed::default());
-    assert_eq!(begun(&deliver(&mut vote, &[1], None)), Some(Mode::Foreign));
+    let mut executor = Executor::new(BUILD, Executed::default());
+    assert_eq!(
+        begun(&deliver(&mut executor, &[1], None)),
+        Some(Mode::Foreign)
+    );
     let abandonment = Some(RecordedValue::abandonment((LogIndex(1), 0)));
-    let out = deliver_as(&mut vote, Rules::Current, &[], abandonment.clone());
+    let out = deliver_as(&mut executor, Rules::Current, &[], abandonment.clone());
     assert_eq!(
         out[..2],
         [Output::Cancel { ticket: Ticket(1) }, Output::Undo]
     );
     assert_eq!(begun(&out), Some(Mode::Abandoned));
     // Every member stamps the abandonment, so duplicates must be ignored.
-    assert_eq!(deliver_as(&mut vote, Rules::Current, &[], abandonment), []);
+    assert_eq!(
+        deliver_as(&mut executor, Rules::Current, &[], abandonment),
+        []
+    );
 }

@@ -8,16 +8,16 @@ use cmsl_runtime::clock::Time;
 /// A priority queue of future events. Events are large, so they stay in fixed slots and the heap
 /// holds only the slot indices.
 #[derive(Debug)]
-pub struct Agenda<Event> {
+pub struct EventQueue<Event> {
     order: BinaryHeap<Reverse<(Time, u64, usize)>>,
     events: Vec<Option<Event>>,
     free: Vec<usize>,
     count: u64,
 }
 
-impl<Event> Default for Agenda<Event> {
+impl<Event> Default for EventQueue<Event> {
     fn default() -> Self {
-        Agenda {
+        EventQueue {
             order: BinaryHeap::new(),
             events: Vec::new(),
             free: Vec::new(),
@@ -26,7 +26,7 @@ impl<Event> Default for Agenda<Event> {
     }
 }
 
-impl<Event> Agenda<Event> {
+impl<Event> EventQueue<Event> {
     /// Returns the time of the next event, or `Time::NEVER` if the queue is empty.
     pub fn next_time(&self) -> Time {
         self.order

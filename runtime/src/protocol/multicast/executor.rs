@@ -23,7 +23,7 @@ use crate::wire::checksum_from;
 
 /// The execution state of one replica.
 #[derive(Debug, Clone)]
-pub(super) struct Vote {
+pub(super) struct Executor {
     build: u64,
     /// Whether requests stamped by release 0.2.0 are executed. Cleared when replaying one
     /// contradicts the stored history.
@@ -69,7 +69,7 @@ enum Running {
     Read { id: RequestId, calls_servers: bool },
 }
 
-impl Vote {
+impl Executor {
     pub(super) fn new(build: u64, executed: Executed) -> Self {
         Self {
             build,
