@@ -1,8 +1,9 @@
-//! What a program stores and offers, and what an edited one makes of it.
+//! The schema of a program (its stored classes and public methods), and the rules for reading
+//! stored data after the program was edited.
 //!
-//! The one rule about stored classes stands here, in [`steps`]: a host follows it when it reads a
-//! state, and the command `cmsl` when it says beforehand what the host would do. So this module
-//! knows neither states nor hosts.
+//! [`steps`] is the only implementation of those rules. A host applies it when it reads a state,
+//! and the `cmsl` command applies it to predict what a host would do. This module therefore depends
+//! on neither states nor hosts.
 
 mod file;
 mod json;
@@ -13,41 +14,42 @@ pub use types::{Kind, Type, with_class_names};
 #[cfg(feature = "host")]
 pub(crate) use types::{place_of, whole};
 
-/// An attribute, or a name that one had.
+/// An attribute, or a former name of an attribute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Declared<'a> {
-    /// The class that declares it: the one that has it, or a base.
+    /// The class that declares the attribute, which may be a base class.
     pub class: &'a str,
-    /// Its name.
+    /// The name of the attribute, or the former name.
     pub name: &'a str,
-    /// Its type; of a former name the present one, or nothing if the attribute is gone.
+    /// The type of the attribute. For a former name: the current name, or an empty string if the
+    /// attribute was dropped.
     pub is: &'a str,
 }
 
-/// A class as the program has it now.
+/// A class as the current program declares it.
 #[derive(Clone, Debug, Default)]
 pub struct Present<'a> {
-    /// Its attributes, those of the bases first.
+    /// The attributes, inherited ones first.
     pub attributes: Vec<Declared<'a>>,
-    /// What attributes were called.
+    /// The former names of attributes, from `was` and `drop`.
     pub former: Vec<Declared<'a>>,
-    /// The stored names of its bases, and last its own.
+    /// The stored names of the base classes, followed by that of the class itself.
     pub line: Vec<&'a str>,
 }
 
-/// What becomes of a stored attribute: its place in the present class, or nothing.
+/// The migration of one stored attribute. The number is the attribute's index in the current class.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Its type is the same.
+    /// The type is unchanged.
     Taken(usize),
-    /// It had the first type, and has the other one.
+    /// The values are converted from the first type to the second.
     Converted(usize, (Type, Type)),
-    /// It is gone.
+    /// The attribute was dropped. Its type is needed to skip the stored values.
     Dropped(Type),
 }
 
 impl Step {
-    /// Its place in the present class.
+    /// Returns the attribute's index in the current class, or `None` if it was dropped.
     #[must_use]
     pub fn place(&self) -> Option<usize> {
         match self {
@@ -57,42 +59,42 @@ impl Step {
     }
 }
 
-/// Why objects that were stored cannot be read.
+/// A reason why the current program cannot read stored objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Misfit {
-    /// An attribute is gone, and nothing says what became of it.
+    /// An attribute was removed without `was` or `drop`.
     Gone {
-        /// The class that declared it.
+        /// The class that declared the attribute.
         class: String,
-        /// Its name.
+        /// The name of the attribute.
         name: String,
-        /// Its type.
+        /// The stored type.
         was: String,
-        /// The class whose objects had it, if that derives from `class` no more.
+        /// The class that inherited the attribute, if it no longer derives from `class`.
         heir: Option<String>,
     },
-    /// The values of an attribute do not fit into the present one.
+    /// The stored values of an attribute cannot be converted to its current type.
     Changed {
-        /// The class that declares it now.
+        /// The class that declares the attribute now.
         class: String,
-        /// The place of the present one.
+        /// The attribute's index in the current class.
         place: usize,
-        /// Its name.
+        /// The current name of the attribute.
         name: String,
-        /// The type that it had.
+        /// The stored type.
         was: String,
-        /// The type that it has.
+        /// The current type.
         is: String,
     },
-    /// A type that this release does not know.
+    /// A stored type that this release cannot parse.
     Unknown {
-        /// Its text.
+        /// The type as stored.
         ty: String,
     },
 }
 
 impl Misfit {
-    /// What is wrong.
+    /// Describes the problem.
     #[must_use]
     pub fn what(&self) -> String {
         match self {
@@ -102,7 +104,8 @@ impl Misfit {
                 was,
                 heir: Some(heir),
             } => format!(
-                "class `{heir}` was stored with `{was} {name}` of class `{class}`, which is its base no more"
+                "class `{heir}` was stored with `{was} {name}` of class `{class}`, which is no \
+                 longer its base"
             ),
             Self::Gone {
                 class,
@@ -110,7 +113,7 @@ impl Misfit {
                 was,
                 heir: None,
             } => {
-                format!("class `{class}` was stored with `{was} {name}`, which it has no more")
+                format!("class `{class}` was stored with `{was} {name}`, which it no longer has")
             }
             Self::Changed {
                 class,
@@ -119,14 +122,14 @@ impl Misfit {
                 is,
                 ..
             } => format!(
-                "class `{class}` was stored with `{was} {name}`, and now has `{is} {name}`, which is another \
-                 type"
+                "class `{class}` was stored with `{was} {name}`, and now has `{is} {name}`, which \
+                 is an incompatible type"
             ),
-            Self::Unknown { ty } => format!("a class was stored with `{ty}`, which is no type"),
+            Self::Unknown { ty } => format!("a class was stored with the unknown type `{ty}`"),
         }
     }
 
-    /// What to write instead.
+    /// Describes how to fix the problem.
     #[must_use]
     pub fn advice(&self) -> String {
         match self {
@@ -136,21 +139,23 @@ impl Misfit {
                 heir: Some(heir),
                 ..
             } => format!(
-                "derive `{heir}` from `{class}` again, or write `drop {name};` in `{heir}` to give these values up"
+                "derive `{heir}` from `{class}` again, or write `drop {name};` in `{heir}` to \
+                 discard these values"
             ),
             Self::Gone { name, .. } => format!(
-                "write `was {name}` behind the attribute that has these values now, or `drop {name};` in the \
-                 class to give them up"
+                "write `was {name}` after the attribute that holds these values now, or `drop \
+                 {name};` in the class to discard them"
             ),
             Self::Changed { .. } => {
-                "declare it as it was, and the other one under a name of its own".to_owned()
+                "restore the old type, and declare the new attribute under a different name"
+                    .to_owned()
             }
             Self::Unknown { .. } => "use the release that stored it".to_owned(),
         }
     }
 }
 
-/// What becomes of stored attributes, one after another.
+/// Returns the migration of each stored attribute, in the order of `stored`.
 #[must_use]
 pub fn steps(class: &Present<'_>, stored: &[Declared<'_>]) -> Vec<Result<Step, Misfit>> {
     let found = places(class, stored);
@@ -166,20 +171,21 @@ pub fn moved_parameter<T: PartialEq>(old: &[T], new: &[T]) -> Option<usize> {
     pairs.position(|(name, before)| name != before && old.contains(name))
 }
 
-/// Where the values of a stored attribute belong.
+/// The attribute of the current class that receives the values of a stored attribute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
-    /// To the attribute at this place.
+    /// The attribute with this index.
     At(usize),
-    /// Nowhere: the class says that they are not needed.
+    /// None, because the class has a `drop` for the stored attribute.
     Dropped,
-    /// The class does not say.
+    /// The class does not mention the stored attribute.
     Unknown,
 }
 
-/// Finds attributes again. A class and its base may both have one of the same name: so they are
-/// looked for where their class declares them, and what is left, because it may have moved, in the
-/// others.
+/// Matches stored attributes with those of the current class. A class and its base may each have an
+/// attribute of the same name, so the first pass matches only within the declaring class. The
+/// second pass looks for the remaining attributes in the other classes, to which they may have
+/// moved.
 pub(crate) fn places(class: &Present<'_>, stored: &[Declared<'_>]) -> Vec<Place> {
     let mut taken = vec![false; class.attributes.len()];
     let mut found = vec![Place::Unknown; stored.len()];
@@ -250,7 +256,7 @@ fn step(class: &Present<'_>, was: Declared<'_>, found: Place) -> Result<Step, Mi
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_parameter_has_moved_if_its_name_stood_elsewhere() {
+    fn parameter_has_moved_if_its_name_had_another_position() {
         let moved = |new: &str| super::moved_parameter(b"abc", new.as_bytes());
         let edits = ["abc", "xyz", "axc", "bac", "bca", "acx", "xya"];
         let expected = [None, None, None, Some(0), Some(0), Some(1), Some(2)];

@@ -1,9 +1,16 @@
-//! What a kernel says about itself: for `cmsl status`, displays and tests.
+//! The status of a cluster, for `cmsl status`, dashboards and tests.
 //!
-//! [`ask`] asks for it, on plain sockets and the thread of the caller.
+//! [`ask`] queries the hosts over blocking sockets and needs no async runtime. Each host reports
+//! its own view. [`ClusterStatus`] merges the views of all reachable hosts, and renders them as
+//! text or as JSON with a fixed key order.
 //!
-//! Each host reports its own view; [`ClusterStatus`] puts the views of all reachable hosts together
-//! and renders them as JSON with a fixed order of keys.
+//! ```no_run
+//! let status = cmsl_runtime::status::ask(&["10.0.0.1:4000".parse()?])?;
+//! for server in &status.servers {
+//!     println!("{}: {:?}", server.title(), server.availability);
+//! }
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod ask;
 mod json;
@@ -19,86 +26,89 @@ use std::time::Duration;
 
 pub use ask::{NoAnswer, ask, ask_with};
 
-/// One replica as its own host sees it.
+/// The status of one replica, as reported by its own host.
 ///
-/// On `protocol logical` there is no leader: every member of an epoch `votes`, and `leads` while it
-/// takes part in it. `ballot` is the epoch, `hears` names members, `has_quorum` says that it hears
-/// all of them and may answer, and `outdated` that it waits because it runs another build.
+/// `protocol logical` has no leader, so some fields have another meaning there. `votes` is true for
+/// every member of an epoch, and `leads` while the member is active in that epoch. `ballot` is the
+/// epoch, and `hears` lists the reachable members. `has_quorum` means that all members are
+/// reachable and the replica may answer calls. `outdated` means that the replica waits because it
+/// runs a different build.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct ReplicaStatus {
-    /// The server it belongs to.
+    /// The server that the replica belongs to.
     pub server: ServerId,
-    /// Whether this replica leads.
+    /// Whether this replica is the leader.
     pub leads: bool,
-    /// Whether it has a vote: one that lost its data has none.
+    /// Whether the replica may vote. A replica that lost its data may not.
     pub votes: bool,
-    /// Whether its program cannot read the state: then it votes and stores, and cannot lead.
+    /// Whether the replica's program cannot read the state. Such a replica votes and stores
+    /// commands, but cannot lead.
     pub outdated: bool,
-    /// The reason for that.
+    /// The reason why the replica is `outdated`.
     pub unreadable: Option<Unreadable>,
-    /// The round of the highest ballot that it promised.
+    /// The round of the highest ballot that the replica has promised (Raft's term).
     pub ballot: u64,
-    /// The number of its last issued command.
+    /// The log index of the replica's last committed command.
     pub issued: u64,
-    /// How often the leader changed since this replica started, the first election left out.
+    /// The number of leader changes since this replica started, not counting the first election.
     pub leader_changes: u64,
-    /// How often its log was made durable since this replica started: one sync can cover many
-    /// commands.
+    /// The number of log syncs since this replica started. One sync can cover many commands.
     pub syncs: u64,
-    /// The canonical hash of its issued state; none while a method runs there.
+    /// The canonical hash of the committed state, or `None` while a method is running.
     pub state_hash: Option<[u8; 32]>,
-    /// The hosts of the replicas that it hears and that hear it, its own among them.
+    /// The hosts whose replicas have two-way contact with this one, including its own host.
     pub hears: Vec<HostId>,
-    /// Whether those are enough to issue commands.
+    /// Whether the replicas in `hears` are enough to commit commands.
     pub has_quorum: bool,
-    /// How many requests wait for their execution here.
+    /// The number of requests queued for execution on this replica.
     pub waiting: u64,
-    /// The method that runs here.
+    /// The method that is running on this replica.
     pub running: Option<Running>,
     /// The interrupted method that this replica's program cannot finish.
     pub interrupted: Option<Running>,
-    /// The time, in RFC 3339, until which `now ()` stands still because it is ahead of the clock.
+    /// The time, in RFC 3339 format, until which `now ()` is frozen because it is ahead of the
+    /// system clock.
     pub stands_still_until: Option<String>,
 }
 
-/// The reason why the program of a replica cannot go on with its server.
+/// The reason why a replica's program cannot read the state of its server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unreadable {
     /// A message for the operator.
     pub reason: String,
-    /// The stored attributes that the program lacks, if nothing else is in the way.
+    /// The stored attributes that the program lacks, if they are the only obstacle.
     pub surplus: Vec<String>,
-    /// The number of the last command that the replica stores.
+    /// The log index of the last command that the replica stores.
     pub stored: u64,
 }
 
 impl Unreadable {
-    /// The reason of a replica under `protocol logical` that waits for a snapshot.
+    /// The `reason` of a replica under `protocol logical` that waits for a snapshot.
     pub const OTHER_BUILD: &str =
         "another program text has executed calls that no snapshot here covers";
 }
 
-/// A method that runs.
+/// A method call in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Running {
-    /// Its name.
+    /// The name of the method.
     pub method: String,
-    /// Who called it.
+    /// The request that started the call.
     pub request: RequestId,
-    /// For how long.
+    /// The time since the call started.
     pub age: Duration,
-    /// The servers that it has called last, and may wait for.
+    /// The servers that the method called most recently, and may be waiting for.
     pub calls: Vec<ServerId>,
 }
 
-/// How long what a host writes takes until it is durable.
+/// The latency of a host's disk writes, measured until they are durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct WriteTimes {
-    /// A mean of the last writes.
+    /// The moving average of recent writes.
     pub usual: Duration,
-    /// The slowest of the last minute or two.
+    /// The slowest write of the last minute or two.
     pub slowest: Duration,
-    /// For how long the oldest has been under way that is not durable yet.
+    /// The age of the oldest write that is not durable yet.
     pub waiting: Duration,
 }
 
@@ -111,7 +121,8 @@ pub struct DiskSpace {
     pub total_bytes: u64,
     /// Free space that the host keeps for its own records, by refusing calls that change data.
     pub reserve_bytes: u64,
-    /// A write is waiting for room. That also happens with free space, if a quota is used up.
+    /// Whether a write is waiting for space. This also happens with free space, if a quota is
+    /// exhausted.
     pub is_full: bool,
 }
 
@@ -123,121 +134,127 @@ impl DiskSpace {
     }
 }
 
-/// A server as the directory knows it.
+/// The directory's entry for a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerStatus {
-    /// Its identity.
+    /// The id of the server.
     pub server: ServerId,
-    /// Its class.
+    /// The name of the server's class.
     pub class: String,
-    /// Its name, if it has one.
+    /// The name of the server, if it has one.
     pub name: Option<String>,
-    /// The declared tolerance.
+    /// The declared tolerance: the number of host failures that the server should survive.
     pub tolerance: u32,
-    /// How its replicas are kept in step.
+    /// The replication protocol.
     pub protocol: Replication,
-    /// Whether its state survives restarts.
+    /// Whether the state survives restarts.
     pub durable: bool,
-    /// Where its replicas are.
+    /// The hosts that hold a replica.
     pub hosts: Vec<HostId>,
-    /// The hosts that are about to get one.
+    /// The hosts that are about to receive a replica.
     pub coming: Vec<HostId>,
 }
 
-/// What one host says.
+/// The report of one host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostStatus {
-    /// Who says it.
+    /// The reporting host.
     pub me: HostId,
-    /// Why it takes no part in the cluster; none if it does.
+    /// The reason why the host is excluded from the cluster, or `None` if it participates.
     pub absence: Option<String>,
-    /// The fingerprint of its program: of its classes, attributes and methods.
+    /// The fingerprint of the host's program, which covers its classes, attributes and methods.
     pub program: String,
-    /// The release of CMSL that this was built with.
+    /// The CMSL release that the program was built with.
     pub version: String,
-    /// How long its disk takes.
+    /// The write latency of the host's disk.
     pub writes: WriteTimes,
-    /// Nanoseconds by which its system clock is ahead of the median of the clocks that it hears.
+    /// Nanoseconds by which the host's system clock is ahead of the median of the reachable hosts'
+    /// clocks.
     pub clock_difference: i64,
-    /// Space on its disk; none if it has no data folder.
+    /// Disk space, or `None` if the host has no data folder.
     pub disk: Option<DiskSpace>,
-    /// The hosts of the cluster and whether `me` hears them.
+    /// The hosts of the cluster, and whether each is reachable from `me`.
     pub hosts: Vec<HostInfo>,
-    /// The servers that `me` knows to be running, in order.
+    /// The running servers according to `me`, ordered by id.
     pub servers: Vec<ServerStatus>,
-    /// The replicas on `me`, the directory's included, in order of servers.
+    /// The replicas on `me`, including the directory's, ordered by server id.
     pub replicas: Vec<ReplicaStatus>,
-    /// How `me` sends packets to each other host; empty until a server needs that.
+    /// The carrier (multicast, UDP or TCP) that `me` uses for packets to each other host. Empty
+    /// until a server needs one.
     pub carriers: Vec<(HostId, Carrier)>,
 }
 
-/// The views of all reachable hosts, put together.
+/// The merged reports of all reachable hosts.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct ClusterStatus {
-    /// All hosts; `alive` means that it answered.
+    /// All hosts. Here `alive` means that the host answered.
     pub hosts: Vec<HostInfo>,
     /// All servers, the directory first.
     pub servers: Vec<ServerView>,
-    /// The hosts that answered and take no part, with the reason.
+    /// The hosts that answered but are excluded from the cluster, each with the reason.
     pub absent: Vec<(HostId, String)>,
     /// The hosts that answered, with the fingerprints of their programs.
     pub programs: Vec<(HostId, String)>,
-    /// The hosts that answered, with what else is known of them.
+    /// The hosts that answered, with the rest of their reports.
     pub answered: Vec<(HostId, HostView)>,
 }
 
-/// What is known of a host that answered.
+/// Details of a host that answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostView {
-    /// The release of CMSL that its program was built with.
+    /// The CMSL release that the host's program was built with.
     pub version: String,
-    /// How long its disk takes.
+    /// The write latency of the host's disk.
     pub writes: WriteTimes,
-    /// Nanoseconds by which its system clock is ahead of the median of the clocks that it hears.
+    /// Nanoseconds by which the host's system clock is ahead of the median of the reachable hosts'
+    /// clocks.
     pub clock_difference: i64,
-    /// Space on its disk; none if it has no data folder.
+    /// Disk space, or `None` if the host has no data folder.
     pub disk: Option<DiskSpace>,
-    /// The hosts that answered as well, and do not hear it.
+    /// The other hosts that answered and cannot reach this one.
     pub unheard_by: Vec<HostId>,
-    /// How it sends packets to each other host; empty until a server needs that.
+    /// The carrier (multicast, UDP or TCP) that the host uses for packets to each other host. Empty
+    /// until a server needs one.
     pub carriers: Vec<(HostId, Carrier)>,
 }
 
-/// Whether calls to a server are answered.
+/// Whether a server answers calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Availability {
-    /// It has a leader that hears enough of the others, or a member that hears all members.
+    /// The leader can reach a quorum or, under `protocol logical`, a member can reach all members.
     Available,
-    /// Enough of its replicas answer, and none of them leads yet.
+    /// A quorum of replicas answers, but none of them is the leader yet.
     NoLeader,
-    /// Too few of its replicas answer.
+    /// Too few replicas answer.
     Unavailable,
 }
 
-/// A server with what its reachable replicas say.
+/// A server, with the merged reports of its reachable replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerView {
-    /// What the directory says.
+    /// The directory's entry for the server.
     pub about: ServerStatus,
-    /// The replica that leads, if any is known to.
+    /// The host of the leader, if a replica reports that it leads.
     pub leader: Option<HostId>,
-    /// The highest issued number among the reachable replicas.
+    /// The highest committed log index among the reachable replicas.
     pub issued: u64,
-    /// Whether calls are answered.
+    /// Whether the server answers calls.
     pub availability: Availability,
-    /// How many more of its hosts may fail without interrupting it.
+    /// The number of further host failures that the server would survive now.
     pub effective_tolerance: u32,
-    /// The hosts whose replicas are of no help now: they do not answer, have no vote, or the leader
-    /// does not hear them.
+    /// The hosts whose replicas do not count towards a quorum now: they do not answer, may not
+    /// vote, have a full disk, or are unreachable from the leader.
     pub missing: Vec<HostId>,
-    /// Leader changes after the first election, as the reachable replica that saw most counts them.
+    /// The number of leader changes after the first election: the maximum over the reachable
+    /// replicas.
     pub leader_changes: u64,
     /// The reachable replicas with their hosts.
     pub replicas: Vec<(HostId, ReplicaStatus)>,
 }
 
 impl ServerView {
-    /// The highest epoch that a member of a server on `protocol logical` is in.
+    /// Returns the highest epoch among the members, or `None` unless the server uses `protocol
+    /// logical`.
     #[must_use]
     pub fn epoch(&self) -> Option<u64> {
         let members = self.replicas.iter().filter(|(_, replica)| replica.votes);
@@ -245,13 +262,13 @@ impl ServerView {
         epoch.filter(|_| self.about.protocol == Replication::Logical)
     }
 
-    /// Whether that replica is a member of [this epoch](Self::epoch).
+    /// Whether `replica` is a member of the [highest epoch](Self::epoch).
     #[must_use]
     pub fn is_member(&self, replica: &ReplicaStatus) -> bool {
         replica.votes && self.epoch() == Some(replica.ballot)
     }
 
-    /// What the replica on a host says; none if it did not answer.
+    /// Returns the status of the replica on `host`, or `None` if that host did not report one.
     #[must_use]
     pub fn replica(&self, host: HostId) -> Option<&ReplicaStatus> {
         found(&self.replicas, host)
@@ -259,7 +276,7 @@ impl ServerView {
 }
 
 impl ClusterStatus {
-    /// The name of a host.
+    /// Returns the name of a host, or `?` for an unknown id.
     #[must_use]
     pub fn host_name(&self, id: HostId) -> &str {
         self.hosts
@@ -268,26 +285,27 @@ impl ClusterStatus {
             .map_or("?", |host| &host.name)
     }
 
-    /// The names of hosts, with commas between them.
+    /// Returns the names of `hosts`, separated by commas.
     #[must_use]
     pub fn names(&self, hosts: &[HostId]) -> String {
         let names: Vec<&str> = hosts.iter().map(|id| self.host_name(*id)).collect();
         names.join(", ")
     }
 
-    /// Why a host takes no part in the cluster; none if it does, or did not answer.
+    /// Returns the reason why a host is excluded from the cluster, or `None` if it participates or
+    /// did not answer.
     #[must_use]
     pub fn absence(&self, id: HostId) -> Option<&str> {
         found(&self.absent, id).map(String::as_str)
     }
 
-    /// The fingerprint of a host's program; none if it did not answer.
+    /// Returns the fingerprint of a host's program, or `None` if the host did not answer.
     #[must_use]
     pub fn program(&self, id: HostId) -> Option<&str> {
         found(&self.programs, id).map(String::as_str)
     }
 
-    /// What else a host said of itself; none if it did not answer.
+    /// Returns the details of a host, or `None` if it did not answer.
     #[must_use]
     pub fn answer(&self, id: HostId) -> Option<&HostView> {
         found(&self.answered, id)
@@ -300,7 +318,7 @@ fn found<T>(all: &[(HostId, T)], id: HostId) -> Option<&T> {
         .map(|(_, what)| what)
 }
 
-/// A size in the largest binary unit that it reaches, such as `1.5 GiB`.
+/// Formats a size in the largest binary unit that it reaches, such as `1.5 GiB`.
 #[must_use]
 pub fn size_text(bytes: u64) -> String {
     let units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
@@ -310,7 +328,7 @@ pub fn size_text(bytes: u64) -> String {
     }
 }
 
-/// Lower-case hexadecimal.
+/// Formats bytes as lower-case hexadecimal.
 #[must_use]
 pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
@@ -319,7 +337,7 @@ pub fn hex(bytes: &[u8]) -> String {
     })
 }
 
-/// The text as a JSON string.
+/// Returns `text` as a JSON string literal.
 #[must_use]
 pub fn quoted(text: &str) -> String {
     let mut json = String::from("\"");

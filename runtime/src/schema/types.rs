@@ -1,24 +1,24 @@
-//! Types as a state names them, and which may become which.
+//! Parses the type names stored in a state, and defines which types convert to which.
 
-/// No type is nested deeper.
+/// Maximum nesting depth of a type.
 const DEPTH_MAX: usize = 300;
 
-/// A type, as far as values of it are written differently.
+/// A type, in as much detail as affects the encoding of its values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Type {
-    /// A number, a string, a time: called so.
+    /// A built-in scalar type (a number, string, time, ...), by name.
     Plain(String),
     /// A reference to objects of this class.
     Reference(String),
     /// An enumeration with its values in order.
     Enumeration(Vec<String>),
-    /// What holds others, with their types: two for a map.
+    /// A collection with its element type, or with the key and value types of a map.
     Collection(Kind, Vec<Type>),
-    /// What is never written: futures, and objects of Rust code.
+    /// A type whose values are never stored: futures and extern Rust objects.
     Nothing,
 }
 
-/// What a collection is.
+/// The kind of a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// `list<…>`.
@@ -29,7 +29,7 @@ pub enum Kind {
     Bag,
     /// `map<…, …>`.
     Map,
-    /// With so many elements.
+    /// An array of this length.
     Array(usize),
 }
 
@@ -61,7 +61,8 @@ const COLLECTIONS: [(&str, Kind); 4] = [
     ("map", Kind::Map),
 ];
 
-/// A whole number by its type's width and sign; none for others.
+/// Returns the width in bits of an integer type and whether it is signed, or `None` for other
+/// types.
 pub(crate) fn whole(name: &str) -> Option<(u32, bool)> {
     Some(match name {
         "octet" => (8, false),
@@ -75,7 +76,7 @@ pub(crate) fn whole(name: &str) -> Option<(u32, bool)> {
     })
 }
 
-/// The text of a type, as far as it is not read.
+/// A recursive-descent parser for types. `rest` is the unparsed input.
 struct Text<'a> {
     rest: &'a str,
     depth: usize,
@@ -136,7 +137,7 @@ impl Text<'_> {
 }
 
 impl Type {
-    /// Reads a type as programs write it, an enumeration with its values behind it.
+    /// Parses a type in CMSL syntax. An enumeration is followed by its values: `level {low, high}`.
     #[must_use]
     pub fn parse(text: &str) -> Option<Type> {
         let mut text = Text {
@@ -146,8 +147,8 @@ impl Type {
         text.ty().filter(|_| text.rest.is_empty())
     }
 
-    /// Whether every value of this type is one of the other. Of enumerations only those that are
-    /// met must be there.
+    /// Whether every value of this type converts to `other`. Enumerations always pass, because only
+    /// the values that occur in the state must still exist; see `lost`.
     #[must_use]
     pub fn becomes(&self, other: &Type) -> bool {
         match (self, other) {
@@ -170,7 +171,7 @@ impl Type {
         }
     }
 
-    /// The names of the classes to which values of this type refer.
+    /// Returns the names of the classes that values of this type refer to.
     #[must_use]
     pub fn classes(&self) -> Vec<&str> {
         match self {
@@ -180,8 +181,8 @@ impl Type {
         }
     }
 
-    /// The values of enumerations in it that the other type, which it becomes, has no more: a state
-    /// that holds one is refused.
+    /// Returns the enumeration values in this type that `other`, the type it is converted to, no
+    /// longer has. A state that holds such a value is rejected.
     #[must_use]
     pub fn lost<'a>(&'a self, other: &Type) -> Vec<&'a str> {
         match (self, other) {
@@ -198,7 +199,7 @@ impl Type {
     }
 }
 
-/// The text of a type in which each class has the name that `rename` gives it, if it gives one.
+/// Returns `ty` with each class name replaced by the result of `rename`, unless that is `None`.
 #[must_use]
 pub fn with_class_names<'a>(ty: &str, rename: impl Fn(&str) -> Option<&'a str>) -> String {
     const DELIMITERS: [char; 7] = ['<', '>', '{', '}', '[', ']', ','];
@@ -216,7 +217,7 @@ pub fn with_class_names<'a>(ty: &str, rename: impl Fn(&str) -> Option<&'a str>) 
     text
 }
 
-/// Where an enumeration has a value that another one had: it belongs to its name.
+/// Returns the index of an enumeration value. Values are matched by name, so they may be reordered.
 pub(crate) fn place_of(value: &str, values: &[String]) -> Option<usize> {
     values.iter().position(|known| known == value)
 }
@@ -230,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn types_are_read_as_programs_write_them() {
+    fn types_are_parsed_in_cmsl_syntax() {
         let ty = Type::parse("map<string, list<a::level {low, high}>>[3]").unwrap();
         let levels = Type::Enumeration(vec!["low".to_owned(), "high".to_owned()]);
         let map = vec![
@@ -264,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_type_may_only_become_one_that_has_all_its_values() {
+    fn conversion_must_preserve_every_value() {
         for (was, is) in [
             ("int", "long"),
             ("octet", "short"),

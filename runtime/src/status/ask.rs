@@ -1,4 +1,4 @@
-//! Asking the hosts of a cluster about themselves.
+//! Queries the hosts of a cluster for their status.
 
 use super::{ClusterStatus, HostStatus};
 use crate::message::{FROM_CLIENT, TO_CLIENT, ToClient, ToKernel};
@@ -9,7 +9,8 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-/// A host that does not take a connection, or says nothing, for so long is left out.
+/// Time allowed for a host to accept the connection, and again to answer. A slower host is left
+/// out.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// No host of a cluster answered.
@@ -24,19 +25,20 @@ impl fmt::Display for NoAnswer {
 
 impl std::error::Error for NoAnswer {}
 
-/// What the hosts of a cluster say about themselves: those at `addresses` and those that these know
-/// of. Where connections are encrypted, one of them must be on this host.
+/// Returns the status of a cluster. Queries the hosts at `addresses`, then every other host that
+/// those report. If the cluster encrypts its connections, one of the addresses must be on this
+/// machine.
 ///
 /// # Errors
-/// If none of them answers within a few seconds.
+/// If no host answers within a few seconds.
 pub fn ask(addresses: &[SocketAddr]) -> Result<ClusterStatus, NoAnswer> {
     ask_with(addresses, &Access::default())
 }
 
-/// The same, with the keys for an encrypted cluster.
+/// Like [`ask`], with the keys for an encrypted cluster.
 ///
 /// # Errors
-/// As [`ask`].
+/// If no host answers within a few seconds.
 pub fn ask_with(addresses: &[SocketAddr], access: &Access) -> Result<ClusterStatus, NoAnswer> {
     find_key(addresses, &identity(), access);
     let mut asked: BTreeSet<SocketAddr> = BTreeSet::new();
@@ -46,7 +48,7 @@ pub fn ask_with(addresses: &[SocketAddr], access: &Access) -> Result<ClusterStat
     while !next.is_empty() || reports.is_empty() {
         for (address, answer) in ask_each(&next, access) {
             match answer {
-                // A host may have been asked under two addresses.
+                // A host may have been queried under two addresses.
                 Ok(report) if reports.iter().all(|known| own(known) != own(&report)) => {
                     reports.push(report);
                 }
@@ -58,7 +60,7 @@ pub fn ask_with(addresses: &[SocketAddr], access: &Access) -> Result<ClusterStat
             return Err(NoAnswer(why));
         }
         asked.append(&mut next);
-        // One whose own address was not among these has answered already.
+        // Skip hosts that have already answered under another address.
         let answered: Vec<_> = reports.iter().map(own).collect();
         let known = reports.iter().flat_map(|report| &report.hosts);
         access.list(Listed::of(&known.clone().cloned().collect::<Vec<_>>()));
@@ -71,7 +73,8 @@ pub fn ask_with(addresses: &[SocketAddr], access: &Access) -> Result<ClusterStat
     Ok(ClusterStatus::merge(&reports))
 }
 
-/// Who it is that answered; hosts that were started with other peers number them otherwise.
+/// Returns the name and address of the reporting host. Its id would not identify it, because hosts
+/// that were started with different `--peers` number the hosts differently.
 fn own(report: &HostStatus) -> Option<(&str, SocketAddr)> {
     let own = report.hosts.iter().find(|host| host.id == report.me)?;
     Some((&own.name, own.address))
@@ -79,7 +82,7 @@ fn own(report: &HostStatus) -> Option<(&str, SocketAddr)> {
 
 type Answer = Result<HostStatus, Closed>;
 
-/// All at the same time, so that those that are down cost the time of one.
+/// Queries all addresses in parallel, so that the timeouts of unreachable hosts overlap.
 fn ask_each(addresses: &BTreeSet<SocketAddr>, access: &Access) -> Vec<(SocketAddr, Answer)> {
     std::thread::scope(|scope| {
         let start = |address: &SocketAddr| {
@@ -87,7 +90,7 @@ fn ask_each(addresses: &BTreeSet<SocketAddr>, access: &Access) -> Vec<(SocketAdd
             (address, scope.spawn(move || ask_host(address, access)))
         };
         let asking: Vec<_> = addresses.iter().map(start).collect();
-        let lost = || Err(Closed::Network("asking it failed".to_owned()));
+        let lost = || Err(Closed::Network("the query thread panicked".to_owned()));
         asking
             .into_iter()
             .map(|(address, thread)| (address, thread.join().unwrap_or_else(|_| lost())))
@@ -101,7 +104,7 @@ fn identity() -> Identity {
 
 fn ask_host(address: SocketAddr, access: &Access) -> Answer {
     let mut talk = Talk::open(address, &identity(), access, TIMEOUT)?;
-    let garbage = || Closed::Garbage("it is no kernel of ours".to_owned());
+    let garbage = || Closed::Garbage("the peer is not a CMSL kernel".to_owned());
     if talk.peer.identity.role != Role::Kernel {
         return Err(garbage());
     }
@@ -129,7 +132,7 @@ mod tests {
     use std::net::TcpListener;
 
     #[test]
-    fn the_keys_of_hosts_still_count_after_none_has_answered() {
+    fn host_keys_stay_trusted_after_no_host_answered() {
         let host = Secret::of([1; 32]).public();
         let listed = Listed {
             hosts: [host].into(),

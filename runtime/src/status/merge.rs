@@ -1,9 +1,9 @@
-//! Putting together what the hosts of a cluster say, each from where it stands.
+//! Merges the reports of the hosts, which may disagree, into one status.
 //!
-//! The host that has issued most of the directory, and takes part, says which hosts and servers
-//! there are. A server is what its leader says, if that hears enough of the others: what a host
-//! says that nobody hears is no help to it. A server without a leader is what the members of its
-//! highest epoch say.
+//! The lists of hosts and servers come from the participating host with the highest committed index
+//! in the directory. The health of a server comes from its leader, if that has a quorum: a replica
+//! that answers the query but is unreachable from the leader does not count. For a server on
+//! `protocol logical`, it comes from the members of the highest epoch.
 
 use super::{
     Availability, ClusterStatus, HostStatus, HostView, ReplicaStatus, ServerStatus, ServerView,
@@ -11,7 +11,7 @@ use super::{
 use crate::identity::{HostId, HostInfo, Replication, ServerId};
 
 impl ClusterStatus {
-    /// Puts the hosts' own reports together.
+    /// Merges the reports of individual hosts.
     #[must_use]
     pub fn merge(reports: &[HostStatus]) -> Self {
         let Some(newest) = reports
@@ -61,13 +61,14 @@ impl ClusterStatus {
 
 type Placed<'a> = Vec<(HostId, &'a HostStatus)>;
 
-/// The hosts, and which of them each report is of. One that was started with other peers may number
-/// them otherwise, or be none of them: then it is shown behind them.
+/// Returns the list of hosts, and each report with the id of its host in that list. Reports are
+/// matched by name, because a host that was started with different `--peers` may use other ids. A
+/// host that is not in `known` is appended.
 fn placed<'a>(known: &[HostInfo], reports: &'a [HostStatus]) -> (Vec<HostInfo>, Placed<'a>) {
     let mut hosts = known.to_vec();
     for host in &mut hosts {
         host.alive = false;
-        // A host may still look up a name that another one has found.
+        // Port 0 marks a host name that is not resolved yet. Another host may have resolved it.
         let mut others = reports.iter().flat_map(|report| &report.hosts);
         let found = |other: &&HostInfo| other.name == host.name && other.address.port() != 0;
         if host.address.port() == 0
@@ -104,7 +105,7 @@ fn placed<'a>(known: &[HostInfo], reports: &'a [HostStatus]) -> (Vec<HostInfo>, 
     (hosts, placed)
 }
 
-/// Who takes part and does not hear that host.
+/// Returns the participating hosts that cannot reach host `id`.
 fn unheard_by(id: HostId, reports: &Placed<'_>) -> Vec<HostId> {
     let others = reports.iter();
     let others = others.filter(|(other, report)| *other != id && report.absence.is_none());
@@ -115,7 +116,8 @@ fn unheard_by(id: HostId, reports: &Placed<'_>) -> Vec<HostId> {
     deaf.map(|(other, _)| *other).collect()
 }
 
-/// Among equals the leader counts: it alone decides which replicas move.
+/// Ranks a report by its committed index in the directory. The leader wins a tie, because only the
+/// leader decides which replicas move.
 fn directory_progress(report: &HostStatus) -> (u64, bool) {
     report
         .replicas
@@ -172,8 +174,9 @@ fn view(about: &ServerStatus, reports: &Placed<'_>) -> ServerView {
     }
 }
 
-/// A server on `protocol logical` answers while all its members do, and survives all but one of
-/// them as long as the directory can begin another epoch.
+/// Recomputes the availability of a server on `protocol logical`. Such a server is available while
+/// all its members are reachable. It survives the loss of all members but one, as long as the
+/// directory can start a new epoch.
 fn judge_by_members(view: &mut ServerView, directory_tolerance: u32) {
     let members = || view.replicas.iter().filter(|(_, one)| view.is_member(one));
     let answering = members().find(|(_, member)| member.has_quorum);
@@ -186,7 +189,7 @@ fn judge_by_members(view: &mut ServerView, directory_tolerance: u32) {
         None => (Availability::Unavailable, 0),
     };
     let others = u32::try_from(others).unwrap_or(u32::MAX);
-    // A spare that answers is missed only where it should have become a member.
+    // A reachable spare counts as missing only if it should have become a member.
     let is_short = answering.is_some() && others < view.about.tolerance;
     let is_missing =
         |host: &HostId| view.replica(*host).is_none() || (is_short && !helping.contains(host));

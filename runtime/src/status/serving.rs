@@ -1,16 +1,20 @@
-//! Whether a host does its part: what a service manager waits for before it goes on to the next.
+//! The readiness check of a host. In a rolling restart, a service manager waits for it before it
+//! stops the next host.
 
 use super::{Availability, ClusterStatus, ServerStatus, ServerView};
 use crate::identity::{HostId, Replication, ServerId};
 
 impl ClusterStatus {
-    /// What is missing until this host serves.
+    /// Returns the reason why `host` is not ready, or `None` if it is. A host is ready when its
+    /// servers are available and its replicas have caught up, including those that are moving to
+    /// it.
     #[must_use]
     pub fn lacks(&self, host: HostId) -> Option<String> {
         self.lacks_at_present(host).or_else(|| self.awaits(host))
     }
 
-    /// A replica that is to come to this host, unless that move cannot go on.
+    /// Describes a replica that is still moving to `host`. Moves that cannot make progress are
+    /// ignored.
     fn awaits(&self, host: HostId) -> Option<String> {
         let is_down = |server: &ServerView| server.availability == Availability::Unavailable;
         let takes_part = |one: &HostId| self.answer(*one).is_some() && self.absence(*one).is_none();
@@ -23,12 +27,12 @@ impl ClusterStatus {
             coming.contains(&host) && coming.iter().all(takes_part) && !is_down(server)
         })?;
         Some(format!(
-            "its replica of {} is still to come",
+            "its replica of {} has not arrived yet",
             server.title()
         ))
     }
 
-    /// What is missing until this host serves with the replicas that it has.
+    /// Like `lacks`, but ignores replicas that are still moving to `host`.
     pub(crate) fn lacks_at_present(&self, host: HostId) -> Option<String> {
         let name = self.host_name(host);
         if let Some(why) = self.absence(host) {
@@ -40,8 +44,8 @@ impl ClusterStatus {
         if answer.disk.is_some_and(|disk| disk.is_full) {
             return Some("its disk is full".to_owned());
         }
-        // What is on other hosts alone is their business, and what a restart has ended does not
-        // come back.
+        // Ignore servers without a replica here, and volatile servers whose only replica is here: a
+        // restart has lost those for good.
         let is_here = |server: &&ServerView| {
             let ServerStatus { hosts, durable, .. } = &server.about;
             hosts.contains(&host) && (*durable || hosts.len() > 1)
@@ -50,13 +54,14 @@ impl ClusterStatus {
             if server.availability != Availability::Available {
                 return Some(format!("{} is not available", server.title()));
             }
-            // It waits for the other hosts to get its build, so these must not wait for it.
+            // This replica waits until the other hosts run its build, so their upgrade must not
+            // wait for it.
             let is_outdated = server.replica(host).is_some_and(|replica| replica.outdated);
             if is_outdated && server.about.protocol == Replication::Logical {
                 return None;
             }
             let is_missing = server.missing.contains(&host);
-            is_missing.then(|| format!("its replica of {} is not level yet", server.title()))
+            is_missing.then(|| format!("its replica of {} has not caught up yet", server.title()))
         })
     }
 }

@@ -1,4 +1,4 @@
-//! The status of a cluster for people.
+//! Renders the status of a cluster as text.
 
 use super::{
     Availability, ClusterStatus, HostView, ReplicaStatus, Running, ServerView, hex, size_text,
@@ -8,19 +8,19 @@ use crate::transport::Carrier;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-/// How much of a state hash is enough to tell two apart by eye.
+/// Number of hexadecimal digits shown of a hash: enough to tell two hashes apart by eye.
 const HASH_SHOWN: usize = 12;
-/// A write that takes longer is shown.
+/// Threshold for reporting a slow write.
 const SLOW_WRITE: Duration = Duration::from_secs(1);
-/// A method that runs for longer is shown.
+/// Threshold for reporting a running method.
 const LONG_RUN: Duration = Duration::from_millis(100);
 
-/// A smaller difference between clocks is not shown, in seconds: it may be the delay of a
+/// Threshold for reporting a clock difference, in seconds. A smaller one may just be the delay of a
 /// heartbeat.
 const CLOCK_DIFFERENCE_MIN: f64 = 0.25;
 
 impl ServerView {
-    /// The class, and the name if there is one.
+    /// Returns the server's class, followed by its name if it has one.
     #[must_use]
     pub fn title(&self) -> String {
         match &self.about.name {
@@ -31,7 +31,7 @@ impl ServerView {
 }
 
 impl ClusterStatus {
-    /// The whole for a person.
+    /// Renders the status as human-readable text, as `cmsl status` prints it.
     #[must_use]
     pub fn to_text(&self) -> String {
         render(self)
@@ -75,7 +75,7 @@ fn render(status: &ClusterStatus) -> String {
     text
 }
 
-/// A host that answers, with what is wrong about it.
+/// Describes a host that answered, including any problems.
 fn up(status: &ClusterStatus, answer: &HostView) -> String {
     let mut text = String::from("up");
     if !answer.writes.usual.is_zero() {
@@ -83,7 +83,11 @@ fn up(status: &ClusterStatus, answer: &HostView) -> String {
         let _ = write!(text, ", writes take {millis:.1} ms");
     }
     if !answer.unheard_by.is_empty() {
-        let _ = write!(text, ", not heard by {}", status.names(&answer.unheard_by));
+        let _ = write!(
+            text,
+            ", unreachable from {}",
+            status.names(&answer.unheard_by)
+        );
     }
     for carrier in Carrier::ALL {
         let served = answer.carriers.iter().filter(|(_, by)| *by == carrier);
@@ -109,7 +113,7 @@ fn up(status: &ClusterStatus, answer: &HostView) -> String {
         let (free, total) = (size_text(disk.free_bytes), size_text(disk.total_bytes));
         let _ = write!(text, ", {free} of {total} free");
         if disk.is_full {
-            text.push_str(", writes wait for room");
+            text.push_str(", writes wait for disk space");
         } else if disk.is_short() {
             let _ = write!(
                 text,
@@ -121,7 +125,7 @@ fn up(status: &ClusterStatus, answer: &HostView) -> String {
     text
 }
 
-/// Whether a server is there, and how many more of its hosts may fail.
+/// Describes whether a server is available, and how many more host failures it tolerates.
 fn availability(status: &ClusterStatus, view: &ServerView) -> String {
     let missing = status.names(&view.missing);
     match view.availability {
@@ -152,7 +156,7 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
     };
     let _ = writeln!(
         text,
-        "  {} ({}): issued {}, {}{durable}, {protocol}",
+        "  {} ({}): committed {}, {}{durable}, {protocol}",
         view.title(),
         about.server,
         view.issued,
@@ -165,14 +169,16 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
     {
         let _ = writeln!(
             text,
-            "    now () stands still until {until}, which it has returned before; see `kernel reset-clock`"
+            "    now () is frozen until {until}, a time that it has already returned; see `kernel \
+             reset-clock`"
         );
     }
     if let Some(Running { method, .. }) = replicas.find_map(|replica| replica.interrupted.as_ref())
     {
         let _ = writeln!(
             text,
-            "    {method} was interrupted, and waits for the program that began it; see `kernel abandon`"
+            "    {method} was interrupted, and waits for the program that started it; see `kernel \
+             abandon`"
         );
     }
     text.push_str(&unreadable(view));
@@ -190,7 +196,7 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
         };
         let _ = writeln!(
             text,
-            "    {name:width$}  {role:7}  issued {}  {round} {}  state {}{}",
+            "    {name:width$}  {role:7}  committed {}  {round} {}  state {}{}",
             replica.issued,
             replica.ballot,
             hash.get(..HASH_SHOWN).unwrap_or(&hash),
@@ -199,8 +205,8 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
     }
 }
 
-/// The line for a server that does not answer because its hosts run another program than the one
-/// that wrote its state.
+/// Returns the line for a server that is unavailable because its hosts run a different program from
+/// the one that wrote its state. Returns an empty string for other servers.
 fn unreadable(view: &ServerView) -> String {
     let reports = view
         .replicas
@@ -229,7 +235,7 @@ fn role(view: &ServerView, host: HostId, replica: &ReplicaStatus) -> &'static st
     }
 }
 
-/// What a replica has to do, if that is worth a word.
+/// Describes a replica's lag, long-running method and queue. Empty if it has none.
 fn work(view: &ServerView, replica: &ReplicaStatus) -> String {
     let mut text = String::new();
     let behind = view.issued.saturating_sub(replica.issued);
@@ -339,16 +345,16 @@ mod tests {
     }
 
     #[test]
-    fn a_person_sees_who_leads_and_who_does_not_answer() {
+    fn text_shows_the_leader_and_unreachable_hosts() {
         let text = status().to_text();
         for expected in [
             "  host1  127.0.0.1:4001  takes no part  program former, CMSL 0.1.0\n",
             "  host3  127.0.0.1:4003  does not answer\n",
             "  host2  127.0.0.1:4002  up, slow disk: a write took 2.5 s, 1.5 MiB of 20.0 GiB free, below the reserve of 64.0 MiB  program later, CMSL 0.1.0\n",
-            "  directory (server 0): issued 0, unavailable without host1, host2, host3, durable",
-            "  database (server 3): issued 41, tolerates 0 now of 1 (without host1, host3), durable",
-            "    host1  no vote  issued 40  ballot 7  state abababababab  1 behind\n",
-            "    host2  leads    issued 41  ballot 7  state abababababab  runs add for 12.0 s, calls server 2, server 4  2 waiting\n",
+            "  directory (server 0): committed 0, unavailable without host1, host2, host3, durable",
+            "  database (server 3): committed 41, tolerates 0 now of 1 (without host1, host3), durable",
+            "    host1  no vote  committed 40  ballot 7  state abababababab  1 behind\n",
+            "    host2  leads    committed 41  ballot 7  state abababababab  runs add for 12.0 s, calls server 2, server 4  2 waiting\n",
             "    host3  does not answer\n",
         ] {
             assert!(text.contains(expected), "{text}");

@@ -1,4 +1,4 @@
-//! How a host's report is written down.
+//! The wire encoding of a host's report.
 
 use super::{DiskSpace, HostStatus, ReplicaStatus, Running, ServerStatus, Unreadable, WriteTimes};
 use crate::identity::{Replication, RequestId};

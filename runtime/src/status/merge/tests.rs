@@ -1,11 +1,11 @@
-//! Bad days as reports, and what is made of them.
+//! Tests of merging the reports of partitioned and failed hosts.
 
 use super::*;
 use crate::transport::Carrier;
 
 const SERVER: ServerId = ServerId(3);
 
-/// What a host says that hears these, with a replica that leads or follows.
+/// Returns the report of host `me`, which can reach the hosts in `hears`.
 fn report(me: u16, hears: &[u16], leads: bool) -> HostStatus {
     let hosts = (0..3).map(|id| HostInfo {
         id: HostId(id),
@@ -57,7 +57,7 @@ fn seen(reports: &[HostStatus]) -> (Availability, u32, Vec<HostId>) {
 }
 
 #[test]
-fn a_server_tolerates_what_it_declares_when_all_hear_each_other() {
+fn fully_connected_server_has_its_declared_tolerance() {
     let all = [
         report(0, &[1, 2], true),
         report(1, &[0, 2], false),
@@ -67,7 +67,7 @@ fn a_server_tolerates_what_it_declares_when_all_hear_each_other() {
 }
 
 #[test]
-fn a_host_that_answers_and_is_not_heard_is_no_help() {
+fn host_unreachable_from_the_leader_counts_as_missing() {
     let all = [
         report(0, &[1], true),
         report(1, &[0], false),
@@ -87,16 +87,16 @@ fn without_a_majority_a_server_is_unavailable() {
 }
 
 #[test]
-fn with_a_majority_and_nobody_who_leads_there_is_no_leader() {
+fn majority_without_a_leader_is_reported_as_no_leader() {
     let two = [report(0, &[1], false), report(1, &[0], false)];
     assert_eq!(seen(&two).0, Availability::NoLeader);
-    // One that leads and hears nobody does not lead.
+    // A leader that cannot reach any follower does not count as a leader.
     let apart = [report(0, &[], true), report(1, &[], false)];
     assert_eq!(seen(&apart).0, Availability::NoLeader);
 }
 
 #[test]
-fn a_host_that_was_started_with_other_peers_counts_under_its_name() {
+fn host_started_with_other_peers_is_matched_by_name() {
     let mut other = report(1, &[], false);
     for (host, name) in other.hosts.iter_mut().zip(["a", "h3", "z"]) {
         name.clone_into(&mut host.name);
@@ -110,9 +110,9 @@ fn a_host_that_was_started_with_other_peers_counts_under_its_name() {
     assert_eq!(status.absence(HostId(1)), None);
 }
 
-/// A host that has just heard of another may not have looked its name up yet.
+/// A host may not have resolved the name of a new host yet.
 #[test]
-fn an_address_is_known_when_one_host_knows_it() {
+fn address_is_taken_from_any_host_that_resolved_it() {
     let mut reports = [report(0, &[1], true), report(1, &[0], false)];
     let known = reports[1].hosts[2].address;
     reports[0].hosts[2].address = ([0, 0, 0, 0], 0).into();
@@ -120,7 +120,7 @@ fn an_address_is_known_when_one_host_knows_it() {
 }
 
 #[test]
-fn a_host_serves_when_its_replicas_are_of_use() {
+fn host_is_ready_when_its_replicas_have_caught_up() {
     let lacks = |reports: &[HostStatus], host| ClusterStatus::merge(reports).lacks(HostId(host));
     let two = [report(0, &[1], true), report(1, &[0], false)];
     assert_eq!(lacks(&two, 1), None);
@@ -130,12 +130,12 @@ fn a_host_serves_when_its_replicas_are_of_use() {
     assert_eq!(lacks(&alone, 0).unwrap(), "store is not available");
     let mut late = two;
     late[1].replicas[0].votes = false;
-    let why = "its replica of store is not level yet";
+    let why = "its replica of store has not caught up yet";
     assert_eq!(lacks(&late, 1).unwrap(), why);
 }
 
 #[test]
-fn a_host_waits_for_a_replica_that_can_come() {
+fn readiness_waits_only_for_moves_that_can_progress() {
     let mut all = [
         report(0, &[1, 2], true),
         report(1, &[0, 2], false),
@@ -147,7 +147,7 @@ fn a_host_waits_for_a_replica_that_can_come() {
     let lacks = |reports: &[HostStatus]| ClusterStatus::merge(reports).lacks(HostId(1));
     assert_eq!(
         lacks(&all).unwrap(),
-        "its replica of store is still to come"
+        "its replica of store has not arrived yet"
     );
     assert_eq!((lacks(&all[..2]), lacks(&all[1..])), (None, None));
     assert_eq!(ClusterStatus::merge(&all).lacks_at_present(HostId(1)), None);
@@ -164,7 +164,7 @@ fn a_host_waits_for_a_replica_that_can_come() {
 }
 
 #[test]
-fn the_leader_of_the_directory_says_what_moves() {
+fn pending_moves_come_from_the_directory_leader() {
     let mut two = [report(0, &[1, 2], true), report(1, &[0], false)];
     for report in &mut two {
         report.replicas[0].server = ServerId::DIRECTORY;
@@ -173,7 +173,7 @@ fn the_leader_of_the_directory_says_what_moves() {
     assert_eq!(ClusterStatus::merge(&two).servers[0].about.coming, []);
 }
 
-/// What a host says that takes these for the members of that epoch.
+/// Returns the report of host `me`, which considers `members` the members of `epoch`.
 fn logical(me: u16, epoch: u64, members: &[u16]) -> HostStatus {
     let mut report = report(me, &[0, 1, 2], false);
     let is_member = members.contains(&me);
@@ -200,7 +200,7 @@ fn a_logical_server_has_members_spares_and_no_leader() {
     for expected in [
         "up, multicast to h2, tcp to h3\n",
         "tolerates 1 now of 1, durable, protocol logical\n",
-        "h2  member   issued 0  epoch 4",
+        "h2  member   committed 0  epoch 4",
         "h3  spare  ",
         r#""leader":null"#,
         r#""protocol":"logical","epoch":4}"#,
@@ -234,7 +234,7 @@ fn a_logical_server_tolerates_no_more_than_the_directory() {
 }
 
 #[test]
-fn nobody_waits_for_a_logical_replica_of_another_build() {
+fn readiness_ignores_a_logical_replica_of_another_build() {
     let mut two = [logical(0, 2, &[0]), logical(1, 2, &[0])];
     assert!(ClusterStatus::merge(&two).lacks(HostId(1)).is_some());
     two[1].replicas[0].outdated = true;
