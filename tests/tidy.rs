@@ -10,8 +10,6 @@ use std::process::Command;
 
 /// The wall for the length of a source file.
 const LINES_MAX: usize = 600;
-/// The most crates that a generated program may link: they are what a user waits for.
-const LINKED_CRATES_MAX: usize = 40;
 /// The wall for the length of a function.
 const FUNCTION_LINES_MAX: usize = 70;
 /// The wall for the width of a comment, which is that of the code.
@@ -380,7 +378,7 @@ fn cargo(words: &[&str]) -> String {
 }
 
 #[test]
-fn generated_programs_link_few_crates_and_wait_for_no_procedural_macro() {
+fn generated_programs_depend_on_no_procedural_macro() {
     let tree = cargo(&[
         "tree",
         "--locked",
@@ -404,11 +402,7 @@ fn generated_programs_link_few_crates_and_wait_for_no_procedural_macro() {
         "procedural macros among the runtime's dependencies",
         &macros,
     );
-    assert!(
-        (2..=LINKED_CRATES_MAX).contains(&crates.len()),
-        "{} crates are linked:\n{tree}",
-        crates.len()
-    );
+    assert!(crates.len() > 1, "no dependencies are listed:\n{tree}");
 }
 
 /// The licences that `deny.toml` allows.

@@ -24,6 +24,7 @@ pub mod contact;
 pub mod embed;
 #[doc(hidden)]
 pub mod identity;
+mod json;
 #[cfg(feature = "host")]
 #[doc(hidden)]
 pub mod kernel;

@@ -1,6 +1,7 @@
-//! What a compiled program registers with the runtime: its name, its server classes and its main.
+//! The description of a compiled program (its name, server classes and `main`), and the entry point
+//! of its executable.
 //!
-//! Generated code has one `static PROGRAM: Program` and hands it to the runtime in `fn main`.
+//! Generated code has one `static PROGRAM: Program`, and passes it to the runtime in `fn main`.
 
 mod help;
 mod inspect;
@@ -18,55 +19,56 @@ use crate::client::Connector;
 use crate::object::Service;
 use std::fmt;
 
-/// One compiled program.
+/// A compiled program.
 pub struct Program {
-    /// Its name, for logs and the status display.
+    /// The name shown in logs and in the status.
     pub name: &'static str,
-    /// Stands for its classes with their attributes and calls: texts that have the same are one
-    /// program.
+    /// A hash of the classes with their attributes and method signatures. Builds with the same
+    /// fingerprint count as the same program.
     pub fingerprint: &'static str,
-    /// The server classes, each under its CMSL name.
+    /// The server classes.
     pub classes: &'static [ServerClass],
-    /// Runs `main` and gives the exit status; reports an uncaught exception itself (status 101).
+    /// Runs `main` and returns the exit status. It reports an uncaught exception itself (status
+    /// 101).
     pub main: fn(Start) -> i32,
 }
 
 /// A class whose objects may run as servers.
 pub struct ServerClass {
-    /// Its CMSL name, with its module path (`airspace::database`).
+    /// The CMSL name with its module path, such as `airspace::database`.
     pub name: &'static str,
-    /// Its former names, under which the directory may list its servers.
+    /// Former names, under which the directory may still list servers of this class.
     pub was: &'static [&'static str],
-    /// Its methods may call, create or delete other servers: then they run on threads of their own,
-    /// and keep a journal.
+    /// Whether its methods may call, create or delete other servers. Such methods run on their own
+    /// threads and keep a journal.
     pub calls_servers: bool,
-    /// Its methods may wait in embedding Rust code: in a simulation they run on threads of their
-    /// own too.
+    /// Whether its methods may block in extern Rust code. In a simulation, such methods also run on
+    /// their own threads.
     pub calls_rust: bool,
-    /// Stands for what its methods do, and all that they use: one that was interrupted is ended
-    /// only by the same code.
+    /// A hash of the methods and all code that they use. An interrupted method is resumed only by
+    /// code with the same hash.
     pub code: u64,
-    /// Holds resources that no replica could copy (extern objects): then it has one replica only.
+    /// Whether the class holds resources that cannot be copied (extern objects). Its servers then
+    /// have only one replica.
     pub unreplicable: bool,
-    /// A replica without state: the constructor arrives as the first command.
+    /// Creates a replica without state. The constructor call arrives as the first command.
     pub blank: fn() -> Box<dyn Service>,
-    /// The numbers of the parameterless methods that return a string, by name: for looking into a
-    /// replica's state from outside with [`inspect`](crate::object::inspect).
+    /// The names and ids of the parameterless methods that return a string, which
+    /// [`inspect`](crate::object::inspect) can run on a copy of the state.
     pub queries: &'static [(&'static str, u64)],
-    /// The names of its constructors and public methods, with the numbers under which they are
-    /// called.
+    /// The names and ids of the constructors and public methods.
     pub calls: &'static [(&'static str, u64)],
-    /// The methods that may call servers, with the numbers that they had in the first release.
+    /// The methods that may call servers, as pairs of the id in release 0.1.0 and the current id.
     pub first_calls: &'static [(u32, u64)],
 }
 
 impl ServerClass {
-    /// Its present name and its former ones.
+    /// Returns the former names, followed by the current one.
     pub fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
         self.was.iter().copied().chain([self.name])
     }
 
-    /// Whether this is its present name or a former one.
+    /// Whether `name` is the current name or a former one.
     #[must_use]
     pub fn is_called(&self, name: &str) -> bool {
         self.names().any(|known| known == name)
@@ -80,18 +82,18 @@ impl fmt::Debug for Program {
 }
 
 impl Program {
-    /// The class with this name.
+    /// Returns the server class with this current or former name.
     #[must_use]
     pub fn class(&self, name: &str) -> Option<&'static ServerClass> {
         self.classes.iter().find(|class| class.is_called(name))
     }
 }
 
-/// What main starts with.
+/// The inputs of `main`.
 pub struct Start {
-    /// The program's own arguments: what `args()` and main's parameter give.
+    /// The program's own arguments, which `args ()` and the parameter of `main` provide.
     pub arguments: Vec<String>,
-    /// Reaches the cluster, once a server is needed.
+    /// Connects to the cluster when the program first needs a server.
     pub connector: Connector,
     /// The seed of `random()`.
     pub seed: u64,

@@ -6,7 +6,6 @@
 //! on neither states nor hosts.
 
 mod file;
-mod json;
 mod types;
 
 pub use file::{Attribute, Class, Enumeration, FORMAT, Invariant, Method, Schema};

@@ -20,6 +20,7 @@ mod text;
 mod wire;
 
 use crate::identity::{HostId, HostInfo, Replication, RequestId, ServerId};
+use crate::json::{Json, Layout};
 use crate::transport::Carrier;
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -340,18 +341,5 @@ pub fn hex(bytes: &[u8]) -> String {
 /// Returns `text` as a JSON string literal.
 #[must_use]
 pub fn quoted(text: &str) -> String {
-    let mut json = String::from("\"");
-    for c in text.chars() {
-        match c {
-            '"' => json.push_str("\\\""),
-            '\\' => json.push_str("\\\\"),
-            '\n' => json.push_str("\\n"),
-            c if u32::from(c) < 0x20 => {
-                let _ = write!(json, "\\u{:04x}", u32::from(c));
-            }
-            c => json.push(c),
-        }
-    }
-    json.push('"');
-    json
+    Json::from(text).render(Layout::Compact)
 }

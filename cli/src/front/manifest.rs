@@ -12,6 +12,10 @@ const PROFILES: &str = "\
 opt-level = 1
 debug = \"line-tables-only\"
 
+# Parsing arguments needs no speed, and optimising clap would take four times as long.
+[profile.dev.package.clap_builder]
+opt-level = 0
+
 [profile.release]
 debug = \"line-tables-only\"
 overflow-checks = true

@@ -1,8 +1,12 @@
-//! A host of the cluster within the user's own process.
+//! A host that runs inside the user's own process.
+//!
+//! `HostBuilder` translates its settings into the arguments of `BIN kernel`, so that both ways of
+//! starting a host are validated by the same code.
 
 use super::cluster::{Cluster, SESSIONS_MAX};
 use crate::contact::Contact;
 use crate::identity::HostId;
+use crate::kernel::commands::arguments::NotRun;
 use crate::kernel::commands::{self, Command};
 use crate::kernel::driver::{Embedded, LimitSettings};
 use crate::kernel::options::KernelOptions;
@@ -20,13 +24,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// The flags of `BIN kernel` that are methods here.
+/// The options of `BIN kernel` that are builder methods here. Error messages name the method
+/// instead.
 const FLAGS: [&str; 6] = ["listen", "address", "peers", "data", "log", "metrics"];
 
-/// The settings of a host that is to run in this process; [`spawn`](Self::spawn) starts it.
+/// The settings of a host that will run in this process. [`spawn`](Self::spawn) starts it.
 ///
-/// One of [`peers`](Self::peers), [`init`](Self::init) and [`join`](Self::join) says how it gets
-/// into a cluster. Without any, the data folder must be that of a host already.
+/// Choose how the host enters a cluster with one of [`peers`](Self::peers), [`init`](Self::init)
+/// and [`join`](Self::join). Without any of them, the data folder must already belong to a host.
 #[must_use = "nothing runs before `.spawn().await`"]
 pub struct HostBuilder {
     program: &'static Program,
@@ -39,13 +44,13 @@ pub struct HostBuilder {
     limits: LimitSettings,
 }
 
-/// Why a host did not start, or does not serve.
+/// The reason why a host did not start, is not ready, or has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostError(String);
 
-/// A host that runs in this process. It stands for its [`Cluster`] wherever one is asked for.
+/// A host running in this process. It dereferences to its [`Cluster`].
 ///
-/// When it is dropped it stops as with [`stop`](Self::stop), but nobody waits for that.
+/// Dropping it stops the host like [`stop`](Self::stop), but without waiting.
 pub struct Node {
     kernel: Embedded,
     cluster: Cluster,
@@ -55,7 +60,7 @@ pub struct Node {
 }
 
 impl HostBuilder {
-    /// For a program; generated code calls this.
+    /// Creates a builder for a program. Only generated code calls this.
     #[doc(hidden)]
     pub fn new(program: &'static Program, code: &'static Code, name: String) -> Self {
         Self {
@@ -75,19 +80,21 @@ impl HostBuilder {
         self
     }
 
-    /// Where it listens for other hosts and their calls, as `HOST:PORT`.
+    /// Sets the address, `HOST:PORT`, on which the host accepts connections from other hosts and
+    /// clients.
     pub fn listen(self, address: impl Display) -> Self {
         self.flag("listen", address.to_string())
     }
 
-    /// The folder for its state. It is made if it is not there. A relative path is resolved now, so
-    /// the process may change its working directory later.
+    /// Sets the data folder, which is created if it does not exist. A relative path is resolved
+    /// now, so the process may change its working directory later.
     pub fn data(self, folder: impl AsRef<Path>) -> Self {
         self.flag("data", absolute(folder.as_ref()))
     }
 
-    /// All hosts of the cluster, this one included, the same for each of them:
-    /// `a=10.0.0.1:4000,b=10.0.0.2:4000,c=10.0.0.3:4000`. Their connections are **not encrypted**.
+    /// Sets a fixed list of all hosts, including this one:
+    /// `a=10.0.0.1:4000,b=10.0.0.2:4000,c=10.0.0.3:4000`. Give every host the same list. Their
+    /// connections are **not encrypted**.
     pub fn peers(self, peers: impl AsRef<str>) -> Self {
         let peers = peers
             .as_ref()
@@ -96,67 +103,72 @@ impl HostBuilder {
         self.flag("peers", peers.join(","))
     }
 
-    /// Founds an encrypted cluster if the data folder is empty. Say so at the first start only: a
-    /// host that has lost its data would found a second cluster.
+    /// Bootstraps an encrypted cluster if the data folder is empty. Use it for the first start
+    /// only: otherwise a host that has lost its data would bootstrap a second cluster.
     pub fn init(mut self) -> Self {
         self.bootstraps = true;
         self
     }
 
-    /// Joins a cluster with the file that `BIN kernel invite` wrote, unless it has done so before.
+    /// Joins a cluster with the file that `BIN kernel invite` wrote, unless the host has already
+    /// joined.
     pub fn join(mut self, invitation: impl AsRef<Path>) -> Self {
         self.invitation = Some(absolute(invitation.as_ref()));
         self
     }
 
-    /// Where the others reach it, if that is not where it listens. With `peers`, those say it.
+    /// Sets the address at which other hosts reach this one, if it differs from the listen address.
+    /// With [`peers`](Self::peers), the address comes from that list instead.
     pub fn address(self, address: impl Display) -> Self {
         self.flag("address", address.to_string())
     }
 
-    /// How its log is written to stderr: `text`, `json`, or only `warnings`.
+    /// Sets the format of the log on stderr: `text`, `json`, or `warnings` for warnings only.
     pub fn log(self, how: &str) -> Self {
         self.flag("log", how)
     }
 
-    /// Shows the host's figures for Prometheus at `http://ADDRESS/metrics`.
+    /// Serves the host's Prometheus metrics at `http://ADDRESS/metrics`.
     pub fn metrics(self, address: impl Display) -> Self {
         self.flag("metrics", address.to_string())
     }
 
-    /// How many calls of this process may run at once; more wait. 32 without this.
+    /// Sets the maximum number of concurrent calls from this process. Further calls wait. The
+    /// default is 32.
     pub fn sessions(mut self, most: usize) -> Self {
         self.sessions = most;
         self
     }
 
-    /// The memory that one call may hold, in MiB. Takes precedence over `CMSL_CALL_MIB`; the
+    /// Sets the memory limit of one call, in MiB. Takes precedence over `CMSL_CALL_MIB`; the
     /// default is 256.
     pub fn call_memory_mib(mut self, mib: u32) -> Self {
         self.limits.memory_bytes = Some(u64::from(mib) << 20);
         self
     }
 
-    /// The time that one call may run. Takes precedence over `CMSL_CALL_SECONDS`; by default there
+    /// Sets the time limit of one call. Takes precedence over `CMSL_CALL_SECONDS`; by default there
     /// is no limit.
     pub fn call_time(mut self, limit: Duration) -> Self {
         self.limits.time = Some(limit);
         self
     }
 
-    /// Starts the host on threads of its own. Returns when it listens, without waiting for others.
+    /// Starts the host on its own threads. Returns as soon as it listens, without waiting for other
+    /// hosts.
     ///
     /// # Errors
-    /// If a setting is wrong, the port or the folder is in use, or the data is another host's.
+    /// If a setting is invalid, the port or the folder is in use, or the data belongs to another
+    /// host.
     pub async fn spawn(self) -> Result<Node, HostError> {
         let (tell, started) = oneshot::channel();
         let name = self.name.clone();
-        // A host that nobody waits for any more is dropped, and stops.
+        // If the caller has stopped waiting, the node is dropped, which stops the host.
         thread::spawn("host", move || self.run(|node| drop(tell.send(node))))
             .map_err(|why| HostError::of(&name, why))?;
         let started = started
             .await
-            .unwrap_or_else(|_| Err("it panicked at its start".to_owned()));
+            .unwrap_or_else(|_| Err("it panicked during startup".to_owned()));
         started.map_err(|why| HostError::of(&name, why))
     }
 
@@ -188,7 +200,7 @@ impl HostBuilder {
         });
     }
 
-    /// The options, by the rules of `BIN kernel`.
+    /// Validates the settings with the parser of `BIN kernel`.
     fn options(&self) -> Result<KernelOptions, String> {
         let text = |value: &OsString| {
             value
@@ -219,35 +231,38 @@ impl HostBuilder {
             (_, false, None) => {
                 let data = data.display();
                 return Err(format!(
-                    "{data} has no data of a host. Is its disk mounted? A new host needs .peers(), \
+                    "{data} contains no host data. Is its disk mounted? A new host needs .peers(), \
                      .init() or .join()"
                 ));
             }
         };
-        match commands::parse(self.program.name, &[command, flags].concat()).transpose()? {
-            Some(Command::Host(options)) if options.name == self.name => Ok(*options),
-            Some(Command::Host(options)) => Err(format!(
+        let command = commands::parse(self.program.name, &[command, flags].concat());
+        match command.map_err(NotRun::into_message)? {
+            Command::Host(options) if options.name == self.name => Ok(*options),
+            Command::Host(options) => Err(format!(
                 "its data folder or invitation is that of host {}",
                 options.name
             )),
-            Some(_) | None => unreachable!("these commands start hosts"),
+            _ => unreachable!("these commands start hosts"),
         }
     }
 }
 
-/// The path, independent of the working directory. If that fails, opening the path reports why.
+/// Makes a path absolute. If that fails, returns it unchanged; opening it later reports the error.
 fn absolute(path: &Path) -> OsString {
     let absolute = std::path::absolute(path);
     absolute.map_or_else(|_| path.into(), OsString::from)
 }
 
 impl Node {
-    /// Whether this host does its part: its servers are available, and its replicas have caught up.
-    /// In an upgrade, stop the next host only then. Replicas that it takes over count until it was
-    /// ready once: the loss of one host must not make all others unready.
+    /// Checks that this host is ready: its servers are available, and its replicas have caught up.
+    /// In a rolling upgrade, stop the next host only after this succeeds.
+    ///
+    /// Replicas that are still moving to this host count only until the first success. Otherwise
+    /// the loss of one host would make all other hosts unready.
     ///
     /// # Errors
-    /// What is missing, or why the host has [failed](Self::failed).
+    /// The reason why the host is not ready, or why it has [failed](Self::failed).
     pub async fn ready(&self) -> Result<(), HostError> {
         let (route, me) = (Arc::clone(&self.sessions().route), self.me);
         let was_ready = self.was_ready.load(Ordering::Relaxed);
@@ -261,14 +276,14 @@ impl Node {
         });
         let lacks = lacks
             .await
-            .unwrap_or_else(|_| Some("there is no thread to ask on".to_owned()));
+            .unwrap_or_else(|_| Some("cannot start a thread for the status query".to_owned()));
         let lacks = self.kernel.failure().or(lacks);
         self.was_ready.fetch_or(lacks.is_none(), Ordering::Relaxed);
         lacks.map_or(Ok(()), |why| Err(HostError::of(&self.name, why)))
     }
 
-    /// Waits until the host fails, for example by a disk error. The process goes on then, and its
-    /// calls go to the other hosts.
+    /// Waits until the host fails, for example because of a disk error. The process keeps running,
+    /// and its calls go to the other hosts.
     pub async fn failed(&self) -> HostError {
         match self.kernel.ended().await {
             Ok(()) => std::future::pending().await,
@@ -276,12 +291,12 @@ impl Node {
         }
     }
 
-    /// Hands over what this host leads, and stops it. Its port and its data folder are free then.
-    /// Clients go on with the other hosts. A method that does not end within 5 s is left to the
-    /// next leader.
+    /// Transfers the leadership of this host's servers, stops the host, and releases its port and
+    /// data folder. Clients continue with the other hosts. A method that does not finish within 5 s
+    /// is left to the next leader.
     ///
     /// # Errors
-    /// If it had failed, or one of its methods still runs after 10 s.
+    /// If the host had failed, or one of its methods is still running after 10 s.
     pub async fn stop(&self) -> Result<(), HostError> {
         self.kernel.stop();
         self.kernel

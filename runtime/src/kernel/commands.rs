@@ -1,17 +1,24 @@
-//! `kernel init`, `run`, `join`, `invite` and their like: what an operator types to found a cluster
-//! on one host, to change its hosts, and to back it up.
+//! The subcommands of `BIN kernel` (`init`, `run`, `join`, `invite`, ...), with which an operator
+//! bootstraps a cluster, changes its hosts and backs it up.
+//!
+//! `syntax` defines the command line for clap. This module validates the parsed arguments and
+//! converts them to a [`Command`]. `running` implements the commands that send a request to a
+//! running cluster.
 
-mod arguments;
+pub(crate) mod arguments;
 mod running;
+mod syntax;
 
 use super::host::Peer;
-use super::options::KernelOptions;
+use super::options::{KernelOptions, REPLACE_AFTER};
 use super::rollback::Confirmation;
-use super::watching::{LOG, METRICS, Watching};
-use crate::contact::Contact;
+use super::watching::Watching;
+use crate::contact::{Contact, address, is_address};
 use crate::identity::{HostId, JoinState, Secret};
 use crate::storage::{Folder, NodeIdentity, read_invitation};
-use arguments::Arguments;
+use arguments::{NotRun, is_set, required, value, values};
+use clap::ArgMatches;
+use clap::error::ErrorKind;
 use running::contact;
 pub use running::{admit, invite, remove, require_keys, status};
 use std::collections::BTreeMap;
@@ -19,322 +26,276 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// A cluster of one host begins within this time.
-const BEGINNING: Duration = Duration::from_secs(5);
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
-
-/// How these are used; `BIN` stands for the executable.
-pub const USAGE: &str = "\
-Usage: BIN kernel init --data FOLDER --listen ADDRESS [--name NAME]
-       BIN kernel run --data FOLDER [--main [-- ARGUMENTS]]
-       BIN kernel invite NAME --data FOLDER [--replaces NAME] > FILE
-       BIN kernel invite --client NAME --data FOLDER > FILE
-       BIN kernel join FILE --data FOLDER --listen ADDRESS
-       BIN kernel remove NAME --data FOLDER
-       BIN kernel remove --plain --data FOLDER
-       BIN kernel status --data FOLDER [--json | --ready]
-       BIN kernel backup FILE --data FOLDER [--servers NAME,…]
-       BIN kernel restore FILE --data FOLDER --listen ADDRESS [--name NAME]
-       BIN kernel compact --data FOLDER
-       BIN kernel abandon SERVER --data FOLDER
-       BIN kernel reset-clock --data FOLDER
-       BIN kernel rollback --data FOLDER [--yes]
-";
-
-/// What each of them does.
-pub const HELP: &str = "
-  init      Found a cluster on this host.
-  run       Start a host that has a data folder: what a service manager does.
-  invite    On a host that runs: make a place for another, and write what it needs into a file.
-            With --client, let in a program on another machine, which has CMSL_CLUSTER=FILE.
-  join      Make this machine that host. The file counts once, for 24 hours; later, `run` starts it.
-  remove    On a host that runs: let another go, after its replicas have gone to others; or a program,
-            at once. With --plain, where hosts were started with --peers and all of them have keys by
-            now: take encrypted connections only.
-  status    Show the hosts, servers and replicas of the cluster.
-  backup    Write all servers to a file, while the cluster runs.
-  restore   Found a new cluster on this host, with the servers of a backup. Then `run` starts it.
-  compact   Replace the logs on all hosts by snapshots: frees disk space, and erases removed data.
-  abandon   Give up the method that blocks a server: an endless one, or an interrupted one that this
-            program cannot finish. SERVER is a name, a class or a number.
-  reset-clock
-            Let now () follow the clock again, in the servers where it stands still.
-  rollback  Go back to this program after a later one has added attributes or server classes. All hosts
-            must run this program again. Lists the data that it drops, and does so only with --yes.
-
-  --data FOLDER            The data folder of this host.
-  --listen ADDRESS         Where it listens, HOST:PORT.
-  --address ADDRESS        Where the others reach it, if that is not where it listens.
-  --name NAME              What the first host is called; else as the machine is.
-  --replaces NAME          The host that is lost, and whose place the new one takes.
-  --replace-after SECONDS  When a host was silent for so long, its replicas go to others, if there
-                           are any; 600 unless you say otherwise.
-  --main [-- ARGUMENTS]    For `init`, `run` and `join`: keep `main` running, on one host at a time. Say
-                           so on each.
-  --json                   For programs, not for people.
-  --ready                  Say nothing if this host serves; else end with status 125 and why.
-  --cluster FILE           In place of --data, for `backup` or `compact` on another machine: the file
-                           that `invite --client` wrote. Or where hosts listen, ADDRESS,…; if they
-                           need no keys, that also serves `abandon`, `reset-clock` and `rollback`.
-  --yes                    For `rollback`: drop the data that it lists.
-  --servers NAME,…         Back up only these, by the names of servers, or else of classes.
-";
-
-/// What of a status is wanted.
+/// The output of `kernel status`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shown {
-    /// All of it, for people.
+    /// The full status as text.
     Text,
-    /// All of it, for programs.
+    /// The full status as JSON.
     Json,
-    /// Whether this host serves.
+    /// Nothing; the command fails unless this host is ready.
     Ready,
 }
 
-/// What was asked for.
+/// A validated `kernel` command.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Command {
-    /// To run a host.
+    /// Run a host: `init`, `run`, `join`, or no subcommand.
     Host(Box<KernelOptions>),
-    /// To make a place for one.
+    /// Create an invitation for a new host.
     Invite {
-        /// Its name.
+        /// The name of the new host.
         name: String,
-        /// Instead of which.
+        /// The lost host that the new one replaces.
         replaces: Option<String>,
-        /// The data folder of a host that runs here.
+        /// The data folder of a running host on this machine.
         data: PathBuf,
     },
-    /// To let in a program on another machine.
+    /// Create a key for a client on another machine.
     Admit {
-        /// What it is called.
+        /// The name of the client.
         name: String,
-        /// The data folder of a host that runs here.
+        /// The data folder of a running host on this machine.
         data: PathBuf,
     },
-    /// To let nobody in any more who has no key.
+    /// Reject unencrypted connections from now on.
     RequireKeys {
-        /// The data folder of a host that runs here.
+        /// The data folder of a running host on this machine.
         data: PathBuf,
     },
-    /// To let one go.
+    /// Remove a host or a client.
     Remove {
-        /// Its name.
+        /// The name of the host or client.
         name: String,
-        /// The data folder of a host that runs here.
+        /// The data folder of a running host on this machine.
         data: PathBuf,
     },
-    /// To show the cluster.
+    /// Show the status of the cluster.
     Status {
-        /// The data folder of one of its hosts.
+        /// The data folder of one of the cluster's hosts.
         data: PathBuf,
-        /// How.
+        /// The output format.
         shown: Shown,
     },
-    /// To write a backup.
+    /// Write a backup.
     Backup {
-        /// Where to.
+        /// The file to write.
         file: PathBuf,
-        /// Of which cluster.
+        /// The cluster to back up.
         cluster: Box<Contact>,
-        /// Of which servers; of all if there are none.
+        /// The servers to back up. Empty means all.
         servers: Vec<String>,
     },
-    /// To found a cluster with one.
+    /// Bootstrap a cluster from a backup.
     Restore {
-        /// Where it is.
+        /// The backup file.
         file: PathBuf,
-        /// The first host.
+        /// The options of the first host.
         host: Box<KernelOptions>,
     },
-    /// To compact the data folders of this cluster.
+    /// Compact the data folders of a cluster.
     Compact(Box<Contact>),
-    /// To abandon the method that blocks a server.
+    /// Abandon the method that blocks a server.
     Abandon {
-        /// Its name, class or number.
+        /// The name, class or id of the server.
         server: String,
-        /// Its cluster.
+        /// The cluster of the server.
         cluster: Box<Contact>,
     },
-    /// To reset `now ()` where it stands still.
+    /// Reset `now ()` in the servers where it is frozen.
     ResetClock(Box<Contact>),
-    /// To drop the data that a later program has added.
+    /// Drop the data that a later program has added.
     Rollback(Box<Contact>, Confirmation),
 }
 
-/// Stands for all that have no key.
-const PLAIN: &str = "--plain";
-
-/// Confirms that data may be dropped.
-const YES: &str = "--yes";
-
-/// Lets `main` run, with the arguments behind `--`.
-const MAIN: &str = "--main";
-
-const FLAGS: [&str; 8] = [
-    MAIN,
-    "--data",
-    "--listen",
-    "--address",
-    "--name",
-    "--replace-after",
-    LOG,
-    METRICS,
-];
-
-/// Reads the arguments after `kernel`; none if they are not those of one of these commands.
+/// Parses the arguments after `kernel`. `program` is the name of the program.
 ///
-/// # Errors
-/// One line that says what is wrong.
-pub fn parse(program: &str, arguments: &[String]) -> Option<Result<Command, String>> {
-    let (command, rest) = arguments.split_first()?;
-    let host = |options: KernelOptions| Command::Host(Box::new(options));
-    Some(match command.as_str() {
-        "init" => init(rest).map(host),
-        "run" => run(rest).map(host),
-        "join" => join(program, rest).map(host),
-        "invite" => place(rest),
-        "remove" => Arguments::parse(rest, &["--data", PLAIN]).and_then(|arguments| {
-            if arguments.plain {
-                arguments.no_words()?;
-                let data = arguments.needed("--data")?.into();
-                return Ok(Command::RequireKeys { data });
-            }
-            Ok(Command::Remove {
-                name: arguments.word("the name of the host")?.to_owned(),
-                data: arguments.needed("--data")?.into(),
-            })
-        }),
-        "status" => {
-            Arguments::parse(rest, &["--data", "--json", "--ready"]).and_then(|arguments| {
-                arguments.no_words()?;
-                Ok(Command::Status {
-                    data: arguments.needed("--data")?.into(),
-                    shown: arguments.shown,
-                })
-            })
+/// Also reads the data folder and the files that the arguments name, but changes nothing.
+pub(crate) fn parse(program: &str, arguments: &[String]) -> Result<Command, NotRun> {
+    let kernel = syntax::kernel();
+    let subcommand = arguments
+        .first()
+        .and_then(|word| kernel.find_subcommand(word));
+    // An error shows the usage of the subcommand, if there is one.
+    let (name, command) = match subcommand {
+        Some(command) => (format!("kernel {}", command.get_name()), command),
+        None => ("kernel".to_owned(), &kernel),
+    };
+    let matches = arguments::matches(&kernel, arguments).map_err(|error| {
+        let mut not_run = NotRun::from_clap(&name, command, &error);
+        if let NotRun::Invalid { usage, .. } = &mut not_run
+            && error.kind() == ErrorKind::InvalidSubcommand
+        {
+            *usage = syntax::synopsis(&kernel);
         }
-        "backup" => backup(rest),
-        "restore" => restore(rest),
-        "compact" => compact(rest),
-        "abandon" => abandon(rest),
-        "reset-clock" => reset_clock(rest),
-        "rollback" => rollback(rest),
-        _ => return None,
+        not_run
+    })?;
+    convert(program, &matches).map_err(|message| NotRun::invalid(&name, command, message))
+}
+
+/// Parses the arguments after `kernel`, and accepts no subcommand.
+pub(super) fn parse_static_host(arguments: &[String]) -> Result<KernelOptions, NotRun> {
+    arguments::parse(&syntax::kernel(), arguments, |matches| {
+        match matches.subcommand_name() {
+            Some(name) => Err(format!("unknown argument {name}")),
+            None => KernelOptions::from_matches(matches),
+        }
     })
 }
 
-fn place(arguments: &[String]) -> Result<Command, String> {
-    let arguments = Arguments::parse(arguments, &["--client", "--data", "--replaces"])?;
-    let data = arguments.needed("--data")?.into();
-    let replaces = arguments.text("--replaces");
-    match arguments.text("--client") {
-        None => Ok(Command::Invite {
-            name: arguments.word("the name of the new host")?.to_owned(),
+fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
+    let host = |options: KernelOptions| Command::Host(Box::new(options));
+    let Some((name, matches)) = matches.subcommand() else {
+        return KernelOptions::from_matches(matches).map(host);
+    };
+    Ok(match name {
+        "init" => host(first_host(matches)?),
+        "run" => host(run(matches)?),
+        "join" => host(join(program, matches)?),
+        "invite" => invite_command(matches)?,
+        "remove" => remove_command(matches)?,
+        "status" => Command::Status {
+            data: required(matches, "data")?.into(),
+            shown: match (is_set(matches, "json"), is_set(matches, "ready")) {
+                (true, _) => Shown::Json,
+                (_, true) => Shown::Ready,
+                _ => Shown::Text,
+            },
+        },
+        "backup" => {
+            let servers = value(matches, "servers").into_iter();
+            let servers = servers.flat_map(|list| list.split(','));
+            Command::Backup {
+                file: positional(matches, "FILE")?.into(),
+                cluster: cluster(matches)?,
+                servers: servers.map(str::to_owned).collect(),
+            }
+        }
+        "restore" => Command::Restore {
+            file: positional(matches, "FILE")?.into(),
+            host: Box::new(first_host(matches)?),
+        },
+        "compact" => Command::Compact(cluster(matches)?),
+        "abandon" => Command::Abandon {
+            server: positional(matches, "SERVER")?.to_owned(),
+            cluster: cluster(matches)?,
+        },
+        "reset-clock" => Command::ResetClock(cluster(matches)?),
+        "rollback" => {
+            let confirmation = match is_set(matches, "yes") {
+                true => Confirmation::Given,
+                false => Confirmation::Missing,
+            };
+            Command::Rollback(cluster(matches)?, confirmation)
+        }
+        other => return Err(format!("unknown command {other}")),
+    })
+}
+
+fn positional<'a>(matches: &'a ArgMatches, name: &str) -> Result<&'a str, String> {
+    value(matches, name).ok_or_else(|| format!("{name} is missing"))
+}
+
+fn invite_command(matches: &ArgMatches) -> Result<Command, String> {
+    let data = required(matches, "data")?.into();
+    let replaces = value(matches, "replaces").map(str::to_owned);
+    match (value(matches, "client"), value(matches, "NAME")) {
+        (None, _) => Ok(Command::Invite {
+            name: positional(matches, "NAME")?.to_owned(),
             replaces,
             data,
         }),
-        Some(_) if replaces.is_some() => Err("--replaces is for hosts".to_owned()),
-        Some(name) => {
-            arguments.no_words()?;
-            Ok(Command::Admit { name, data })
-        }
+        _ if replaces.is_some() => Err("--replaces and --client exclude each other".to_owned()),
+        (Some(_), Some(name)) => Err(format!("unknown argument {name}")),
+        (Some(name), None) => Ok(Command::Admit {
+            name: name.to_owned(),
+            data,
+        }),
     }
 }
 
-/// Whose a data folder is.
+fn remove_command(matches: &ArgMatches) -> Result<Command, String> {
+    let data = required(matches, "data")?.into();
+    match (is_set(matches, "plain"), value(matches, "NAME")) {
+        (true, None) => Ok(Command::RequireKeys { data }),
+        (true, Some(name)) => Err(format!("unknown argument {name}")),
+        (false, _) => Ok(Command::Remove {
+            name: positional(matches, "NAME")?.to_owned(),
+            data,
+        }),
+    }
+}
+
+/// Reads the identity of the host that owns a data folder. Returns `None` for a new folder.
 fn owner(data: &Path) -> Result<Option<(NodeIdentity, JoinState)>, String> {
     Folder::owner(data).map_err(|error| error.to_string())
 }
 
-/// The same of a folder that must be a host's.
+/// Like `owner`, but fails for a new folder.
 fn owner_here(data: &Path) -> Result<(NodeIdentity, JoinState), String> {
     owner(data)?.ok_or_else(|| {
         format!(
-            "{} has no data of a host. Is its disk mounted? If the data is lost, replace the host: \
-             `invite NAME --replaces NAME` on another one, then `join` here",
+            "{} contains no host data. Is its disk mounted? If the data is lost, replace the host: \
+             run `invite NAME --replaces NAME` on another host, then `join` here",
             data.display()
         )
     })
 }
 
-/// The cluster that `--data` or `--cluster` names.
-fn cluster(arguments: &Arguments<'_>) -> Result<Contact, String> {
-    match (arguments.text("--cluster"), arguments.text("--data")) {
-        (Some(named), None) => Contact::named(&named),
-        (None, Some(data)) => Ok(contact(&owner_here(Path::new(&data))?.0)),
+/// Returns the cluster that `--data` or `--cluster` names.
+fn cluster(matches: &ArgMatches) -> Result<Box<Contact>, String> {
+    let cluster = match (value(matches, "cluster"), value(matches, "data")) {
+        (Some(named), None) => Contact::named(named),
+        (None, Some(data)) => Ok(contact(&owner_here(Path::new(data))?.0)),
         (None, None) => Err("--data or --cluster is missing".to_owned()),
         (Some(_), Some(_)) => Err("--data and --cluster exclude each other".to_owned()),
+    };
+    cluster.map(Box::new)
+}
+
+/// Returns the address to listen on, and the address at which other hosts reach this one. `stored`
+/// is the listen address in the data folder.
+fn addresses(matches: &ArgMatches, stored: Option<&str>) -> Result<(String, String), String> {
+    let listen = value(matches, "listen")
+        .or(stored)
+        .ok_or("--listen is missing")?;
+    let resolved = address(listen).map_err(|why| format!("--listen {listen}: {why}"))?;
+    let advertised = value(matches, "address");
+    if advertised.is_none() && resolved.ip().is_unspecified() {
+        return Err(format!(
+            "--listen {listen} is a wildcard address: use --address to say where the other hosts \
+             reach this one"
+        ));
     }
+    let advertised = advertised.unwrap_or(listen);
+    if !is_address(advertised) {
+        return Err(format!(
+            "--address {advertised}: not an address (HOST:PORT)"
+        ));
+    }
+    Ok((listen.to_owned(), advertised.to_owned()))
 }
 
-fn abandon(arguments: &[String]) -> Result<Command, String> {
-    let arguments = Arguments::parse(arguments, &["--data", "--cluster"])?;
-    Ok(Command::Abandon {
-        server: arguments.word("the name of the server")?.to_owned(),
-        cluster: Box::new(cluster(&arguments)?),
-    })
+fn replace_after(matches: &ArgMatches) -> Result<Duration, String> {
+    let Some(text) = value(matches, "replace-after") else {
+        return Ok(REPLACE_AFTER);
+    };
+    let seconds = text.parse().ok();
+    let duration = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    duration.ok_or_else(|| format!("--replace-after {text}: not a number of seconds"))
 }
 
-fn reset_clock(arguments: &[String]) -> Result<Command, String> {
-    let arguments = Arguments::parse(arguments, &["--data", "--cluster"])?;
-    arguments.no_words()?;
-    Ok(Command::ResetClock(Box::new(cluster(&arguments)?)))
-}
-
-fn rollback(arguments: &[String]) -> Result<Command, String> {
-    let arguments = Arguments::parse(arguments, &["--data", "--cluster", YES])?;
-    arguments.no_words()?;
-    Ok(Command::Rollback(
-        Box::new(cluster(&arguments)?),
-        arguments.confirmation,
-    ))
-}
-
-fn compact(arguments: &[String]) -> Result<Command, String> {
-    let arguments = Arguments::parse(arguments, &["--data", "--cluster"])?;
-    arguments.no_words()?;
-    Ok(Command::Compact(Box::new(cluster(&arguments)?)))
-}
-
-fn backup(arguments: &[String]) -> Result<Command, String> {
-    let arguments = Arguments::parse(arguments, &["--data", "--cluster", "--servers"])?;
-    let file = arguments.word("the file")?.into();
-    let cluster = cluster(&arguments)?;
-    let servers = arguments.text("--servers");
-    let servers = servers.iter().flat_map(|list| list.split(','));
-    Ok(Command::Backup {
-        file,
-        cluster: Box::new(cluster),
-        servers: servers.map(str::to_owned).collect(),
-    })
-}
-
-fn restore(arguments: &[String]) -> Result<Command, String> {
-    let arguments = Arguments::parse(arguments, &["--data", "--listen", "--address", "--name"])?;
-    Ok(Command::Restore {
-        file: arguments.word("the file")?.into(),
-        host: Box::new(first(&arguments)?),
-    })
-}
-
-fn init(arguments: &[String]) -> Result<KernelOptions, String> {
-    let arguments = Arguments::parse(arguments, &FLAGS)?;
-    arguments.no_words()?;
-    first(&arguments)
-}
-
-/// The options of the host that founds a cluster.
-fn first(arguments: &Arguments<'_>) -> Result<KernelOptions, String> {
-    let data = PathBuf::from(arguments.needed("--data")?);
+/// Returns the options of the host that bootstraps a cluster.
+fn first_host(matches: &ArgMatches) -> Result<KernelOptions, String> {
+    let data = PathBuf::from(required(matches, "data")?);
     if owner(&data)?.is_some() {
         let data = data.display();
         return Err(format!(
-            "{data} is a host's data folder already: `run` starts it"
+            "{data} is already a host's data folder: start the host with `run`"
         ));
     }
-    let (listen, at) = arguments.addresses(None)?;
-    let name = arguments.text("--name").unwrap_or_else(machine);
+    let (listen, at) = addresses(matches, None)?;
+    let name = value(matches, "name").map_or_else(machine_name, str::to_owned);
     let key = new_key()?;
     let own = Peer::new(&name, &at).with_key(Some(key.public()));
     Ok(KernelOptions {
@@ -345,14 +306,14 @@ fn first(arguments: &Arguments<'_>) -> Result<KernelOptions, String> {
         key: Some(key),
         invitation: None,
         announces: false,
-        replace_after: arguments.replace_after()?,
+        replace_after: replace_after(matches)?,
         name,
         listen,
         data: Some(data),
         written_by: None,
-        main: arguments.main.clone(),
-        with_parent: arguments.with_parent,
-        watching: Watching::parse(&arguments.values)?,
+        main: is_set(matches, "main").then(|| values(matches, "ARGUMENTS")),
+        with_parent: is_set(matches, "with-parent"),
+        watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
     })
 }
 
@@ -360,24 +321,20 @@ fn new_key() -> Result<Secret, String> {
     Secret::generate().map_err(|why| why.to_string())
 }
 
-/// What this machine is called.
-fn machine() -> String {
+fn machine_name() -> String {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let name = name.trim();
     if name.is_empty() { "host1" } else { name }.to_owned()
 }
 
-fn run(arguments: &[String]) -> Result<KernelOptions, String> {
-    let arguments = Arguments::parse(arguments, &FLAGS)?;
-    arguments.no_words()?;
-    let data = PathBuf::from(arguments.needed("--data")?);
+fn run(matches: &ArgMatches) -> Result<KernelOptions, String> {
+    let data = PathBuf::from(required(matches, "data")?);
     let (node_identity, _) = owner_here(&data)?;
-    host(&arguments, data, &node_identity, None)
+    host(matches, data, &node_identity, None)
 }
 
-fn join(program: &str, arguments: &[String]) -> Result<KernelOptions, String> {
-    let arguments = Arguments::parse(arguments, &FLAGS)?;
-    let file = arguments.word("the file that `invite` wrote")?;
+fn join(program: &str, matches: &ArgMatches) -> Result<KernelOptions, String> {
+    let file = positional(matches, "FILE")?;
     if !Path::new(file).exists() {
         return Err(format!("there is no file {file}"));
     }
@@ -388,26 +345,27 @@ fn join(program: &str, arguments: &[String]) -> Result<KernelOptions, String> {
             "{file} is for hosts of the program {other}, not {program}"
         ));
     }
-    let data = PathBuf::from(arguments.needed("--data")?);
+    let data = PathBuf::from(required(matches, "data")?);
     match owner(&data)? {
-        None => host(&arguments, data, &invited, Some(cluster)),
-        // Started again: it has joined, or had begun to.
+        None => host(matches, data, &invited, Some(cluster)),
+        // A repeated `join`: this host has already joined, or has started to.
         Some((node_identity, JoinState::Member(of)))
             if (of, node_identity.number) == (cluster, invited.number) =>
         {
-            host(&arguments, data, &node_identity, None)
+            host(matches, data, &node_identity, None)
         }
         Some((node_identity, _)) => Err(format!(
-            "{} is the data folder of host {} already: `run` starts it, or remove the folder first",
+            "{} is already the data folder of host {}: start that host with `run`, or remove the \
+             folder first",
             data.display(),
             node_identity.host
         )),
     }
 }
 
-/// The options of a host whose data folder, or invitation, says who it is.
+/// Returns the options of a host whose identity comes from its data folder or its invitation.
 fn host(
-    arguments: &Arguments<'_>,
+    matches: &ArgMatches,
     data: PathBuf,
     node_identity: &NodeIdentity,
     joins: Option<u128>,
@@ -421,22 +379,20 @@ fn host(
             (HostId(host.number), peer)
         })
         .collect();
-    let moves = ["--listen", "--address"].iter();
-    let moves = moves
-        .filter(|flag| arguments.values.contains_key(**flag))
-        .count()
-        > 0;
+    let moves = value(matches, "listen")
+        .or(value(matches, "address"))
+        .is_some();
     let (listen, at) = match peers.get(&me) {
         Some(own) if !moves => (before.unwrap_or(&own.at).to_owned(), own.at.clone()),
-        _ => arguments.addresses(before)?,
+        _ => addresses(matches, before)?,
     };
     if is_loopback(&at) && peers.values().any(|peer| !is_loopback(&peer.at)) {
         return Err(format!(
-            "{at} is an address of this machine alone: say with --address where the other hosts reach it"
+            "{at} is a loopback address: use --address to say where the other hosts reach this one"
         ));
     }
-    // One of a cluster whose hosts had no keys has one from now on, when the directory has heard
-    // it.
+    // A host of an unencrypted cluster gets a key now. The key takes effect once the directory has
+    // recorded it.
     let key = node_identity.key.clone().map_or_else(new_key, Ok)?;
     let is_known = node_identity.key.is_some() || joins.is_some();
     let known = is_known.then(|| key.public());
@@ -449,18 +405,18 @@ fn host(
         initial_hosts: node_identity.hosts.clone(),
         joins,
         announces: true,
-        replace_after: arguments.replace_after()?,
+        replace_after: replace_after(matches)?,
         name: node_identity.host.clone(),
         listen,
         data: Some(data),
         written_by: None,
-        main: arguments.main.clone(),
-        with_parent: arguments.with_parent,
-        watching: Watching::parse(&arguments.values)?,
+        main: is_set(matches, "main").then(|| values(matches, "ARGUMENTS")),
+        with_parent: is_set(matches, "with-parent"),
+        watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
     })
 }
 
-/// Whether only this machine can reach an address. A name may stand for any.
+/// Whether `at` is a loopback address. A host name never counts as one.
 fn is_loopback(at: &str) -> bool {
     let address = at.parse::<SocketAddr>();
     address.is_ok_and(|address| address.ip().is_loopback())

@@ -1,33 +1,32 @@
-//! The lines of a host's log.
+//! Formats the lines of a host's diagnostic log.
 
 use crate::clock::Time;
-use crate::status::quoted;
+use crate::json::{Json, Layout};
 use std::fmt::{self, Display};
 
-/// How a host writes its log, and what is in it.
+/// The format of the log, chosen with `--log`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum LogStyle {
-    /// Lines for people.
+    /// Text with timestamps.
     #[default]
     Text,
-    /// A JSON object a line.
+    /// One JSON object per line.
     Json,
-    /// Lines for people, and only those that somebody should do something about: for a host that
-    /// shares the terminal of a program.
+    /// Only warnings, as text. Meant for a host that shares the terminal of a program.
     Warnings,
 }
 
-/// How much a line matters.
+/// The severity of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
-    /// What happens on good days, too.
+    /// An event of normal operation.
     Info,
-    /// What somebody should look at.
+    /// An event that an operator should look into.
     Warning,
 }
 
 impl LogStyle {
-    /// The style of that name.
+    /// Parses a value of `--log`.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         Some(match name {
@@ -38,7 +37,7 @@ impl LogStyle {
         })
     }
 
-    /// A line of the log, without its end; none if this log leaves it out.
+    /// Formats a line, without the line feed. Returns `None` if this style omits the line.
     #[must_use]
     pub fn line(self, now: Time, host: &str, level: Level, what: impl Display) -> Option<String> {
         match (self, level) {
@@ -50,25 +49,27 @@ impl LogStyle {
                     Level::Info => "info",
                     Level::Warning => "warning",
                 };
-                Some(format!(
-                    "{{\"time\":\"{}\",\"level\":\"{level}\",\"host\":{},\"message\":{}}}",
-                    Rfc3339(now),
-                    quoted(host),
-                    quoted(&what.to_string())
-                ))
+                let line = Json::object([
+                    ("time", Rfc3339(now).to_string().into()),
+                    ("level", level.into()),
+                    ("host", host.into()),
+                    ("message", what.to_string().into()),
+                ]);
+                Some(line.render(Layout::Compact))
             }
         }
     }
 }
 
-/// A moment as RFC 3339 writes it, in UTC.
+/// Displays a time in RFC 3339 format, in UTC.
 pub(super) struct Rfc3339(pub Time);
 
 impl Display for Rfc3339 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let millis = self.0.nanos().div_euclid(1_000_000);
         let (days, millis) = (millis.div_euclid(86_400_000), millis.rem_euclid(86_400_000));
-        // Years begin in March, so that a leap day is the last one; 400 of them have 146 097 days.
+        // Count years from March, so that a leap day is the last day of its year. An era of 400
+        // years has 146,097 days.
         let shifted = days + 719_468;
         let (era, day) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
         let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
@@ -95,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_are_written_as_in_rfc_3339() {
+    fn times_are_formatted_as_rfc_3339() {
         let written = |seconds: i64| Rfc3339(Time::from_nanos(seconds * 1_000_000_000)).to_string();
         assert_eq!(written(0), "1970-01-01T00:00:00.000Z");
         assert_eq!(written(951_782_399), "2000-02-28T23:59:59.000Z");

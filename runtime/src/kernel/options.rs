@@ -1,136 +1,91 @@
-//! The command line of a kernel, and what is wrong with it in one line.
+//! The startup options of a kernel, and their validation for a host that is started without a
+//! subcommand: alone, or with a fixed list of `--peers`.
 
+use super::commands::arguments::{NotRun, is_set, required, value};
+use super::commands::parse_static_host;
 use super::host::Peer;
-use super::watching::{LOG, METRICS, Watching};
+use super::watching::Watching;
 use crate::contact::{address, is_address};
 use crate::identity::{HostId, Secret};
 use crate::storage::Folder;
+use clap::ArgMatches;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The replicas of a host go to others when it was silent for so long.
+/// The default of `--replace-after`.
 pub const REPLACE_AFTER: Duration = Duration::from_secs(600);
 
-/// What a kernel is started with.
+/// The startup options of a kernel.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KernelOptions {
     /// The host's name.
     pub name: String,
-    /// Where it listens; port 0 takes any.
+    /// The address to listen on. Port 0 picks a free port.
     pub listen: String,
-    /// The number of this host.
+    /// The id of this host.
     pub me: HostId,
-    /// All hosts that are known, this one included.
+    /// All known hosts, including this one.
     pub peers: BTreeMap<HostId, Peer>,
-    /// The names of those that founded the cluster, in the order of their numbers.
+    /// The names of the hosts that bootstrapped the cluster, ordered by id.
     pub initial_hosts: Vec<String>,
-    /// The cluster that it joins, if its data folder does not say that yet.
+    /// The id of the cluster to join, if the data folder does not record it yet.
     pub joins: Option<u128>,
-    /// Its key; without one it speaks plainly.
+    /// The host's private key. Without one, its connections are unencrypted.
     pub key: Option<Secret>,
-    /// What admits it once, if it joins.
+    /// The one-time secret that admits a joining host.
     pub invitation: Option<Secret>,
-    /// Whether it tells the directory where it listens, rather than that `--peers` says it.
+    /// Whether the host registers its address in the directory. If not, addresses come from
+    /// `--peers`.
     pub announces: bool,
-    /// The replicas of a host go to others when it was silent for so long.
+    /// The time for which a host must be unreachable before its replicas move to other hosts.
     pub replace_after: Duration,
-    /// Where its state lies; none if nothing is kept, which only a host that is alone may do.
+    /// The data folder, or `None` to store nothing, which is allowed only for a host that runs
+    /// alone.
     pub data: Option<PathBuf>,
-    /// The schema of the program that wrote what the first release left; none if it was this one.
+    /// The schema of the program that wrote data of release 0.1.0, or `None` if this program wrote
+    /// it.
     pub written_by: Option<PathBuf>,
-    /// The arguments of `main`, if it is to run on the host that leads the directory.
+    /// The arguments of `main`, if `main` should run on the host that leads the directory.
     pub main: Option<Vec<String>>,
-    /// End when standard input ends.
+    /// Whether to stop when standard input closes.
     pub with_parent: bool,
-    /// What is seen of it.
+    /// The logging and metrics settings.
     pub watching: Watching,
 }
 
-/// How a kernel is started; `BIN` stands for the executable.
-pub const USAGE: &str = "\
-Usage: BIN kernel --name NAME --listen ADDRESS --data FOLDER [--peers NAME=ADDRESS,…]
-                  [--written-by SCHEMA] [--log HOW] [--metrics PORT]
-       BIN kernel --name NAME --listen ADDRESS --volatile
-";
-
-/// What each option means, and how several hosts become a cluster.
-pub const HELP: &str = "
-  --name NAME              What this host is called.
-  --listen ADDRESS         Where it listens, HOST:PORT; port 0 takes any that is free.
-  --peers NAME=ADDRESS,…   All hosts of the cluster, this one included, the same list for each of
-                           them. Without it, this host is alone.
-  --data FOLDER            Where it keeps its state, in a folder of its own.
-  --written-by SCHEMA      The schema.json of the program that wrote the data, if release 0.1.0 did and
-                           this program was edited since. Give it to all hosts.
-  --volatile               Keep nothing on disk: only for a host that is alone.
-  --with-parent            End when standard input ends.
-  -h, --help               Print this.
-
-A call that takes more than 256 MiB of memory ends with the exception `resource_exhausted`. In the
-environment, CMSL_CALL_MIB sets another limit, and CMSL_CALL_SECONDS one for the time of a call.
-
-Servers on `protocol logical` also use UDP at the same port, and IP multicast, where these work.
-CMSL_CARRIERS=udp,tcp or CMSL_CARRIERS=tcp limits that.
-
-It prints `listening ADDRESS` as soon as it answers, and ends in order at SIGTERM or Ctrl-C.
-
-Example, the first of three hosts:
-  BIN kernel --name a --listen 10.0.0.1:4000 --data /var/lib/a \\
-      --peers a=10.0.0.1:4000,b=10.0.0.2:4000,c=10.0.0.3:4000
-
-The program itself, BIN without `kernel`, uses the hosts that CMSL_CLUSTER names:
-  CMSL_CLUSTER=10.0.0.1:4000,10.0.0.2:4000,10.0.0.3:4000 BIN
-";
-
 impl KernelOptions {
-    /// Reads the arguments after `kernel`.
+    /// Parses the arguments after `kernel`, without a subcommand.
     ///
     /// # Errors
-    /// One line that says what is wrong.
+    /// A one-line message if the arguments are invalid, or the help text if they ask for it.
     pub fn parse(arguments: &[String]) -> Result<Self, String> {
-        let mut values: BTreeMap<&str, &str> = BTreeMap::new();
-        let (mut volatile, mut with_parent) = (false, false);
-        let mut rest = arguments.iter();
-        while let Some(argument) = rest.next() {
-            match argument.as_str() {
-                "--volatile" => volatile = true,
-                "--with-parent" => with_parent = true,
-                flag @ ("--name" | "--listen" | "--peers" | "--data" | "--written-by" | LOG
-                | METRICS) => {
-                    let value = rest.next().ok_or_else(|| format!("{flag} needs a value"))?;
-                    if values.insert(flag, value).is_some() {
-                        return Err(format!("{flag} is given twice"));
-                    }
-                }
-                other => return Err(format!("unknown argument {other}")),
-            }
-        }
-        let needed = |flag: &str| {
-            let value = values.get(flag).copied();
-            value.ok_or_else(|| format!("{flag} is missing"))
-        };
-        let name = needed("--name")?.to_owned();
-        let listen = needed("--listen")?.to_owned();
+        parse_static_host(arguments).map_err(NotRun::into_message)
+    }
+
+    /// Validates the options of `BIN kernel` without a subcommand.
+    pub(super) fn from_matches(matches: &ArgMatches) -> Result<Self, String> {
+        let name = required(matches, "name")?.to_owned();
+        let listen = required(matches, "listen")?.to_owned();
         address(&listen).map_err(|why| format!("--listen {listen}: {why}"))?;
-        let data = match (values.get("--data"), volatile) {
+        let data = match (value(matches, "data"), is_set(matches, "volatile")) {
             (Some(folder), false) => Some(PathBuf::from(folder)),
             (None, true) => None,
             (Some(_), true) => return Err("--data and --volatile exclude each other".to_owned()),
             (None, false) => return Err("--data is missing".to_owned()),
         };
-        let written_by = values.get("--written-by").map(PathBuf::from);
+        let written_by = value(matches, "written-by").map(PathBuf::from);
         if written_by.is_some() && data.is_none() {
             return Err("--written-by is for a host with --data".to_owned());
         }
-        let peers = match values.get("--peers") {
+        let peers = match value(matches, "peers") {
             Some(list) => peers(list, &name)?,
             None => BTreeMap::from([(name.clone(), listen.clone())]),
         };
         if data.is_none() && peers.len() > 1 {
             return Err(
-                "--volatile is for a host that is alone: one that comes back without what it \
-                 promised the others could break it; give --data"
+                "--volatile is for a host that runs alone: after a restart it would have forgotten \
+                 its votes, which could corrupt the cluster; use --data"
                     .to_owned(),
             );
         }
@@ -153,13 +108,13 @@ impl KernelOptions {
             data,
             written_by,
             main: None,
-            with_parent,
-            watching: Watching::parse(&values)?,
+            with_parent: is_set(matches, "with-parent"),
+            watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
         };
         Ok(options.with_known_keys())
     }
 
-    /// With the keys that the data folder has, if the host was given one.
+    /// Adds the keys that are stored in the data folder, if there are any.
     fn with_known_keys(mut self) -> Self {
         let data = self.data.as_deref();
         let before = data.and_then(|data| Folder::owner(data).ok()?);
@@ -181,7 +136,8 @@ fn peers(list: &str, name: &str) -> Result<BTreeMap<String, String>, String> {
         let Some((peer, at)) = item.split_once('=').filter(|(peer, _)| !peer.is_empty()) else {
             return Err(format!("--peers: \"{item}\" is not NAME=ADDRESS"));
         };
-        // A name is looked up again and again: the machine may not be there yet.
+        // Check only the syntax. Names are resolved repeatedly later, because the machine may not
+        // exist yet.
         if !is_address(at) {
             return Err(format!("--peers {item}: not an address (HOST:PORT)"));
         }
@@ -217,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_one_line() {
+    fn invalid_options_are_reported() {
         let wrong = |line: &str| parse(line).unwrap_err();
         assert!(wrong("--name a").starts_with("--listen is missing"));
         assert!(wrong("--name a --listen here --volatile").contains("not an address"));

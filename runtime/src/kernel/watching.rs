@@ -1,56 +1,47 @@
-//! What an operator wants to see of a host, as its command line says it.
+//! The monitoring options of a host: `--log` and `--metrics`.
 
 use super::log::LogStyle;
 use crate::contact::address;
-use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 
-/// The flags that say it.
-pub const LOG: &str = "--log";
-/// See [`LOG`].
-pub const METRICS: &str = "--metrics";
-
-/// What they mean.
-pub const HELP: &str = "  --log HOW                How the log is written, on stderr: `text` or `json`. With `,calls` behind,
-                           it has lines for each call, too.
-  --metrics PORT           Show figures for Prometheus at http://127.0.0.1:PORT/metrics. With an
-                           address in place of PORT, whoever reaches that can read them.
-";
-
-/// What is shown, and where.
+/// The logging and metrics settings of a host.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Watching {
-    /// How the log is written.
+    /// The format of the log.
     pub log: LogStyle,
-    /// Each call leaves lines in the log.
+    /// Whether every call is logged.
     pub logs_calls: bool,
-    /// Where figures are shown.
+    /// The address of the `/metrics` endpoint.
     pub metrics: Option<SocketAddr>,
 }
 
 impl Watching {
-    /// Reads the values of the flags, of which there may be others.
+    /// Parses the values of `--log` and `--metrics`.
     ///
     /// # Errors
-    /// One line that says what is wrong.
-    pub fn parse(values: &BTreeMap<&str, &str>) -> Result<Self, String> {
+    /// A one-line message if a value is invalid.
+    pub fn parse(log: Option<&str>, metrics: Option<&str>) -> Result<Self, String> {
         let mut watching = Self::default();
-        if let Some(how) = values.get(LOG) {
+        if let Some(how) = log {
             for word in how.split(',') {
                 match (word, LogStyle::named(word)) {
                     (_, Some(style)) => watching.log = style,
                     ("calls", None) => watching.logs_calls = true,
-                    _ => return Err(format!("{LOG} {how}: `{word}` is not text, json or calls")),
+                    _ => {
+                        return Err(format!(
+                            "--log {how}: `{word}` is not text, json, warnings or calls"
+                        ));
+                    }
                 }
             }
         }
-        if let Some(at) = values.get(METRICS) {
-            // A port alone is one of this machine, for itself.
+        if let Some(at) = metrics {
+            // A bare port listens on the loopback interface only.
             let own = at
                 .parse()
                 .map(|port: u16| (Ipv4Addr::LOCALHOST, port).into());
             let address = own.or_else(|_| address(at));
-            watching.metrics = Some(address.map_err(|why| format!("{METRICS} {at}: {why}"))?);
+            watching.metrics = Some(address.map_err(|why| format!("--metrics {at}: {why}"))?);
         }
         Ok(watching)
     }
@@ -62,19 +53,22 @@ mod tests {
 
     #[test]
     fn the_log_is_text_or_json_with_calls_or_without() {
-        let log = |how| Watching::parse(&BTreeMap::from([(LOG, how)]));
+        let log = |how| Watching::parse(Some(how), None);
         let parts = |how| log(how).map(|watching| (watching.log, watching.logs_calls));
         assert_eq!(parts("json"), Ok((LogStyle::Json, false)));
         assert_eq!(parts("calls"), Ok((LogStyle::Text, true)));
         assert_eq!(parts("json,calls"), Ok((LogStyle::Json, true)));
         let why = parts("json,all").unwrap_err();
-        assert_eq!(why, "--log json,all: `all` is not text, json or calls");
+        assert_eq!(
+            why,
+            "--log json,all: `all` is not text, json, warnings or calls"
+        );
     }
 
     #[test]
-    fn figures_are_for_this_machine_unless_an_address_is_given() {
+    fn metrics_listen_on_loopback_unless_an_address_is_given() {
         let at = |at| {
-            let watching = Watching::parse(&BTreeMap::from([(METRICS, at)]));
+            let watching = Watching::parse(None, Some(at));
             watching.map(|watching| watching.metrics.unwrap().to_string())
         };
         assert_eq!(at("9100").unwrap(), "127.0.0.1:9100");

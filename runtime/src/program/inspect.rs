@@ -1,71 +1,64 @@
-//! `BIN inspect`: what the issued state of each replica of a server says, computed here.
+//! `BIN inspect`: evaluates a method on the committed state of each replica of a server.
 //!
-//! It reads the state through the kernels and runs a method on a copy in this process: the server
-//! itself is not asked, and cannot gloss over what it lost.
+//! The command fetches the states from the kernels and runs the method on copies in this process.
+//! It does not call the server, whose answer could hide that a replica has lost data.
 
 use super::Program;
 use crate::client::Client;
 use crate::contact::Contact;
 use crate::identity::ServerId;
+use crate::json::{Json, Layout};
+use crate::kernel::commands::arguments::{self, NotRun, command, option, required};
 use crate::object;
-use crate::status::{self, ClusterStatus, hex, quoted};
-use std::collections::BTreeMap;
+use crate::status::{self, ClusterStatus, hex};
 use std::sync::Arc;
 
-/// How it is started; `BIN` stands for the executable.
-pub(super) const USAGE: &str = "\
-Usage: BIN inspect --cluster ADDRESS[,ADDRESS…] --server NAME --method METHOD
-";
+fn syntax() -> clap::Command {
+    let about = "Print the result of a method for each replica of a server, one JSON object per line.\n\
+                 The method runs in this process, on a copy of the replica's state.";
+    let form = "BIN inspect --cluster ADDRESS[,ADDRESS…] --server NAME --method METHOD";
+    let method = "A method that takes no parameters and returns a string";
+    command("inspect", about, &[form])
+        .args_override_self(true)
+        .arg(option("cluster", "ADDRESS,…", "The addresses of the hosts").required(true))
+        .arg(
+            option(
+                "server",
+                "NAME",
+                "The name of the server, or else its class",
+            )
+            .required(true),
+        )
+        .arg(option("method", "METHOD", method).required(true))
+}
 
-/// What it does.
-pub(super) const HELP: &str = "
-Prints what a method says of the state of each replica of a server, one JSON object a line. The method
-takes no parameters and returns a string; it runs here, on a copy of the state.
-
-  --cluster ADDRESS,…      Where hosts listen.
-  --server NAME            The server's name, else its class.
-  --method METHOD          The method.
-  -h, --help               Print this.
-";
-
-/// Whose state is to be looked at, and how.
-pub(super) struct Look {
+/// The arguments of `BIN inspect`.
+pub(super) struct Inspection {
     cluster: Contact,
     server: String,
     method: String,
 }
 
-impl Look {
-    /// Reads the arguments after `inspect`.
-    pub(super) fn parse(arguments: &[String]) -> Result<Self, String> {
-        let mut values: BTreeMap<&str, &str> = BTreeMap::new();
-        let mut rest = arguments.iter();
-        while let Some(flag) = rest.next() {
-            if !["--cluster", "--server", "--method"].contains(&flag.as_str()) {
-                return Err(format!("unknown argument {flag}"));
-            }
-            let value = rest.next().ok_or_else(|| format!("{flag} needs a value"))?;
-            values.insert(flag, value);
-        }
-        let needed = |flag: &str| {
-            let value = values.get(flag).copied();
-            value.ok_or_else(|| format!("{flag} is missing"))
-        };
-        Ok(Self {
-            cluster: Contact::named(needed("--cluster")?)?,
-            server: needed("--server")?.to_owned(),
-            method: needed("--method")?.to_owned(),
+impl Inspection {
+    /// Parses the arguments after `inspect`.
+    pub(super) fn parse(arguments: &[String]) -> Result<Self, NotRun> {
+        arguments::parse(&syntax(), arguments, |matches| {
+            Ok(Self {
+                cluster: Contact::named(required(matches, "cluster")?)?,
+                server: required(matches, "server")?.to_owned(),
+                method: required(matches, "method")?.to_owned(),
+            })
         })
     }
 }
 
 /// Prints one line for each reachable replica.
-pub(super) fn run(program: &Program, look: &Look) -> Result<(), String> {
-    let Look {
+pub(super) fn run(program: &Program, inspection: &Inspection) -> Result<(), String> {
+    let Inspection {
         cluster,
         server,
         method,
-    } = look;
+    } = inspection;
     let access = Arc::new(cluster.access());
     let status =
         status::ask_with(&cluster.addresses, &access).map_err(|error| error.to_string())?;
@@ -81,18 +74,20 @@ pub(super) fn run(program: &Program, look: &Look) -> Result<(), String> {
             .class(&state.class)
             .ok_or_else(|| format!("this program has no server class {}", state.class))?;
         let result = object::inspect(class, &state.snapshot, method)?;
-        println!(
-            "{{\"host\":{},\"issued\":{},\"state_hash\":\"{}\",\"leader_changes\":{leader_changes},\"result\":{}}}",
-            quoted(&state.host.name),
-            state.committed,
-            hex(&state.state_hash),
-            quoted(&result),
-        );
+        let line = Json::object([
+            ("host", state.host.name.into()),
+            ("issued", state.committed.into()),
+            ("state_hash", hex(&state.state_hash).into()),
+            ("leader_changes", leader_changes.into()),
+            ("result", result.into()),
+        ]);
+        println!("{}", line.render(Layout::Compact));
     }
     Ok(())
 }
 
-/// The server of that name, else the first of that class, and how often its leader changed.
+/// Finds the server with this name, or else the first server of this class. Returns its id and its
+/// number of leader changes.
 fn find(status: &ClusterStatus, name: &str) -> Option<(ServerId, u64)> {
     let servers = || status.servers.iter();
     let named = servers().find(|server| server.about.name.as_deref() == Some(name));

@@ -1,23 +1,26 @@
-//! The lifeline of main: a connection to what started it, which closes when that is no more.
+//! The lifeline of `main`: a TCP connection to the parent process, which closes when the parent
+//! exits.
 //!
-//! Kernels watch the pipe on their standard input; main's standard input belongs to the user.
+//! Kernels watch the pipe on their standard input for this. `main` cannot, because its standard
+//! input belongs to the user.
 
 use std::io::Read;
 use std::net::TcpStream;
 
-/// Where the lifeline is, if there is one.
+/// The environment variable with the address of the lifeline.
 pub const LIFELINE_VARIABLE: &str = "CMSL_LIFELINE";
-/// The exit status when it breaks: what failed was around main.
+/// The exit status when the lifeline closes. It marks a failure outside of `main`.
 const STATUS: i32 = 125;
 
-/// Ends this process as soon as the lifeline breaks; without one, does nothing.
+/// Starts a thread that exits the process when the lifeline closes. Does nothing without a
+/// lifeline.
 pub(super) fn hold() {
     let Ok(address) = std::env::var(LIFELINE_VARIABLE) else {
         return;
     };
     std::thread::spawn(move || {
         if let Ok(mut stream) = TcpStream::connect(address) {
-            // Nothing is ever sent: the read returns when the other end is gone.
+            // Nothing is ever sent, so the read returns only when the connection closes.
             let _ = stream.read(&mut [0]);
         }
         std::process::exit(STATUS);

@@ -1,7 +1,7 @@
-//! A cluster on this machine for a program that was started without one: kernels of this same
-//! executable.
+//! A temporary cluster on this machine, for a program that was started without `CMSL_CLUSTER`.
 //!
-//! They end when this process does, because their input ends.
+//! Its kernels are child processes that run the same executable. They stop when this process exits,
+//! because their standard input closes.
 
 use crate::wall::random_bits;
 use std::fmt::Display;
@@ -13,13 +13,15 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// How often several hosts are started, should somebody else take a port that was free.
+/// Number of attempts to start several hosts. Another process may take a port between choosing and
+/// binding it.
 const ATTEMPTS: usize = 3;
 
-/// Tells a kernel that it is one of these: should it come here, it did not become a kernel.
+/// Set in the environment of the child processes. A child that reaches `Local::start` has run the
+/// user's `main` instead of a kernel, and must not start further children.
 const VARIABLE: &str = "CMSL_LOCAL_HOST";
 
-/// The kernels. Dropped, it ends them and removes what they kept.
+/// The running kernels. Dropping this stops them and deletes their data.
 pub(crate) struct Local {
     hosts: Vec<Host>,
     folder: Option<PathBuf>,
@@ -31,11 +33,12 @@ struct Host {
 }
 
 impl Local {
-    /// Starts as many kernels and waits until they listen.
+    /// Starts `hosts` kernels and waits until they listen.
     pub(crate) fn start(hosts: usize) -> Result<Self, String> {
         if std::env::var_os(VARIABLE).is_some() {
             return Err(
-                "this process was started as a host, and its main did not hand over".to_owned(),
+                "this process was started as a host, but its main did not call `host_if_asked`"
+                    .to_owned(),
             );
         }
         if hosts <= 1 {
@@ -85,7 +88,6 @@ impl Local {
         Ok(local)
     }
 
-    /// Where the kernels listen.
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
         self.hosts.iter().map(|host| host.address).collect()
     }
@@ -94,14 +96,14 @@ impl Local {
 impl Drop for Local {
     fn drop(&mut self) {
         for host in &mut self.hosts {
-            // A kernel ends by itself when its input ends.
+            // A kernel stops when its standard input closes.
             drop(host.child.stdin.take());
         }
         for host in &mut self.hosts {
             let _ = host.child.wait();
         }
         if let Some(folder) = &self.folder {
-            // What cannot be removed lies where the system cleans up.
+            // The folder is in the temporary directory, so the system removes any leftovers.
             let _ = std::fs::remove_dir_all(folder);
         }
     }
@@ -115,19 +117,19 @@ impl Host {
             .arg("kernel")
             .args(arguments)
             .arg("--with-parent")
-            // It shares the terminal of this program.
+            // The kernel shares this program's terminal.
             .args(["--log", "warnings"])
             .env(VARIABLE, "")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            // Ctrl-C at a terminal is for this process, which ends the kernels in order.
+            // Ctrl-C must reach only this process, which then stops the kernels cleanly.
             .process_group(0)
             .spawn()
             .map_err(cannot("start"))?;
         match listening(&mut child) {
             Ok(address) => Ok(Self { address, child }),
             Err(why) => {
-                // It says itself what is wrong, and may have ended.
+                // The kernel prints its own error, and may have exited already.
                 let _ = child.kill();
                 let _ = child.wait();
                 Err(why)
@@ -136,7 +138,7 @@ impl Host {
     }
 }
 
-/// The address that a kernel says it listens on.
+/// Reads the address from the kernel's `listening` line.
 fn listening(child: &mut Child) -> Result<SocketAddr, String> {
     let output = child
         .stdout
@@ -145,12 +147,12 @@ fn listening(child: &mut Child) -> Result<SocketAddr, String> {
     let mut line = String::new();
     BufReader::new(output)
         .read_line(&mut line)
-        .map_err(cannot("hear"))?;
+        .map_err(cannot("read from"))?;
     line.strip_prefix("listening ")
         .and_then(|rest| rest.trim().parse().ok())
         .ok_or_else(|| {
-            "the local kernel did not start; a Rust program around one hands over to it first thing \
-             in main: `host_if_asked`"
+            "the local kernel did not start; a Rust program must call `host_if_asked` at the start \
+             of main"
                 .to_owned()
         })
 }
@@ -159,20 +161,20 @@ fn cannot<E: Display>(what: &'static str) -> impl Fn(E) -> String {
     move |error| format!("cannot {what} a local kernel: {error}")
 }
 
-/// Loopback addresses with ports that nobody uses at the moment.
+/// Returns loopback addresses whose ports are currently free.
 fn free_addresses(count: usize) -> std::io::Result<Vec<SocketAddr>> {
-    // All are held until the last is known, so that no two are the same.
+    // Keep all listeners open until the end, so that the ports are distinct.
     let listeners = (0..count)
         .map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
         .collect::<std::io::Result<Vec<_>>>()?;
     listeners.iter().map(TcpListener::local_addr).collect()
 }
 
-/// A new folder that only this user can enter.
+/// Creates a temporary folder that only this user can access.
 fn folder() -> Result<PathBuf, String> {
     let name = format!("cmsl-{}-{:016x}", std::process::id(), random_bits());
     let path = std::env::temp_dir().join(name);
-    make(&path).map_err(cannot("make a folder for"))?;
+    make(&path).map_err(cannot("create a folder for"))?;
     Ok(path)
 }
 

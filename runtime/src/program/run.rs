@@ -1,55 +1,52 @@
-//! What an executable does with its arguments: main, a host's kernel, or a look at replicas.
+//! The entry point of an executable: runs `main` or a built-in command, depending on the arguments.
 
-use super::inspect::{self, Look};
+use super::inspect::{self, Inspection};
 use super::{Local, Program, Start, help, lifeline};
 use crate::client::{Connector, Reached};
 use crate::contact::Contact;
+use crate::kernel::commands::arguments::NotRun;
 use crate::kernel::commands::{self, Command};
 use crate::kernel::compact::compact;
 use crate::kernel::driver;
-use crate::kernel::options::{self, KernelOptions};
+use crate::kernel::options::KernelOptions;
 use crate::kernel::rollback::rollback;
 use crate::kernel::{backup, remedies};
 use crate::thread;
 use crate::wall::random_bits;
 use std::io::Write;
 
-/// The exit status of wrong usage.
+/// The exit status for an invalid command line.
 const USAGE: i32 = 2;
-/// The exit status of a main that embedding Rust code ended by a panic.
+/// The exit status when extern Rust code panics in `main`.
 const PANICKED: i32 = 101;
-/// The exit status of a failure around main.
-const AROUND_MAIN: i32 = 125;
-/// Where main finds its cluster: addresses of kernels, separated by commas, the nearest first; or
-/// the file that a program on another machine has.
+/// The exit status for a failure outside of `main`.
+const RUNTIME_FAILURE: i32 = 125;
+/// The environment variable that names the cluster of `main`: kernel addresses separated by commas,
+/// nearest first, or the file that `kernel invite --client` wrote.
 pub const CLUSTER_VARIABLE: &str = "CMSL_CLUSTER";
 
-/// Runs the program as its first argument says: `kernel` the kernel of a host, `inspect` a look at
-/// the replicas of a server, anything else main, which gets all arguments (those after `--`, if
-/// that comes first). Ends the process.
+/// Runs the executable and exits the process.
+///
+/// The first argument selects a built-in command: `kernel`, `inspect`, or `sim` if that feature is
+/// enabled. Otherwise `main` runs and receives all arguments unparsed, including `--help`; only a
+/// leading `--` is removed. CMSL strings are UTF-8, so invalid bytes become U+FFFD.
 pub fn run(program: &'static Program) -> ! {
     let arguments: Vec<String> = std::env::args_os()
         .skip(1)
         .map(|argument| argument.to_string_lossy().into_owned())
         .collect();
-    let status = match help::asked_for(program, &arguments) {
-        Some(text) => help::print(&text),
-        None => obey(program, arguments),
-    };
+    let status = dispatch(program, arguments);
     // This flushes standard output unless another thread is blocked on it.
     std::process::exit(status)
 }
 
-fn obey(program: &'static Program, mut arguments: Vec<String>) -> i32 {
+fn dispatch(program: &'static Program, mut arguments: Vec<String>) -> i32 {
     let rest = arguments.get(1..).unwrap_or_default();
     match arguments.first().map(String::as_str) {
         Some("kernel") => kernel(program, rest),
-        Some("inspect") => look(program, rest),
+        Some("inspect") => inspect(program, rest),
         #[cfg(feature = "sim")]
-        Some("sim") => match super::simulate::simulate(program, rest) {
-            Ok(status) => status,
-            Err(why) => complain("sim", &why, USAGE),
-        },
+        Some("sim") => simulate(program, rest),
         first => {
             if first == Some("--") {
                 arguments.remove(0);
@@ -64,7 +61,7 @@ fn main(program: &'static Program, arguments: Vec<String>) -> i32 {
     let connector = match std::env::var(CLUSTER_VARIABLE) {
         Ok(named) => match Contact::named(&named) {
             Ok(contact) => contact.connector(),
-            Err(why) => return complain(CLUSTER_VARIABLE, &why, USAGE),
+            Err(why) => return fail(CLUSTER_VARIABLE, &why, USAGE),
         },
         Err(_) => Connector::found_by(|| {
             let cluster = Local::start(1)?;
@@ -80,119 +77,123 @@ fn main(program: &'static Program, arguments: Vec<String>) -> i32 {
         seed: random_bits(),
     };
     let status = match thread::spawn("main", move || (program.main)(start)) {
-        // A panic of embedding Rust code has been reported.
+        // The panic hook has already printed the message.
         Ok(running) => running.join().unwrap_or(PANICKED),
-        Err(why) => complain("main", &why.to_string(), AROUND_MAIN),
+        Err(why) => fail("main", &why.to_string(), RUNTIME_FAILURE),
     };
     connector.end();
     status
 }
 
 fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
-    let options = match commands::parse(program.name, arguments) {
-        None => KernelOptions::parse(arguments).map_err(|why| (why, options::USAGE)),
-        Some(Ok(Command::Host(options))) => Ok(*options),
-        Some(Ok(Command::Invite {
+    let command = match commands::parse(program.name, arguments) {
+        Ok(command) => command,
+        Err(not_run) => return explain(program, not_run),
+    };
+    let line = |text: String| help::print(&format!("{text}\n"));
+    let secret = |text: String| help::print_secret(&text);
+    match command {
+        Command::Host(options) => host(program, &options),
+        Command::Invite {
             name,
             replaces,
             data,
-        })) => {
-            return match commands::invite(&data, &name, replaces.as_deref()) {
-                Ok(invitation) => help::print_secret(&invitation),
-                Err(why) => complain("kernel invite", &why, AROUND_MAIN),
-            };
+        } => {
+            let invitation = commands::invite(&data, &name, replaces.as_deref());
+            finish("kernel invite", invitation.map(secret))
         }
-        Some(Ok(Command::Admit { name, data })) => {
-            return match commands::admit(&data, &name) {
-                Ok(file) => help::print_secret(&file),
-                Err(why) => complain("kernel invite", &why, AROUND_MAIN),
-            };
+        Command::Admit { name, data } => {
+            finish("kernel invite", commands::admit(&data, &name).map(secret))
         }
-        Some(Ok(Command::RequireKeys { data })) => {
-            return match commands::require_keys(&data) {
-                Ok(()) => 0,
-                Err(why) => complain("kernel remove", &why, AROUND_MAIN),
-            };
+        Command::RequireKeys { data } => {
+            finish("kernel remove", commands::require_keys(&data).map(|()| 0))
         }
-        Some(Ok(Command::Remove { name, data })) => {
-            return match commands::remove(&data, &name) {
-                Ok(()) => 0,
-                Err(why) => complain("kernel remove", &why, AROUND_MAIN),
-            };
+        Command::Remove { name, data } => {
+            finish("kernel remove", commands::remove(&data, &name).map(|()| 0))
         }
-        Some(Ok(Command::Status { data, shown })) => {
-            return match commands::status(&data, shown) {
-                Ok(status) => help::print(&status),
-                Err(why) => complain("kernel status", &why, AROUND_MAIN),
-            };
+        Command::Status { data, shown } => {
+            let status = commands::status(&data, shown);
+            finish("kernel status", status.map(|text| help::print(&text)))
         }
-        Some(Ok(Command::Backup {
+        Command::Backup {
             file,
             cluster,
             servers,
-        })) => {
-            let made = backup::backup(program, (&file, &cluster), &servers);
-            return tell("kernel backup", made);
+        } => {
+            let summary = backup::backup(program, (&file, &cluster), &servers);
+            finish("kernel backup", summary.map(line))
         }
-        Some(Ok(Command::Restore { file, host })) => {
-            return tell("kernel restore", backup::restore(program, &file, &host));
+        Command::Restore { file, host } => {
+            let summary = backup::restore(program, &file, &host);
+            finish("kernel restore", summary.map(line))
         }
-        Some(Ok(Command::Abandon { server, cluster })) => {
-            return tell("kernel abandon", remedies::abandon(&cluster, &server));
+        Command::Abandon { server, cluster } => {
+            let summary = remedies::abandon(&cluster, &server);
+            finish("kernel abandon", summary.map(line))
         }
-        Some(Ok(Command::ResetClock(cluster))) => {
-            return tell("kernel reset-clock", remedies::reset_clock(&cluster));
+        Command::ResetClock(cluster) => {
+            let summary = remedies::reset_clock(&cluster);
+            finish("kernel reset-clock", summary.map(line))
         }
-        Some(Ok(Command::Rollback(cluster, pre_vote))) => {
-            return tell("kernel rollback", rollback(program, &cluster, pre_vote));
+        Command::Rollback(cluster, confirmation) => {
+            let summary = rollback(program, &cluster, confirmation);
+            finish("kernel rollback", summary.map(line))
         }
-        Some(Ok(Command::Compact(cluster))) => return tell("kernel compact", compact(&cluster)),
-        Some(Err(why)) => Err((why, commands::USAGE)),
-    };
-    match options {
-        Ok(options) => host(program, &options),
-        Err((why, usage)) => misused(program, "kernel", &why, usage),
+        Command::Compact(cluster) => finish("kernel compact", compact(&cluster).map(line)),
     }
 }
 
-/// Runs a host until it is told to end.
+/// Runs a host until it is stopped.
 fn host(program: &'static Program, options: &KernelOptions) -> i32 {
     match driver::run(program, options) {
         Ok(()) => 0,
-        Err(error) => complain(
+        Err(error) => fail(
             &format!("kernel {}", options.name),
             &error.to_string(),
-            AROUND_MAIN,
+            RUNTIME_FAILURE,
         ),
     }
 }
 
-/// Says what was done, or why it was not.
-fn tell(who: &str, done: Result<String, impl ToString>) -> i32 {
-    match done {
-        Ok(done) => help::print(&format!("{done}\n")),
-        Err(why) => complain(who, &why.to_string(), AROUND_MAIN),
+fn inspect(program: &Program, arguments: &[String]) -> i32 {
+    match Inspection::parse(arguments) {
+        Ok(inspection) => finish("inspect", inspect::run(program, &inspection).map(|()| 0)),
+        Err(not_run) => explain(program, not_run),
     }
 }
 
-fn look(program: &Program, arguments: &[String]) -> i32 {
-    let look = match Look::parse(arguments) {
-        Ok(look) => look,
-        Err(why) => return misused(program, "inspect", &why, inspect::USAGE),
-    };
-    match inspect::run(program, &look) {
-        Ok(()) => 0,
-        Err(why) => complain("inspect", &why, AROUND_MAIN),
+#[cfg(feature = "sim")]
+fn simulate(program: &'static Program, arguments: &[String]) -> i32 {
+    use super::simulate::{SimOptions, simulate};
+    match SimOptions::parse(arguments) {
+        Ok(options) => simulate(program, options).unwrap_or_else(|why| fail("sim", &why, USAGE)),
+        Err(not_run) => explain(program, not_run),
     }
 }
 
-fn misused(program: &Program, command: &str, why: &str, usage: &str) -> i32 {
-    let text = help::correction(program, command, why, usage);
-    complain(command, &text, USAGE)
+/// Returns the exit status of a command, after printing its error if it failed.
+fn finish(command: &str, status: Result<i32, impl ToString>) -> i32 {
+    status.unwrap_or_else(|why| fail(command, &why.to_string(), RUNTIME_FAILURE))
 }
 
-fn complain(who: &str, why: &str, status: i32) -> i32 {
-    // Where nobody can read it, the status still tells.
+/// Prints the requested help, or a usage error, and returns the exit status.
+fn explain(program: &Program, not_run: NotRun) -> i32 {
+    match not_run {
+        NotRun::Help(text) => help::print(&help::with_executable(program, &text)),
+        NotRun::Invalid {
+            command,
+            message,
+            usage,
+        } => {
+            let hint = format!("Usage: {usage}\nRun `BIN {command} --help` for details.");
+            let hint = help::with_executable(program, &hint);
+            fail(&command, &format!("{message}\n{hint}"), USAGE)
+        }
+    }
+}
+
+fn fail(who: &str, why: &str, status: i32) -> i32 {
+    // If stderr is closed, the exit status still reports the failure.
     let _ = writeln!(std::io::stderr(), "{who}: {why}");
     status
 }

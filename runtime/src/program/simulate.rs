@@ -1,99 +1,117 @@
-//! `BIN sim …`: this program in the simulator.
+//! `BIN sim`: runs this program in the simulator.
 
 use super::Program;
+use crate::kernel::commands::arguments::{
+    self, NotRun, command, main_arguments, option, value, values,
+};
 use crate::sim::program::{
     Faults, Moment, Options, Recordings, Report, ScheduledFault, Steps, run,
 };
+use clap::{ArgAction, ArgMatches};
 use std::io::Write;
+use std::str::FromStr;
 use std::time::Duration;
 
-/// The exit status of a run that found something.
+/// The exit status of a run that found a failure.
 const FOUND: i32 = 1;
 
-/// Simulates the program as the arguments say; what follows `--` is the program's own. Gives the
-/// exit status.
+/// Runs the simulation and returns the exit status.
 ///
 /// # Errors
-/// If the arguments are wrong.
-pub(super) fn simulate(program: &'static Program, arguments: &[String]) -> Result<i32, String> {
+/// If the picture cannot be written.
+pub(super) fn simulate(program: &'static Program, options: SimOptions) -> Result<i32, String> {
     let SimOptions {
         options,
         picture,
         step,
-    } = sim_options(arguments)?;
+    } = options;
     let steps = step.map(|next| Steps {
         next,
         show: Box::new(stop),
     });
     let report = run(program, &options, |line| println!("{line}"), steps);
-    let status = tell(&report);
+    let status = print_report(&report);
     if let Some((file, drawn)) = picture.zip(report.picture) {
         let written = std::fs::write(&file, drawn);
         written.map_err(|error| format!("--picture: cannot write {file}: {error}"))?;
     }
-    // What was printed must be out before the process ends.
+    // Flush before the process exits.
     let _ = std::io::stdout().flush();
     Ok(status)
 }
 
-/// What the arguments ask for.
-struct SimOptions {
+/// The arguments of `BIN sim`.
+pub(super) struct SimOptions {
     options: Options,
-    /// Where the picture goes.
+    /// The file for the diagram of the run.
     picture: Option<String>,
-    /// The command after which it stops.
+    /// The number of the command after which the step debugger first pauses.
     step: Option<u64>,
 }
 
-fn sim_options(arguments: &[String]) -> Result<SimOptions, String> {
-    let (mut picture, mut step) = (None, None);
+impl SimOptions {
+    /// Parses the arguments after `sim`.
+    pub(super) fn parse(arguments: &[String]) -> Result<Self, NotRun> {
+        arguments::parse(&syntax(), arguments, sim_options)
+    }
+}
+
+fn syntax() -> clap::Command {
+    let about = "Run this program once in the simulator. `cmsl sim` calls this command.";
+    let faults = "`all` for random faults (default), `none`, or a file of faults";
+    let beyond = "Whether faults may exceed the declared tolerance (default no)";
+    let outside = "Replay FILE to Rust code that connects to ADDRESS";
+    command("sim", about, &["BIN sim [OPTIONS] [-- ARGUMENTS]"])
+        .args_override_self(true)
+        .args([
+            option("seed", "N", "The random seed (default 1)"),
+            option("hosts", "N", "The number of hosts (default 4)"),
+            option("seconds", "N", "The limit of simulated time (default 3600)"),
+            option("faults", "FAULTS", faults),
+            option("beyond", "yes|no", beyond),
+            option("outside", "ADDRESS=FILE", outside).action(ArgAction::Append),
+            option("picture", "FILE", "Write an SVG diagram of the run"),
+            option("step", "N", "Pause after this command, and read stdin"),
+            main_arguments(),
+        ])
+}
+
+fn number<T: FromStr>(matches: &ArgMatches, name: &str) -> Result<Option<T>, String> {
+    let parse = |text: &str| {
+        text.parse()
+            .map_err(|_| format!("--{name}: \"{text}\" is not a number"))
+    };
+    value(matches, name).map(parse).transpose()
+}
+
+fn sim_options(matches: &ArgMatches) -> Result<SimOptions, String> {
+    let picture = value(matches, "picture").map(str::to_owned);
+    let step = number(matches, "step")?;
     let mut options = Options {
-        seed: 1,
-        hosts: 4,
-        faults: Faults::Random,
-        beyond: false,
-        at_most: Duration::from_secs(3600),
-        arguments: Vec::new(),
-        recorded_values: false,
+        seed: number(matches, "seed")?.unwrap_or(1),
+        hosts: number(matches, "hosts")?.unwrap_or(4),
+        faults: match value(matches, "faults") {
+            None | Some("all") => Faults::Random,
+            Some("none") => Faults::None,
+            Some(file) => read_faults(file)?,
+        },
+        beyond: match value(matches, "beyond") {
+            None | Some("no") => false,
+            Some("yes") => true,
+            Some(other) => return Err(format!("--beyond must be yes or no, not {other}")),
+        },
+        at_most: Duration::from_secs(number(matches, "seconds")?.unwrap_or(3600)),
+        arguments: values(matches, "ARGUMENTS"),
+        recorded_values: picture.is_some(),
         outside: Recordings::new(),
         next: None,
     };
-    let mut words = arguments.iter();
-    while let Some(word) = words.next() {
-        if word == "--" {
-            options.arguments = words.cloned().collect();
-            break;
-        }
-        let value = words
-            .next()
-            .ok_or_else(|| format!("{word} needs a value"))?;
-        let wrong = |_| format!("{word}: \"{value}\" is no number");
-        match word.as_str() {
-            "--seed" => options.seed = value.parse().map_err(wrong)?,
-            "--hosts" => {
-                options.hosts = value.parse().map_err(wrong)?;
-                if options.hosts == 0 || options.hosts > 64 {
-                    return Err("--hosts: from 1 to 64".to_owned());
-                }
-            }
-            "--seconds" => options.at_most = Duration::from_secs(value.parse().map_err(wrong)?),
-            "--faults" => {
-                options.faults = match value.as_str() {
-                    "all" => Faults::Random,
-                    "none" => Faults::None,
-                    file => these(file)?,
-                }
-            }
-            "--beyond" if value == "yes" || value == "no" => options.beyond = value == "yes",
-            "--beyond" => return Err(format!("--beyond: yes or no, not {value}")),
-            "--outside" => {
-                let (address, bytes) = recording(value)?;
-                options.outside.insert(address, bytes.into());
-            }
-            "--picture" => picture = Some(value.clone()),
-            "--step" => step = Some(value.parse().map_err(wrong)?),
-            _ => return Err(format!("{word} is no option of a simulation")),
-        }
+    if !(1..=64).contains(&options.hosts) {
+        return Err("--hosts must be from 1 to 64".to_owned());
+    }
+    for outside in values(matches, "outside") {
+        let (address, bytes) = recording(&outside)?;
+        options.outside.insert(address, bytes.into());
     }
     if let Faults::These(injections) = &options.faults
         && let Some(host) = injections
@@ -103,7 +121,6 @@ fn sim_options(arguments: &[String]) -> Result<SimOptions, String> {
     {
         return Err(format!("--faults: there is no host{}", host.0 + 1));
     }
-    options.recorded_values = picture.is_some();
     Ok(SimOptions {
         options,
         picture,
@@ -111,7 +128,7 @@ fn sim_options(arguments: &[String]) -> Result<SimOptions, String> {
     })
 }
 
-/// An address, and what is to be heard there.
+/// Parses `ADDRESS=FILE`, and returns the address with the contents of the file.
 fn recording(value: &str) -> Result<(String, Vec<u8>), String> {
     let parts = value.split_once('=');
     let (address, file) = parts.ok_or_else(|| format!("--outside: {value} is not ADDRESS=FILE"))?;
@@ -120,18 +137,17 @@ fn recording(value: &str) -> Result<(String, Vec<u8>), String> {
     Ok((address.to_owned(), bytes))
 }
 
-/// The faults in a file.
-fn these(file: &str) -> Result<Faults, String> {
+fn read_faults(file: &str) -> Result<Faults, String> {
     let text = std::fs::read_to_string(file);
     let text = text.map_err(|error| format!("--faults: cannot read {file}: {error}"))?;
     Faults::of_text(&text).map_err(|why| format!("--faults: {file}, {why}"))
 }
 
-/// Begins a line that is for whoever started this process.
+/// Starts a control line for the parent process, `cmsl sim`, which does not show it to the user.
 const MARK: char = '\u{1}';
 
-/// Shows the run where it has stopped, and reads from stdin what comes next: `state`, or the number
-/// of a command.
+/// Prints the state of a paused run, and returns the number of the command to pause at next, read
+/// from stdin. Any other input, such as `state`, prints the full state.
 fn stop(moment: &Moment) -> u64 {
     let committed = moment.committed.join("; ");
     println!("{MARK}at {}", moment.command);
@@ -158,8 +174,23 @@ fn show(lines: &[String]) {
     let _ = std::io::stdout().flush();
 }
 
-/// Says what the run showed; the exit status.
-fn tell(report: &Report) -> i32 {
+/// Prints the report and returns the exit status.
+fn print_report(report: &Report) -> i32 {
     print!("{report}");
     if report.found.is_some() { FOUND } else { 0 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn last_value_applies_and_arguments_after_the_separator_go_to_main() {
+        let line = "--seed 3 --seed=18446744073709551615 --beyond yes -- --seed -- -h";
+        let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        let options = SimOptions::parse(&words).unwrap().options;
+        assert_eq!((options.seed, options.hosts), (u64::MAX, 4));
+        assert!(options.beyond);
+        assert_eq!(options.arguments, ["--seed", "--", "-h"]);
+    }
 }

@@ -1,23 +1,25 @@
-//! The file `schema.json`, which `cmsl build` writes beside a program.
+//! Reads and writes `schema.json`, which `cmsl build` puts next to the executable.
 
-use super::json::Value;
 use super::{Declared, Type};
-use crate::status::quoted;
+use crate::json::{Json, Layout};
+use serde_json::Value;
 use std::fs::File;
 use std::io::{ErrorKind, Read as _};
 use std::path::Path;
 
-/// The version of the file.
+/// The version of the file format.
 pub const FORMAT: u64 = 1;
-/// The file is no longer.
+/// Maximum size of the file, in bytes.
 const BYTES_MAX: u64 = 64 << 20;
+/// Maximum nesting depth of the JSON values in the file.
+const DEPTH_MAX: usize = 32;
 
-/// What a program stores and offers.
+/// The stored classes and public methods of a program.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Schema {
-    /// Its classes, in the order of their numbers.
+    /// The classes, ordered by id.
     pub classes: Vec<Class>,
-    /// Its enumerations.
+    /// The enumerations.
     pub enums: Vec<Enumeration>,
     /// False for a schema of release 0.2.0, which has only the names, attributes and method types
     /// of classes. In such a schema an empty list does not mean that the program had none.
@@ -27,16 +29,16 @@ pub struct Schema {
 /// An enumeration of the program.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Enumeration {
-    /// Its name in types.
+    /// The name, as it appears in types.
     pub name: String,
-    /// The names of its values.
+    /// The names of the values.
     pub values: Vec<String>,
 }
 
 /// An invariant of a class.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Invariant {
-    /// The condition as it is written, for people.
+    /// The source code of the condition, for messages.
     pub text: String,
     /// The fingerprint of the condition and of the code that it uses.
     pub hash: u64,
@@ -45,57 +47,57 @@ pub struct Invariant {
 /// A class of the program.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Class {
-    /// Its name, with its modules.
+    /// The name, with its module path.
     pub name: String,
-    /// Its former names, the oldest last.
+    /// Former names, the oldest last.
     pub was: Vec<String>,
-    /// Whether the state of a server can hold objects of it.
+    /// Whether the state of a server can hold objects of this class.
     pub is_stored: bool,
     /// Whether it is a `server class`.
     pub is_server: bool,
-    /// The classes that it derives from, the direct base first.
+    /// The base classes, the direct base first.
     pub bases: Vec<String>,
-    /// Its attributes, those of the bases first.
+    /// The attributes, inherited ones first.
     pub attributes: Vec<Attribute>,
-    /// Its invariants, including those of the bases.
+    /// The invariants, including inherited ones.
     pub invariants: Vec<Invariant>,
-    /// Its public constructors, if it is a server class.
+    /// The public constructors of a server class.
     pub constructors: Vec<Method>,
-    /// What others can call, if it is a class of servers.
+    /// The public methods of a server class.
     pub methods: Vec<Method>,
 }
 
 /// An attribute of a class.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attribute {
-    /// The class that declares it.
+    /// The class that declares the attribute.
     pub class: String,
-    /// Its name.
+    /// The name of the attribute.
     pub name: String,
-    /// Its type.
+    /// The type, in the syntax of [`Type::parse`].
     pub ty: String,
-    /// Its inverse relation, as `class::attribute`.
+    /// The inverse relation, as `class::attribute`.
     pub inverse: Option<String>,
 }
 
 /// A public method or constructor.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Method {
-    /// Its name.
+    /// The name of the method.
     pub name: String,
-    /// The type of its result.
+    /// The result type.
     pub result: String,
-    /// The types of its parameters.
+    /// The parameter types.
     pub parameters: Vec<String>,
-    /// The names of its parameters.
+    /// The parameter names.
     pub names: Vec<String>,
 }
 
 impl Schema {
-    /// Reads the file.
+    /// Reads a schema from a file.
     ///
     /// # Errors
-    /// One line that says why it is of no use, and names it.
+    /// A one-line message that names the file, if it is unreadable or not a valid schema.
     pub fn open(path: &Path) -> Result<Self, String> {
         let shown = path.display();
         let mut bytes = Vec::new();
@@ -108,25 +110,27 @@ impl Schema {
         Self::read(&bytes).map_err(|why| format!("{shown} {why}"))
     }
 
-    /// Reads the text of the file. An editor may have put a byte order mark before it.
+    /// Parses the contents of the file. Skips a byte order mark, which an editor may have added.
     ///
     /// # Errors
-    /// What is wrong with it, to be said behind its name.
+    /// The problem, worded to follow the name of the file.
     pub fn read(bytes: &[u8]) -> Result<Self, String> {
-        let none = || "is no schema: `cmsl build` writes one beside the executable".to_owned();
-        let text = std::str::from_utf8(bytes).map_err(|_| none())?;
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        let value = Value::read(text).ok_or_else(none)?;
-        let Some(Value::Number(format)) = value.at("format") else {
+        let none = || "is not a schema: `cmsl build` writes one next to the executable".to_owned();
+        let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+        let value: Value = serde_json::from_slice(bytes).map_err(|_| none())?;
+        if depth(&value) > DEPTH_MAX {
             return Err(none());
-        };
-        let format: u64 = format.parse().map_err(|_| none())?;
+        }
+        let format = value["format"].as_u64().ok_or_else(none)?;
         if format > FORMAT {
             return Err(format!(
-                "is of format {format}, and this release knows formats up to {FORMAT}"
+                "has format {format}, but this release supports only formats up to {FORMAT}"
             ));
         }
-        let classes = value.at("classes").and_then(Value::list).ok_or_else(none)?;
+        let classes = value
+            .get("classes")
+            .and_then(Value::as_array)
+            .ok_or_else(none)?;
         let classes: Option<Vec<Class>> = classes.iter().map(Class::read).collect();
         let enumeration = |value: &Value| {
             let (name, values) = (word(value, "name")?, words(value, "values")?);
@@ -139,25 +143,26 @@ impl Schema {
         })
     }
 
-    /// The text of the file: an attribute a line, so that two versions are easily compared.
+    /// Returns the contents of the file. Each attribute and method has its own line, so that diffs
+    /// are readable.
     #[must_use]
     pub fn text(&self) -> String {
-        let classes: Vec<String> = self.classes.iter().map(Class::text).collect();
-        let enums = self.enums.iter().map(|one| {
-            let (name, values) = (quoted(&one.name), list(&one.values));
-            format!("{{ \"name\": {name}, \"values\": {values} }}")
+        let classes = self.classes.iter().map(Class::to_json);
+        let enums = self.enums.iter().map(|Enumeration { name, values }| {
+            Json::object([("name", name.into()), ("values", Json::array(values))]).on_one_line()
         });
-        format!(
-            "{{\n  \"format\": {FORMAT},\n  \"complete\": {},\n  \"classes\": {},\n  \"enums\": {}\n}}\n",
-            self.is_complete,
-            lines(classes.into_iter(), "  "),
-            lines(enums, "  "),
-        )
+        let schema = Json::object([
+            ("format", FORMAT.into()),
+            ("complete", self.is_complete.into()),
+            ("classes", Json::array(classes)),
+            ("enums", Json::array(enums)),
+        ]);
+        schema.render(Layout::Indented) + "\n"
     }
 }
 
 impl Attribute {
-    /// The same for the rule about stored classes.
+    /// Borrows the attribute in the form that [`steps`](super::steps) takes.
     #[must_use]
     pub fn declared(&self) -> Declared<'_> {
         Declared {
@@ -167,9 +172,9 @@ impl Attribute {
         }
     }
 
-    /// An attribute of this class; an inherited one says whose it is.
+    /// Reads an attribute of `class`. Only an inherited attribute has the key `class`.
     fn read(value: &Value, class: &str) -> Option<Self> {
-        let owner = match value.at("class") {
+        let owner = match value.get("class") {
             Some(_) => word(value, "class")?,
             None => class.to_owned(),
         };
@@ -181,36 +186,35 @@ impl Attribute {
         })
     }
 
-    fn text(&self, class: &str) -> String {
-        let owner = match self.class == class {
-            true => String::new(),
-            false => format!(", \"class\": {}", quoted(&self.class)),
-        };
-        let (name, ty) = (quoted(&self.name), quoted(&self.ty));
-        let inverse = self.inverse.as_deref().map(quoted);
-        let inverse = inverse.map_or(String::new(), |other| format!(", \"inverse\": {other}"));
-        format!("{{ \"name\": {name}, \"type\": {ty}{owner}{inverse} }}")
+    fn to_json(&self, class: &str) -> Json {
+        let mut fields = vec![
+            ("name", self.name.as_str().into()),
+            ("type", self.ty.as_str().into()),
+        ];
+        if self.class != class {
+            fields.push(("class", self.class.as_str().into()));
+        }
+        if let Some(inverse) = &self.inverse {
+            fields.push(("inverse", inverse.into()));
+        }
+        Json::Object(fields).on_one_line()
     }
 }
 
-/// A list with one item a line, for a key with this indentation.
-fn lines(items: impl Iterator<Item = String>, indent: &str) -> String {
-    let items: Vec<String> = items.map(|item| format!("\n{indent}  {item}")).collect();
-    match items.is_empty() {
-        true => "[]".to_owned(),
-        false => format!("[{}\n{indent}]", items.join(",")),
-    }
+/// Returns the nesting depth of a value. `serde_json` limits it to 128, which bounds the recursion.
+fn depth(value: &Value) -> usize {
+    let deepest = match value {
+        Value::Array(items) => items.iter().map(depth).max(),
+        Value::Object(fields) => fields.values().map(depth).max(),
+        _ => None,
+    };
+    1 + deepest.unwrap_or(0)
 }
 
-fn list(texts: &[String]) -> String {
-    let texts: Vec<String> = texts.iter().map(|text| quoted(text)).collect();
-    format!("[{}]", texts.join(", "))
-}
-
-/// The list under a key that may be missing; none if an item cannot be read.
+/// Reads the array under an optional key. Returns `None` if an item is invalid.
 fn items<T>(value: &Value, key: &str, read: impl Fn(&Value) -> Option<T>) -> Option<Vec<T>> {
-    match value.at(key) {
-        Some(items) => items.list()?.iter().map(read).collect(),
+    match value.get(key) {
+        Some(items) => items.as_array()?.iter().map(read).collect(),
         None => Some(Vec::new()),
     }
 }
@@ -220,16 +224,16 @@ fn words(value: &Value, key: &str) -> Option<Vec<String>> {
 }
 
 fn is_true(value: &Value, key: &str) -> bool {
-    value.at(key) == Some(&Value::Boolean(true))
+    value.get(key) == Some(&Value::Bool(true))
 }
 
-/// A name that can stand in a line of its own.
+/// Reads a name: a non-empty string without control characters, so that it fits on one line.
 fn word(value: &Value, key: &str) -> Option<String> {
-    as_word(value.at(key)?)
+    as_word(value.get(key)?)
 }
 
 fn as_word(value: &Value) -> Option<String> {
-    let text = value.text()?;
+    let text = value.as_str()?;
     let is_word = !text.is_empty() && !text.contains(char::is_control);
     is_word.then(|| text.to_owned())
 }
@@ -239,25 +243,26 @@ fn ty(value: &Value, key: &str) -> Option<String> {
 }
 
 impl Class {
-    /// Its name in states and messages, and in the other keys of the schema.
+    /// Returns the oldest name of the class. Stored states, wire messages and the other keys of the
+    /// schema use it.
     #[must_use]
     pub fn stored_name(&self) -> &str {
         self.was.last().unwrap_or(&self.name)
     }
 
     fn read(value: &Value) -> Option<Self> {
-        let attributes = value.at("attributes")?.list()?.iter();
-        let methods = value.at("methods")?.list()?.iter();
+        let attributes = value.get("attributes")?.as_array()?.iter();
+        let methods = value.get("methods")?.as_array()?.iter();
         let (name, was) = (word(value, "name")?, words(value, "was")?);
         let stored_name = was.last().unwrap_or(&name);
         let attributes = attributes.map(|value| Attribute::read(value, stored_name));
         let invariant = |value: &Value| {
-            let text = value.at("text")?.text()?.to_owned();
-            let hash = u64::from_str_radix(value.at("hash")?.text()?, 16).ok()?;
+            let text = value.get("text")?.as_str()?.to_owned();
+            let hash = u64::from_str_radix(value.get("hash")?.as_str()?, 16).ok()?;
             Some(Invariant { text, hash })
         };
         Some(Self {
-            is_stored: value.at("stored")? == &Value::Boolean(true),
+            is_stored: value.get("stored")? == &Value::Bool(true),
             is_server: is_true(value, "server"),
             bases: words(value, "bases")?,
             attributes: attributes.collect::<Option<_>>()?,
@@ -269,38 +274,45 @@ impl Class {
         })
     }
 
-    /// Its JSON object. The keys that release 0.2.0 did not write are left out if they are empty.
-    fn text(&self) -> String {
-        const INDENT: &str = "      ";
+    /// Returns the JSON object of the class. Keys added after release 0.2.0 are omitted when empty.
+    fn to_json(&self) -> Json {
         let attributes = self.attributes.iter();
-        let attributes = attributes.map(|one| one.text(self.stored_name()));
+        let attributes = attributes.map(|attribute| attribute.to_json(self.stored_name()));
         let invariants = self.invariants.iter().map(|Invariant { text, hash }| {
-            let text = quoted(text);
-            format!("{{ \"text\": {text}, \"hash\": \"{hash:016x}\" }}")
+            let hash = format!("{hash:016x}");
+            Json::object([("text", text.into()), ("hash", hash.into())]).on_one_line()
         });
-        let calls = |calls: &[Method]| lines(calls.iter().map(Method::text), INDENT);
-        let optional = |text: String| (text != "[]").then_some(text);
-        let keys = [
-            ("name", Some(quoted(&self.name))),
-            ("was", optional(list(&self.was))),
-            ("stored", Some(self.is_stored.to_string())),
-            ("server", self.is_server.then(|| true.to_string())),
-            ("bases", optional(list(&self.bases))),
-            ("attributes", Some(lines(attributes, INDENT))),
-            ("invariants", optional(lines(invariants, INDENT))),
-            ("constructors", optional(calls(&self.constructors))),
-            ("methods", Some(calls(&self.methods))),
+        let names = |names: &[String]| Json::array(names).on_one_line();
+        let calls = |calls: &[Method]| Json::array(calls.iter().map(Method::to_json));
+        // Each key, whether it is written, and its value.
+        let fields = [
+            ("name", true, self.name.as_str().into()),
+            ("was", !self.was.is_empty(), names(&self.was)),
+            ("stored", true, self.is_stored.into()),
+            ("server", self.is_server, true.into()),
+            ("bases", !self.bases.is_empty(), names(&self.bases)),
+            ("attributes", true, Json::array(attributes)),
+            (
+                "invariants",
+                !self.invariants.is_empty(),
+                Json::array(invariants),
+            ),
+            (
+                "constructors",
+                !self.constructors.is_empty(),
+                calls(&self.constructors),
+            ),
+            ("methods", true, calls(&self.methods)),
         ];
-        let keys = keys.into_iter();
-        let keys = keys.filter_map(|(key, value)| Some(format!("{INDENT}\"{key}\": {}", value?)));
-        format!("{{\n{}\n    }}", keys.collect::<Vec<_>>().join(",\n"))
+        let written = fields.into_iter().filter(|(_, is_written, _)| *is_written);
+        Json::Object(written.map(|(key, _, value)| (key, value)).collect())
     }
 }
 
 impl Method {
     fn read(value: &Value) -> Option<Self> {
-        let parameters = value.at("parameters")?.list()?.iter();
-        let parameters = parameters.map(|ty| ty.text().map(str::to_owned));
+        let parameters = value.get("parameters")?.as_array()?.iter();
+        let parameters = parameters.map(|ty| ty.as_str().map(str::to_owned));
         Some(Self {
             name: word(value, "name")?,
             result: word(value, "result")?,
@@ -309,14 +321,14 @@ impl Method {
         })
     }
 
-    fn text(&self) -> String {
-        format!(
-            "{{ \"name\": {}, \"result\": {}, \"parameters\": {}, \"names\": {} }}",
-            quoted(&self.name),
-            quoted(&self.result),
-            list(&self.parameters),
-            list(&self.names),
-        )
+    fn to_json(&self) -> Json {
+        Json::object([
+            ("name", self.name.as_str().into()),
+            ("result", self.result.as_str().into()),
+            ("parameters", Json::array(&self.parameters)),
+            ("names", Json::array(&self.names)),
+        ])
+        .on_one_line()
     }
 }
 
@@ -370,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_again_also_as_editors_save_it() {
+    fn schema_round_trips_even_with_bom_crlf_or_unknown_keys() {
         let text = schema().text();
         assert_eq!(Schema::read(text.as_bytes()), Ok(schema()));
         let saved = format!("\u{feff}{}", text.replace('\n', "\r\n"));
@@ -379,25 +391,70 @@ mod tests {
         assert_eq!(Schema::read(more.as_bytes()), Ok(schema()));
     }
 
+    /// Users keep the file under version control, so a new release must not reformat it.
     #[test]
-    fn another_file_and_a_newer_format_are_refused_by_name() {
+    fn layout_is_stable() {
+        let expected = r#"{
+  "format": 1,
+  "complete": true,
+  "classes": [
+    {
+      "name": "a::note",
+      "stored": false,
+      "attributes": [],
+      "methods": []
+    },
+    {
+      "name": "store",
+      "was": ["shop"],
+      "stored": true,
+      "server": true,
+      "bases": ["base"],
+      "attributes": [
+        { "name": "total", "type": "int", "class": "base", "inverse": "a::note::of" },
+        { "name": "met", "type": "level {low}" }
+      ],
+      "invariants": [
+        { "text": "name != \"\u0009\"", "hash": "ffffffffffffffff" }
+      ],
+      "constructors": [
+        { "name": "put", "result": "void", "parameters": ["string", "list<int>"], "names": ["key", "values"] }
+      ],
+      "methods": [
+        { "name": "put", "result": "void", "parameters": ["string", "list<int>"], "names": ["key", "values"] }
+      ]
+    }
+  ],
+  "enums": [
+    { "name": "level", "values": ["low"] }
+  ]
+}
+"#;
+        assert_eq!(schema().text(), expected);
+    }
+
+    #[test]
+    fn invalid_files_and_newer_formats_are_rejected() {
         let newer = schema().text().replace("\"format\": 1", "\"format\": 2");
         let said = Schema::read(newer.as_bytes()).unwrap_err();
         assert_eq!(
             said,
-            "is of format 2, and this release knows formats up to 1"
+            "has format 2, but this release supports only formats up to 1"
         );
         let text = schema().text();
+        let too_deep = "[".repeat(DEPTH_MAX) + &"]".repeat(DEPTH_MAX);
         for wrong in [
             String::new(),
             "{}".to_owned(),
+            "[".repeat(100_000),
+            text.replace("\"complete\": true", &format!("\"later\": {too_deep}")),
             "{\"format\": 1}".to_owned(),
             text.replace("list<int>", "list<int>\" \""),
             text.replace("\"total\"", "\"to\\ntal\""),
             text.replace("\"int\"", "\"int[\""),
         ] {
             let said = Schema::read(wrong.as_bytes()).unwrap_err();
-            assert!(said.starts_with("is no schema"), "{said}\n{wrong}");
+            assert!(said.starts_with("is not a schema"), "{said}\n{wrong}");
         }
     }
 }

@@ -1,146 +1,140 @@
-//! The status of a cluster as JSON, for programs: a key that was there once stays.
+//! Renders the status of a cluster as JSON. Released keys are never removed or reordered.
 
 use super::{
     Availability, ClusterStatus, DiskSpace, ReplicaStatus, Running, ServerView, WriteTimes, hex,
-    quoted,
 };
 use crate::identity::{HostId, HostInfo, Replication};
-use std::fmt::Write as _;
+use crate::json::{Json, Layout};
+use crate::transport::Carrier;
+use std::time::Duration;
 
 impl ClusterStatus {
-    /// The whole as one JSON object.
+    /// Renders the status as one line of JSON, as `cmsl status --json` prints it.
     #[must_use]
     pub fn to_json(&self) -> String {
-        let hosts = list(&self.hosts, |host| self.host_json(host));
-        let servers = list(&self.servers, |server| self.server_json(server));
-        format!("{{\"hosts\":{hosts},\"servers\":{servers}}}")
+        let hosts = self.hosts.iter().map(|host| self.host_json(host));
+        let servers = self.servers.iter().map(|server| self.server_json(server));
+        Json::object([
+            ("hosts", Json::array(hosts)),
+            ("servers", Json::array(servers)),
+        ])
+        .render(Layout::Compact)
     }
 
-    fn host_json(&self, host: &HostInfo) -> String {
-        let mut json = format!(
-            "{{\"name\":{},\"address\":\"{}\",\"alive\":{},\"absence\":{},\"program\":{}",
-            quoted(&host.name),
-            host.address,
-            host.alive,
-            or_null(self.absence(host.id).map(quoted)),
-            or_null(self.program(host.id).map(quoted)),
-        );
+    fn host_json(&self, host: &HostInfo) -> Json {
         let answer = self.answer(host.id);
+        let unheard_by = answer.map_or(&[][..], |answer| &answer.unheard_by);
+        let writes = answer.map(|answer| writes_json(&answer.writes));
         let carriers = answer.map_or(&[][..], |answer| &answer.carriers);
-        let carriers = list(carriers, |(to, carrier)| {
-            let to = quoted(self.host_name(*to));
-            format!("{{\"to\":{to},\"carrier\":\"{}\"}}", carrier.name())
-        });
-        let _ = write!(
-            json,
-            ",\"version\":{},\"unheard_by\":{},\"writes\":{},\"carriers\":{carriers},\"disk\":{},\
-             \"clock_difference_seconds\":{}}}",
-            or_null(answer.map(|answer| quoted(&answer.version))),
-            self.names_json(answer.map_or(&[], |answer| &answer.unheard_by)),
-            or_null(answer.map(|answer| writes_json(&answer.writes))),
-            or_null(answer.and_then(|answer| answer.disk).map(disk_json)),
-            or_null(answer.map(|answer| format!("{:.3}", answer.clock_difference as f64 / 1e9))),
-        );
-        json
+        let carrier = |(to, carrier): &(HostId, Carrier)| {
+            Json::object([
+                ("to", self.host_name(*to).into()),
+                ("carrier", carrier.name().into()),
+            ])
+        };
+        let disk = answer.and_then(|answer| answer.disk);
+        let clock = answer.map(|answer| Json::fixed(answer.clock_difference as f64 / 1e9, 3));
+        Json::object([
+            ("name", host.name.as_str().into()),
+            ("address", host.address.to_string().into()),
+            ("alive", host.alive.into()),
+            ("absence", self.absence(host.id).into()),
+            ("program", self.program(host.id).into()),
+            ("version", answer.map(|answer| &answer.version).into()),
+            ("unheard_by", self.names_json(unheard_by)),
+            ("writes", writes.into()),
+            ("carriers", Json::array(carriers.iter().map(carrier))),
+            ("disk", disk.map(disk_json).into()),
+            ("clock_difference_seconds", clock.into()),
+        ])
     }
 
-    fn server_json(&self, server: &ServerView) -> String {
+    fn server_json(&self, server: &ServerView) -> Json {
         let about = &server.about;
-        let mut json = format!(
-            "{{\"id\":{},\"class\":{},\"name\":{},\"tolerance\":{},\"effective_tolerance\":{},\
-             \"durable\":{},\"leader\":{},\"issued\":{},\"leader_changes\":{}",
-            about.server.0,
-            quoted(&about.class),
-            or_null(about.name.as_deref().map(quoted)),
-            about.tolerance,
-            server.effective_tolerance,
-            about.durable,
-            or_null(server.leader.map(|id| quoted(self.host_name(id)))),
-            server.issued,
-            server.leader_changes,
-        );
-        let replicas = list(&server.replicas, |(host, replica)| {
-            self.replica_json(*host, replica, server.issued)
-        });
-        let _ = write!(
-            json,
-            ",\"state\":\"{}\",\"missing\":{},\"hosts\":{},\"replicas\":{replicas},\
-             \"protocol\":\"{}\",\"epoch\":{}}}",
-            match server.availability {
-                Availability::Available => "available",
-                Availability::NoLeader => "no_leader",
-                Availability::Unavailable => "unavailable",
-            },
-            self.names_json(&server.missing),
-            self.names_json(&about.hosts),
-            match about.protocol {
-                Replication::Executive => "executive",
-                Replication::Logical => "logical",
-            },
-            or_null(server.epoch().map(|epoch| epoch.to_string())),
-        );
-        json
+        let state = match server.availability {
+            Availability::Available => "available",
+            Availability::NoLeader => "no_leader",
+            Availability::Unavailable => "unavailable",
+        };
+        let protocol = match about.protocol {
+            Replication::Executive => "executive",
+            Replication::Logical => "logical",
+        };
+        let replicas = server.replicas.iter();
+        let replicas =
+            replicas.map(|(host, replica)| self.replica_json(*host, replica, server.issued));
+        Json::object([
+            ("id", about.server.0.into()),
+            ("class", about.class.as_str().into()),
+            ("name", about.name.as_deref().into()),
+            ("tolerance", about.tolerance.into()),
+            ("effective_tolerance", server.effective_tolerance.into()),
+            ("durable", about.durable.into()),
+            ("leader", server.leader.map(|id| self.host_name(id)).into()),
+            ("issued", server.issued.into()),
+            ("leader_changes", server.leader_changes.into()),
+            ("state", state.into()),
+            ("missing", self.names_json(&server.missing)),
+            ("hosts", self.names_json(&about.hosts)),
+            ("replicas", Json::array(replicas)),
+            ("protocol", protocol.into()),
+            ("epoch", server.epoch().into()),
+        ])
     }
 
-    fn replica_json(&self, host: HostId, replica: &ReplicaStatus, issued: u64) -> String {
-        format!(
-            "{{\"host\":{},\"leads\":{},\"votes\":{},\"outdated\":{},\"ballot\":{},\"issued\":{},\
-             \"leader_changes\":{},\"state_hash\":{},\"behind\":{},\"hears\":{},\"waiting\":{},\
-             \"running\":{},\"interrupted\":{},\"stands_still_until\":{},\"unreadable\":{}}}",
-            quoted(self.host_name(host)),
-            replica.leads,
-            replica.votes,
-            replica.outdated,
-            replica.ballot,
-            replica.issued,
-            replica.leader_changes,
-            or_null(replica.state_hash.map(|hash| quoted(&hex(&hash)))),
-            issued.saturating_sub(replica.issued),
-            self.names_json(&replica.hears),
-            replica.waiting,
-            or_null(replica.running.as_ref().map(running_json)),
-            or_null(replica.interrupted.as_ref().map(running_json)),
-            or_null(replica.stands_still_until.as_deref().map(quoted)),
-            or_null(replica.unreadable.as_ref().map(|it| quoted(&it.reason))),
-        )
+    /// `committed` is the highest committed log index among the server's replicas.
+    fn replica_json(&self, host: HostId, replica: &ReplicaStatus, committed: u64) -> Json {
+        let state_hash = replica.state_hash.map(|hash| hex(&hash));
+        let interrupted = replica.interrupted.as_ref().map(running_json);
+        let frozen_until = replica.stands_still_until.as_deref();
+        let unreadable = replica.unreadable.as_ref().map(|it| &it.reason);
+        Json::object([
+            ("host", self.host_name(host).into()),
+            ("leads", replica.leads.into()),
+            ("votes", replica.votes.into()),
+            ("outdated", replica.outdated.into()),
+            ("ballot", replica.ballot.into()),
+            ("issued", replica.issued.into()),
+            ("leader_changes", replica.leader_changes.into()),
+            ("state_hash", state_hash.into()),
+            ("behind", committed.saturating_sub(replica.issued).into()),
+            ("hears", self.names_json(&replica.hears)),
+            ("waiting", replica.waiting.into()),
+            ("running", replica.running.as_ref().map(running_json).into()),
+            ("interrupted", interrupted.into()),
+            ("stands_still_until", frozen_until.into()),
+            ("unreadable", unreadable.into()),
+        ])
     }
 
-    fn names_json(&self, hosts: &[HostId]) -> String {
-        list(hosts, |id| quoted(self.host_name(*id)))
+    fn names_json(&self, hosts: &[HostId]) -> Json {
+        Json::array(hosts.iter().map(|id| self.host_name(*id)))
     }
 }
 
-fn running_json(running: &Running) -> String {
-    format!(
-        "{{\"method\":{},\"request\":\"{}\",\"seconds\":{:.3},\"calls\":{}}}",
-        quoted(&running.method),
-        running.request,
-        running.age.as_secs_f64(),
-        list(&running.calls, |server| server.0.to_string()),
-    )
+fn running_json(running: &Running) -> Json {
+    Json::object([
+        ("method", running.method.as_str().into()),
+        ("request", running.request.to_string().into()),
+        ("seconds", Json::fixed(running.age.as_secs_f64(), 3)),
+        ("calls", Json::array(running.calls.iter().map(|id| id.0))),
+    ])
 }
 
-fn writes_json(writes: &WriteTimes) -> String {
-    format!(
-        "{{\"usual_seconds\":{:.6},\"slowest_seconds\":{:.6},\"waiting_seconds\":{:.6}}}",
-        writes.usual.as_secs_f64(),
-        writes.slowest.as_secs_f64(),
-        writes.waiting.as_secs_f64(),
-    )
+fn writes_json(writes: &WriteTimes) -> Json {
+    let seconds = |time: Duration| Json::fixed(time.as_secs_f64(), 6);
+    Json::object([
+        ("usual_seconds", seconds(writes.usual)),
+        ("slowest_seconds", seconds(writes.slowest)),
+        ("waiting_seconds", seconds(writes.waiting)),
+    ])
 }
 
-fn disk_json(disk: DiskSpace) -> String {
-    format!(
-        "{{\"free_bytes\":{},\"total_bytes\":{},\"reserve_bytes\":{},\"full\":{}}}",
-        disk.free_bytes, disk.total_bytes, disk.reserve_bytes, disk.is_full
-    )
-}
-
-fn or_null(json: Option<String>) -> String {
-    json.unwrap_or_else(|| "null".to_owned())
-}
-
-fn list<T>(items: &[T], json: impl Fn(&T) -> String) -> String {
-    let items: Vec<String> = items.iter().map(json).collect();
-    format!("[{}]", items.join(","))
+fn disk_json(disk: DiskSpace) -> Json {
+    Json::object([
+        ("free_bytes", disk.free_bytes.into()),
+        ("total_bytes", disk.total_bytes.into()),
+        ("reserve_bytes", disk.reserve_bytes.into()),
+        ("full", disk.is_full.into()),
+    ])
 }

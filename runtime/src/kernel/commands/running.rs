@@ -1,6 +1,7 @@
-//! What an operator asks of a cluster that runs, through the data folder of one of its hosts.
+//! The operator commands that send a request to a running cluster. They take its addresses and keys
+//! from the data folder of one of its hosts.
 
-use super::{BEGINNING, LOOK_AGAIN, Shown, owner_here};
+use super::{Shown, owner_here};
 use crate::call::directory::Admission;
 use crate::client::{CallError, Client};
 use crate::contact::Contact;
@@ -10,10 +11,12 @@ use crate::storage::{NodeIdentity, invitation};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// For so long an invitation admits a host.
-const ADMISSION: Duration = Duration::from_secs(24 * 60 * 60);
+const INVITATION_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
+/// Time to wait for a newly started host to bootstrap its cluster.
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How the cluster of a data folder is reached: through its own host first, which is the nearest.
+/// Returns the addresses and keys of a host's cluster. The host itself comes first, as the nearest.
 pub(super) fn contact(node_identity: &NodeIdentity) -> Contact {
     Contact::of(
         node_identity.number,
@@ -22,7 +25,7 @@ pub(super) fn contact(node_identity: &NodeIdentity) -> Contact {
     )
 }
 
-/// Asks the directory of the cluster that a data folder here belongs to.
+/// Sends a request to the directory of a host's cluster.
 fn ask<T>(
     node_identity: &NodeIdentity,
     question: impl FnOnce(&mut Client) -> Result<T, CallError>,
@@ -34,23 +37,28 @@ fn ask<T>(
     })
 }
 
-/// Whose a folder is whose cluster has begun.
+/// Waits until the folder belongs to a member of a cluster. Returns the host's identity and the
+/// cluster id.
 fn member(data: &Path) -> Result<(NodeIdentity, u128), String> {
-    let deadline = Instant::now() + BEGINNING;
+    let deadline = Instant::now() + BOOTSTRAP_TIMEOUT;
     loop {
-        // A host that was started this moment is about to write it down.
+        // A host that has just started may not have recorded its membership yet.
         match owner_here(data) {
             Ok((node_identity, JoinState::Member(cluster))) => return Ok((node_identity, cluster)),
             Ok(_) if Instant::now() > deadline => {
-                return Err("the cluster has not begun yet: are all of its hosts there?".to_owned());
+                return Err(
+                    "the cluster has not been bootstrapped yet: are all of its hosts \
+                            running?"
+                        .to_owned(),
+                );
             }
             Err(why) if Instant::now() > deadline => return Err(why),
-            Ok(_) | Err(_) => std::thread::sleep(LOOK_AGAIN),
+            Ok(_) | Err(_) => std::thread::sleep(POLL_INTERVAL),
         }
     }
 }
 
-/// The hosts, as the cluster knows them now: the folder may not say yet who has joined last.
+/// Converts the directory's list of hosts, which may be newer than the list in the data folder.
 fn known(hosts: Vec<HostInfo>) -> Vec<Known> {
     let known = |host: HostInfo| Known {
         number: host.id.0,
@@ -61,15 +69,15 @@ fn known(hosts: Vec<HostInfo>) -> Vec<Known> {
     hosts.into_iter().map(known).collect()
 }
 
-/// Makes a place for another host; gives what it needs to join.
+/// Registers a new host in the directory, and returns the invitation with which it joins.
 ///
 /// # Errors
-/// One line that says what is wrong.
+/// A one-line message if the cluster is unreachable or rejects the request.
 pub fn invite(data: &Path, name: &str, replaces: Option<&str>) -> Result<String, String> {
     let (node_identity, cluster) = member(data)?;
     let secret = Secret::generate().map_err(|why| why.to_string())?;
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    let until = since.unwrap_or_default() + ADMISSION;
+    let until = since.unwrap_or_default() + INVITATION_LIFETIME;
     let (number, hosts) = ask(&node_identity, |client| {
         let admission = Admission {
             digest: secret.digest(),
@@ -90,7 +98,8 @@ pub fn invite(data: &Path, name: &str, replaces: Option<&str>) -> Result<String,
     Ok(invitation(&invited, cluster))
 }
 
-/// Those that the folder says, whose addresses may be names, and those that are new.
+/// Updates the stored hosts (`known`) from the current ones (`now`). Keeps the stored addresses,
+/// because they may be host names.
 fn merged(mut known: Vec<Known>, now: Vec<Known>) -> Vec<Known> {
     known.retain(|host| now.iter().any(|other| other.number == host.number));
     for host in now {
@@ -102,10 +111,10 @@ fn merged(mut known: Vec<Known>, now: Vec<Known>) -> Vec<Known> {
     known
 }
 
-/// Lets in a program on another machine; gives what it needs.
+/// Registers a key for a client on another machine, and returns the contents of its key file.
 ///
 /// # Errors
-/// One line that says what is wrong.
+/// A one-line message if the cluster is unreachable or rejects the request.
 pub fn admit(data: &Path, name: &str) -> Result<String, String> {
     let (node_identity, cluster) = member(data)?;
     let key = Secret::generate().map_err(|why| why.to_string())?;
@@ -125,10 +134,10 @@ pub fn admit(data: &Path, name: &str) -> Result<String, String> {
     Ok(invitation(&program, cluster))
 }
 
-/// What the cluster of a data folder says about itself.
+/// Returns the status of the cluster that a data folder belongs to.
 ///
 /// # Errors
-/// One line that says what is wrong.
+/// A one-line message if no host answers or, with [`Shown::Ready`], if this host is not ready.
 pub fn status(data: &Path, shown: Shown) -> Result<String, String> {
     let (node_identity, _) = owner_here(data)?;
     let contact = contact(&node_identity);
@@ -144,19 +153,19 @@ pub fn status(data: &Path, shown: Shown) -> Result<String, String> {
     })
 }
 
-/// Lets nobody in any more who has no key.
+/// Makes the cluster reject connections without a key.
 ///
 /// # Errors
-/// One line that says what is wrong.
+/// A one-line message if the cluster is unreachable or a host has no key yet.
 pub fn require_keys(data: &Path) -> Result<(), String> {
     let (node_identity, _) = owner_here(data)?;
     ask(&node_identity, Client::require_keys)
 }
 
-/// Lets another host go.
+/// Removes a host or a client from the cluster.
 ///
 /// # Errors
-/// One line that says what is wrong.
+/// A one-line message if the cluster is unreachable or rejects the request.
 pub fn remove(data: &Path, name: &str) -> Result<(), String> {
     let (node_identity, _) = owner_here(data)?;
     ask(&node_identity, |client| client.remove_host(name))

@@ -1,5 +1,8 @@
-//! Answers `GET /metrics`, one connection after the other: whoever collects figures comes every few
-//! seconds, and anybody else must not take more of this process.
+//! The HTTP endpoint `GET /metrics`.
+//!
+//! It serves one connection at a time, with a timeout and a size limit. That is enough for a
+//! scraper that comes every few seconds, and it bounds the threads, memory and file descriptors
+//! that any other client can take from the host. `httparse` parses the request.
 
 use super::Driver;
 use crate::kernel::log::Level;
@@ -10,15 +13,15 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A request and its answer take no longer together.
+/// Time limit for reading the whole request, and for each write of the response.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// No request is longer.
+/// Maximum size of a request.
 const REQUEST_BYTES_MAX: usize = 8 << 10;
-/// After a failed accept, usually for want of file descriptors.
+/// Delay after a failed accept, which usually means that file descriptors have run out.
 const PAUSE: Duration = Duration::from_millis(100);
 
 impl Driver {
-    /// Answers at this address for as long as the kernel lives.
+    /// Serves the metrics at `address` until the kernel stops.
     pub(super) fn show_metrics(self: &Arc<Self>, address: SocketAddr) -> io::Result<()> {
         let listener = TcpListener::bind(address)?;
         let address = listener.local_addr()?;
@@ -41,7 +44,7 @@ impl Driver {
                     continue;
                 };
                 let driver = Arc::clone(&driver);
-                // Whoever went away needs no answer.
+                // An I/O error affects only this client.
                 let _ = tokio::task::spawn_blocking(move || driver.answer_http(&stream)).await;
             }
         });
@@ -55,7 +58,7 @@ impl Driver {
         let head = read_head(stream, deadline)?;
         let (status, body) = match requested(&head) {
             Ok(()) => {
-                let figures = self.core().host.figures();
+                let metrics = self.core().host.figures();
                 let system = SystemMetrics {
                     disk: self.disk_space(),
                     dropped_log_lines: super::logger::dropped_lines(),
@@ -63,7 +66,7 @@ impl Driver {
                 };
                 (
                     "200 OK",
-                    figures.render(self.data_bytes()) + &system.render(),
+                    metrics.render(self.data_bytes()) + &system.render(),
                 )
             }
             Err(status) => (status, format!("{status}\n")),
@@ -79,7 +82,7 @@ impl Driver {
     }
 }
 
-/// What comes before the empty line; what is too long is cut.
+/// Reads the request up to the empty line, the end of the stream or the size limit.
 fn read_head(mut stream: &TcpStream, deadline: Instant) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
     let mut buffer = [0; 1024];
@@ -98,19 +101,19 @@ fn read_head(mut stream: &TcpStream, deadline: Instant) -> io::Result<Vec<u8>> {
     Ok(head)
 }
 
-/// Whether the metrics are asked for, or the status that says what is wrong.
+/// Checks that the request is `GET /metrics`. The error is the HTTP status to respond with.
 fn requested(head: &[u8]) -> Result<(), &'static str> {
-    let line = head.split(|byte| *byte == b'\r').next().unwrap_or_default();
-    let mut words = line.split(|byte| *byte == b' ');
-    let (method, path) = (words.next(), words.next());
-    let is_http = words
-        .next()
-        .is_some_and(|word| word.starts_with(b"HTTP/1."));
-    let path = path.map(|path| path.split(|byte| *byte == b'?').next().unwrap_or_default());
-    match (method, path) {
+    // A header line takes at least three bytes, so every header that fits into the request has a
+    // slot.
+    let mut headers = vec![httparse::EMPTY_HEADER; head.len() / 3 + 1];
+    let mut request = httparse::Request::new(&mut headers);
+    // The request line suffices if the client closed its side before the empty line.
+    let is_http = request.parse(head).is_ok() && request.version.is_some();
+    let path = request.path.and_then(|path| path.split('?').next());
+    match (request.method, path) {
         _ if !is_http || head.len() >= REQUEST_BYTES_MAX => Err("400 Bad Request"),
-        (Some(b"GET"), Some(b"/metrics")) => Ok(()),
-        (Some(b"GET"), _) => Err("404 Not Found"),
+        (Some("GET"), Some("/metrics")) => Ok(()),
+        (Some("GET"), _) => Err("404 Not Found"),
         _ => Err("405 Method Not Allowed"),
     }
 }
@@ -120,12 +123,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_path_is_answered() {
+    fn only_get_metrics_is_served() {
         assert_eq!(
             requested(b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n"),
             Ok(())
         );
         assert_eq!(requested(b"GET /metrics?x=1 HTTP/1.0\r\n\r\n"), Ok(()));
+        assert_eq!(requested(b"GET /metrics HTTP/1.0\r\n"), Ok(()));
+        let many = format!("GET /metrics HTTP/1.1\r\n{}\r\n", "a:\r\n".repeat(1000));
+        assert_eq!(requested(many.as_bytes()), Ok(()));
         assert_eq!(requested(b"GET / HTTP/1.1\r\n\r\n"), Err("404 Not Found"));
         let other = requested(b"POST /metrics HTTP/1.1\r\n\r\n");
         assert_eq!(other, Err("405 Method Not Allowed"));

@@ -1,0 +1,268 @@
+//! The subcommands and options of `BIN kernel`, with their help texts.
+//!
+//! `kernel --help` must mention every option of every subcommand, which it does in the synopsis.
+//! `cmsl deploy` recognises a compatible executable by ` --ready ` in that text.
+
+use super::arguments::{NEXT_USAGE_LINE, command, main_arguments, option, switch, usage};
+use clap::{Arg, Command};
+
+const STATIC_HOSTS_HELP: &str = "\
+Example, the first of three hosts with a fixed list of peers:
+  BIN kernel --name a --listen 10.0.0.1:4000 --data /var/lib/a \\
+      --peers a=10.0.0.1:4000,b=10.0.0.2:4000,c=10.0.0.3:4000
+
+Without `kernel`, the executable runs `main` as a client of the hosts in CMSL_CLUSTER:
+  CMSL_CLUSTER=10.0.0.1:4000,10.0.0.2:4000,10.0.0.3:4000 BIN";
+
+/// Ends the help of every command that runs a host.
+const HOST_HELP: &str = "\
+The host prints `listening ADDRESS` once it accepts connections, and shuts down cleanly on SIGTERM
+or Ctrl-C.
+
+Environment:
+  CMSL_CALL_MIB      Memory limit of one call, in MiB (default 256). A call that exceeds a limit
+                     raises `resource_exhausted`
+  CMSL_CALL_SECONDS  Time limit of one call (default: none)
+  CMSL_CARRIERS      `udp,tcp` or `tcp`. Without it, servers on `protocol logical` also use UDP on
+                     the same port and IP multicast, where these work";
+
+/// Defines `BIN kernel`. Without a subcommand, it runs a host with a fixed list of peers.
+pub(super) fn kernel() -> Command {
+    let about = "Run a host, or administer its cluster.\n\n\
+                 Without a command, runs a host that is alone or has a fixed list of peers.";
+    let forms = [
+        "BIN kernel --name NAME --listen ADDRESS --data FOLDER [--peers NAME=ADDRESS,…] [OPTIONS]",
+        "BIN kernel --name NAME --listen ADDRESS --volatile [OPTIONS]",
+        "BIN kernel COMMAND …",
+    ];
+    let peers = "All hosts of the cluster, including this one. Give every host\n\
+                 the same list. Without it, this host runs alone";
+    let written_by = "The schema.json of the program that wrote the data, if release\n\
+                      0.1.0 wrote it and the program was edited since. Give it to\n\
+                      all hosts";
+    let kernel = command("kernel", about, &forms)
+        .args_conflicts_with_subcommands(true)
+        .subcommand_negates_reqs(true)
+        .disable_help_subcommand(true)
+        .arg(option("name", "NAME", "The name of this host").required(true))
+        .arg(listen().required(true))
+        .arg(option("peers", "NAME=ADDRESS,…", peers))
+        .arg(data())
+        .arg(option("written-by", "SCHEMA", written_by))
+        .arg(switch(
+            "volatile",
+            "Store nothing on disk. Only for a host that runs alone",
+        ))
+        .args(monitoring())
+        .arg(with_parent())
+        .subcommands([init(), run(), invite(), join(), remove(), status()])
+        .subcommands([backup(), restore()])
+        .subcommands(maintenance());
+    let synopsis = synopsis(&kernel);
+    kernel.after_help(format!(
+        "Synopsis of the commands (`BIN kernel COMMAND --help` has details):\
+         {NEXT_USAGE_LINE}{synopsis}\n\n{HOST_HELP}\n\n{STATIC_HOSTS_HELP}"
+    ))
+}
+
+/// Returns the usage lines of all subcommands.
+pub(super) fn synopsis(kernel: &Command) -> String {
+    let usages: Vec<String> = kernel.get_subcommands().map(usage).collect();
+    usages.join(NEXT_USAGE_LINE)
+}
+
+fn data() -> Arg {
+    option("data", "FOLDER", "The data folder of this host")
+}
+
+fn listen() -> Arg {
+    let help = "The HOST:PORT to listen on. Port 0 picks a free port";
+    option("listen", "ADDRESS", help)
+}
+
+fn address() -> Arg {
+    let help = "The address at which other hosts reach this one, if it differs\nfrom --listen";
+    option("address", "ADDRESS", help)
+}
+
+fn first_name() -> Arg {
+    let help = "The name of this host (default: the name of the machine)";
+    option("name", "NAME", help)
+}
+
+fn with_parent() -> Arg {
+    switch("with-parent", "Stop when standard input is closed")
+}
+
+fn monitoring() -> [Arg; 2] {
+    let log = "The format of the log on stderr: `text`, `json`, or `warnings`\n\
+               for warnings only. Append `,calls` to log every call";
+    let metrics = "Serve Prometheus metrics at http://127.0.0.1:PORT/metrics. With\n\
+                   HOST:PORT, anyone who can reach that address can read them";
+    [
+        option("log", "FORMAT", log),
+        option("metrics", "PORT", metrics),
+    ]
+}
+
+/// Defines a subcommand that runs a host.
+fn host_command(name: &'static str, about: &'static str, forms: &[&str]) -> Command {
+    let replace_after = "Move the replicas of a host to other hosts once it has been\n\
+                         unreachable for this long (default 600)";
+    let main = "Keep `main` running on one host at a time. Give it to all hosts";
+    command(name, about, forms)
+        .args([data().required(true), listen(), address()])
+        .arg(option("replace-after", "SECONDS", replace_after))
+        .args([switch("main", main), with_parent()])
+        .args(monitoring())
+        .after_help(HOST_HELP)
+}
+
+/// Defines a subcommand that exits when it is done. It accepts and ignores `--with-parent`.
+fn admin_command(name: &'static str, about: &'static str, forms: &[&str]) -> Command {
+    command(name, about, forms).arg(with_parent().hide(true))
+}
+
+/// Defines a subcommand that finds its cluster through `--data` or `--cluster`.
+fn cluster_command(name: &'static str, about: &'static str, form: &str) -> Command {
+    let help = "Instead of --data, on another machine: the addresses of the hosts\n\
+                (ADDRESS,…) if they need no keys. `backup` and `compact` also take\n\
+                the file that `invite --client` wrote";
+    admin_command(name, about, &[form]).args([data(), option("cluster", "CLUSTER", help)])
+}
+
+fn init() -> Command {
+    let forms = [
+        "BIN kernel init --data FOLDER --listen ADDRESS [--address ADDRESS] [--name NAME]",
+        "                [--replace-after SECONDS] [OPTIONS] [--main [-- ARGUMENTS]]",
+    ];
+    host_command(
+        "init",
+        "Create a new cluster and run its first host",
+        &forms,
+    )
+    .args([first_name(), main_arguments().requires("main")])
+}
+
+fn run() -> Command {
+    let about = "Run a host from its existing data folder, as a service manager does";
+    let form = "BIN kernel run --data FOLDER [OPTIONS] [--main [-- ARGUMENTS]]";
+    // `--name` is ignored: the data folder has the name.
+    host_command("run", about, &[form])
+        .args([first_name().hide(true), main_arguments().requires("main")])
+}
+
+fn join() -> Command {
+    let about = "Join a cluster with an invitation, and run the new host";
+    let form =
+        "BIN kernel join FILE --data FOLDER --listen ADDRESS [OPTIONS] [--main [-- ARGUMENTS]]";
+    let file = "The invitation that `invite` wrote. It is valid once, for 24 hours.\n\
+                After joining, start the host with `run`";
+    // `--name` is ignored: the invitation has the name.
+    host_command("join", about, &[form])
+        .arg(Arg::new("FILE").required(true).help(file))
+        .args([first_name().hide(true), main_arguments().requires("main")])
+}
+
+fn invite() -> Command {
+    let about = "Print an invitation for a new host, or a key for a remote client";
+    let forms = [
+        "BIN kernel invite NAME --data FOLDER [--replaces NAME] > FILE",
+        "BIN kernel invite --client NAME --data FOLDER > FILE",
+    ];
+    let client = "Admit a program on another machine, which then runs with\nCMSL_CLUSTER=FILE";
+    let replaces = "The lost host that the new one replaces";
+    admin_command("invite", about, &forms)
+        .arg(Arg::new("NAME").help("The name of the new host"))
+        .arg(data().required(true))
+        .arg(option("replaces", "NAME", replaces))
+        .arg(option("client", "NAME", client))
+        .after_help("Run it on a machine whose host is running.")
+}
+
+fn remove() -> Command {
+    let about = "Remove a host or a client, or stop accepting unencrypted connections";
+    let forms = [
+        "BIN kernel remove NAME --data FOLDER",
+        "BIN kernel remove --plain --data FOLDER",
+    ];
+    let name = "A host, which leaves once its replicas have moved to other hosts, or a\n\
+                client, which loses access at once";
+    let plain = "Accept only encrypted connections from now on. For a cluster that was\n\
+                 started with --peers, once all of its hosts have keys";
+    admin_command("remove", about, &forms)
+        .arg(Arg::new("NAME").help(name))
+        .args([data().required(true), switch("plain", plain)])
+        .after_help("Run it on a machine whose host is running.")
+}
+
+fn status() -> Command {
+    let about = "Show the hosts, servers and replicas of the cluster";
+    let forms = [
+        "BIN kernel status --data FOLDER [--json]",
+        "BIN kernel status --ready --data FOLDER",
+    ];
+    let ready = "Print nothing if this host is ready. Otherwise print the reason and\n\
+                 exit with status 125";
+    admin_command("status", about, &forms)
+        .arg(data().required(true))
+        .arg(switch("json", "Print the status as JSON"))
+        .arg(switch("ready", ready).overrides_with("json"))
+        .after_help("If both --json and --ready are given, the last one applies.")
+}
+
+fn backup() -> Command {
+    let about = "Write the state of all servers to a file, while the cluster runs";
+    let form = "BIN kernel backup FILE (--data FOLDER | --cluster CLUSTER) [--servers NAME,…]";
+    let servers = "Back up only these servers, given by name or else by class";
+    cluster_command("backup", about, form)
+        .arg(Arg::new("FILE").required(true).help("The file to write"))
+        .arg(option("servers", "NAME,…", servers))
+}
+
+fn restore() -> Command {
+    let about = "Create a new cluster on this host from a backup; `run` then starts it";
+    let form =
+        "BIN kernel restore FILE --data FOLDER --listen ADDRESS [--address ADDRESS] [--name NAME]";
+    admin_command("restore", about, &[form])
+        .arg(Arg::new("FILE").required(true).help("The backup to read"))
+        .args([data().required(true), listen(), address(), first_name()])
+}
+
+fn maintenance() -> [Command; 4] {
+    let compact = cluster_command(
+        "compact",
+        "Replace all logs by snapshots, to free disk space and erase removed data",
+        "BIN kernel compact (--data FOLDER | --cluster CLUSTER)",
+    );
+    let abandon = cluster_command(
+        "abandon",
+        "Abort the method that blocks a server",
+        "BIN kernel abandon SERVER (--data FOLDER | --cluster CLUSTER)",
+    )
+    .arg(
+        Arg::new("SERVER")
+            .required(true)
+            .help("The name, class or number of the server"),
+    )
+    .after_help(
+        "Use it for a method that never returns, or for an interrupted method that this program\n\
+         cannot finish.",
+    );
+    let reset_clock = cluster_command(
+        "reset-clock",
+        "Make now () follow the system clock again in servers where it is frozen",
+        "BIN kernel reset-clock (--data FOLDER | --cluster CLUSTER)",
+    );
+    let rollback = cluster_command(
+        "rollback",
+        "Return to this program after a later one added attributes or server classes",
+        "BIN kernel rollback (--data FOLDER | --cluster CLUSTER) [--yes]",
+    )
+    .arg(switch("yes", "Drop the listed data"))
+    .after_help(
+        "All hosts must already run this program again. The command lists the data that it would\n\
+         drop, and drops it only with --yes.",
+    );
+    [compact, abandon, reset_clock, rollback]
+}
