@@ -115,7 +115,7 @@ mod tests {
         let part = whole.part(2..8).unwrap();
         assert_eq!(*part.part(1..3).unwrap(), [3, 4]);
         assert_eq!(part.part(0..7), None);
-        assert_eq!(*part.part(6..6).unwrap(), []);
+        assert_eq!(*part.part(6..6).unwrap(), [0_u8; 0]);
     }
 
     #[test]

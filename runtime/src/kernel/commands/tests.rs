@@ -43,7 +43,6 @@ fn each_subcommand_has_its_own_help() {
         );
         assert_eq!(text.contains("--servers"), name == "backup", "{text}");
         assert!(!text.contains("--volatile"), "{text}");
-        println!("{text}");
     }
 }
 
@@ -56,7 +55,6 @@ fn overview_mentions_every_option() {
         assert!(text.contains(&format!("--{name}")), "{name}: {text}");
     }
     assert!(text.contains(" --ready "), "`cmsl deploy` looks for it");
-    println!("{text}");
 }
 
 #[test]

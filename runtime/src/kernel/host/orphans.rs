@@ -161,7 +161,7 @@ mod tests {
     #[test]
     fn only_servers_of_absent_sessions_are_orphans() {
         let mut presence = Presence::default();
-        assert_eq!(look(&mut presence, &[7], &[8], (0, 900)), []);
+        assert_eq!(look(&mut presence, &[7], &[8], (0, 900)), [0_u64; 0]);
         assert_eq!(look(&mut presence, &[7], &[8], (900, 1500)), [4]);
         assert_eq!(look(&mut presence, &[], &[8], (1500, 2200)), [4]);
         assert_eq!(look(&mut presence, &[], &[8], (2200, 3000)), [2, 4]);
@@ -170,7 +170,7 @@ mod tests {
     #[test]
     fn paused_host_does_not_count_the_pause_as_absence() {
         let mut presence = Presence::default();
-        assert_eq!(look(&mut presence, &[], &[7, 8, 9], (0, 500)), []);
-        assert_eq!(look(&mut presence, &[], &[], (9_000, 9_500)), []);
+        assert_eq!(look(&mut presence, &[], &[7, 8, 9], (0, 500)), [0_u64; 0]);
+        assert_eq!(look(&mut presence, &[], &[], (9_000, 9_500)), [0_u64; 0]);
     }
 }

@@ -41,7 +41,7 @@ fn round_confirms_only_reads_that_arrived_before_it() {
     for number in 2..=3 {
         let asked = bench.ask(read(number));
         later.extend(bench.executed(&asked, "", Verdict::Completed));
-        assert_eq!(rounds(asked), []);
+        assert_eq!(rounds(asked), [0_u64; 0]);
     }
     assert_eq!(later, []);
     let confirmed = bench.confirmed(2, 1);
@@ -260,11 +260,11 @@ fn round_is_resent_only_after_a_heartbeat_interval() {
         bench.now = bench.now + Duration::from_millis(millis);
         rounds(bench.step(Input::Tick))
     };
-    assert_eq!(asked_after(&mut bench, 50), []);
-    assert_eq!(asked_after(&mut bench, 40), []);
+    assert_eq!(asked_after(&mut bench, 50), [0_u64; 0]);
+    assert_eq!(asked_after(&mut bench, 40), [0_u64; 0]);
     bench.ask(read(1));
-    assert_eq!(asked_after(&mut bench, 10), []);
+    assert_eq!(asked_after(&mut bench, 10), [0_u64; 0]);
     assert_eq!(asked_after(&mut bench, 50), [1, 1]);
     bench.confirmed(1, 1);
-    assert_eq!(asked_after(&mut bench, 50), []);
+    assert_eq!(asked_after(&mut bench, 50), [0_u64; 0]);
 }
