@@ -1,6 +1,6 @@
 //! Chromium, through WebDriver.
 
-use crate::harness::{Ended, until};
+use cmsl_harness::{Process, until};
 use serde_json::{Value, json};
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -42,17 +42,17 @@ pub fn announced(output: impl io::Read + Send + 'static, text: &str) -> String {
 pub struct Browser {
     address: String,
     session: String,
-    _driver: Ended,
+    _driver: Process,
 }
 
 impl Browser {
     pub fn start() -> Self {
-        let driver = Command::new("chromedriver")
-            .arg("--port=0")
-            .stdout(Stdio::piped())
-            .spawn();
-        let mut driver = Ended(driver.expect("`apt-get install chromium-driver`"));
-        let port = announced(driver.0.stdout.take().unwrap(), "successfully on port ");
+        let mut driver = Process::spawn(
+            Command::new("chromedriver")
+                .arg("--port=0")
+                .stdout(Stdio::piped()),
+        );
+        let port = announced(driver.stdout.take().unwrap(), "successfully on port ");
         let mut browser = Self {
             address: format!("127.0.0.1:{}", port.trim_end_matches('.')),
             session: "/session".to_owned(),

@@ -3,9 +3,9 @@
 use cmsl_tests::{Cmsl, Outcome, build_by, repository, watching_stalls};
 use serde_json::Value;
 use std::path::PathBuf;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// One run at a time: on a small machine several would measure each other's load.
 pub fn turn() -> MutexGuard<'static, ()> {
@@ -178,27 +178,5 @@ impl Account {
     pub fn assert_gap_below(&self, seconds: f64) {
         let excused = self.stood_still.as_secs_f64();
         assert!(self.gap_s() - excused <= seconds, "{}", self.all);
-    }
-}
-
-/// Looks again and again until there is something.
-pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(start.elapsed() < Duration::from_secs(60), "no {what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-}
-
-/// A process that ends with the test.
-pub struct Ended(pub Child);
-
-impl Drop for Ended {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }

@@ -2,7 +2,8 @@
 
 use crate::browser::{Browser, announced, http};
 use crate::crowds::crowd;
-use crate::harness::{Ended, program, turn, until};
+use crate::harness::{program, turn};
+use cmsl_harness::{Process, until};
 use cmsl_tests::Cmsl;
 use serde_json::json;
 use std::path::Path;
@@ -11,7 +12,7 @@ use std::process::Stdio;
 const ENTER: &str = "\u{e007}";
 
 /// A run, and the address that it prints.
-fn serve(data: &Path, words: &[&str]) -> (Ended, String) {
+fn serve(data: &Path, words: &[&str]) -> (Process, String) {
     let mut command = Cmsl::new(["run"])
         .arg(program())
         .arg("--data")
@@ -19,14 +20,8 @@ fn serve(data: &Path, words: &[&str]) -> (Ended, String) {
         .args(["--", "--speed", "1", "--http", "0"])
         .args(words)
         .into_command();
-    let mut run = Ended(
-        command
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap(),
-    );
-    let address = announced(run.0.stderr.take().unwrap(), "the scope: ");
+    let mut run = Process::spawn(command.stdout(Stdio::null()).stderr(Stdio::piped()));
+    let address = announced(run.stderr.take().unwrap(), "the scope: ");
     (run, address)
 }
 

@@ -1,11 +1,10 @@
 //! Receivers as peers: our own replay as a stand-in, and Debian's `dump1090-mutability`.
 
-use crate::harness::{Account, Ended, program, sample};
-use cmsl_tests::cluster::harness::free_addresses;
-use std::io::{BufRead, BufReader};
+use crate::harness::{Account, program, sample};
+use cmsl_harness::{Process, free_addresses, until};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// What the program makes of a live feed that ends when the connection does, or after a time.
 fn heard(words: &[&str]) -> Account {
@@ -23,11 +22,8 @@ fn a_beast_stream_gives_what_the_file_gives() {
         .args(["--", "--replay", ":0", "--speed", "max", "--feed"])
         .arg(sample())
         .stdout(Stdio::piped());
-    let mut replay = Ended(command.spawn().unwrap());
-    let mut line = String::new();
-    BufReader::new(replay.0.stdout.take().unwrap())
-        .read_line(&mut line)
-        .unwrap();
+    let mut replay = Process::spawn(&mut command);
+    let line = replay.read_line();
     let address = line.trim().rsplit(' ').next().unwrap().to_owned();
     let feed = format!("tcp://{address}");
     let account = heard(&["--feed", &feed, "--format", "beast", "--once"]);
@@ -54,21 +50,10 @@ fn dump1090_serves_our_sensor_and_takes_our_replay() {
     ] {
         command.arg(flag).arg(port.to_string());
     }
-    let _decoder = Ended(
-        command
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("`apt-get install dump1090-mutability`"),
-    );
-    let begun = Instant::now();
-    while TcpStream::connect(("127.0.0.1", beast)).is_err() {
-        assert!(
-            begun.elapsed() < Duration::from_secs(20),
-            "dump1090 opens no port"
-        );
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    let _decoder = Process::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()));
+    until("dump1090 to listen", || {
+        TcpStream::connect(("127.0.0.1", beast)).ok()
+    });
     // Our sensors listen first, then the sample is played into the decoder.
     let sensors = [(beast, "beast"), (sbs, "sbs")].map(|(port, format)| {
         std::thread::spawn(move || {

@@ -1,7 +1,8 @@
 //! A `main` is lost, and its sensors go on hearing a live feed beside those of the next one.
 
-use crate::harness::{Account, alone, program, sample, turn, until};
-use cmsl_tests::programs::Hosts;
+use crate::harness::{Account, alone, program, sample, turn};
+use cmsl_harness::{Process, until};
+use cmsl_tests::programs::start_hosts;
 use flate2::read::GzDecoder;
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -48,21 +49,20 @@ fn sensors_of_a_lost_main_do_not_use_up_the_numbers_of_their_successors() {
     let expected = Account::of(&alone(words.into_iter().chain(file.to_str())));
 
     let _turn = turn();
-    let hosts = Hosts::start(&program());
+    let hosts = start_hosts(&program(), &[]);
     let receiver = TcpListener::bind("127.0.0.1:0").unwrap();
     receiver.set_nonblocking(true).unwrap();
     let feed = format!("tcp://{}", receiver.local_addr().unwrap());
     let main = |journals: &str| {
         let mut command = Command::new(program());
-        command.env("CMSL_CLUSTER", hosts.addresses());
+        command.env("CMSL_CLUSTER", hosts.address_list());
         command.args(["--", "--json", "--once", "--feed", &feed, "--journals"]);
         command.arg(folder.path().join(journals));
         command
     };
-    let mut lost = main("lost").stdout(Stdio::null()).spawn().unwrap();
+    let lost = Process::spawn(main("lost").stdout(Stdio::null()));
     let left = sensors_at(&receiver);
-    lost.kill().unwrap();
-    lost.wait().unwrap();
+    drop(lost);
     let next = main("next");
     let next = std::thread::spawn(move || cmsl_tests::run(next));
     let successors = sensors_at(&receiver);

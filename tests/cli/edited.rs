@@ -1,11 +1,10 @@
 //! Hosts with an edited program meet the data and the calls of the previous one. Both programs are
 //! in the folder `edited`; `tests/compiler/edits.rs` has what `cmsl check` says of such edits.
 
-use cmsl_tests::programs::Hosts;
+use cmsl_tests::programs::start_hosts;
 use cmsl_tests::{Cmsl, Outcome, build, repository};
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 const BEFORE: &str = "tests/cli/edited/before/club.cmsl";
 const AFTER: &str = "tests/cli/edited/after/club.cmsl";
@@ -74,10 +73,12 @@ fn renamed_classes_and_data_that_fits_open_in_silence_in_both_directions() {
 #[test]
 fn a_running_program_is_refused_where_parameters_moved_and_served_where_names_changed() {
     let (before, after) = (build(BEFORE), build(AFTER));
-    let hosts = Hosts::start(&after);
+    let hosts = start_hosts(&after, &[]);
     let call = |program: &Path| {
         let mut command = Command::new(program);
-        command.arg("call").env("CMSL_CLUSTER", hosts.addresses());
+        command
+            .arg("call")
+            .env("CMSL_CLUSTER", hosts.address_list());
         cmsl_tests::run(command).expect_status(0).stdout
     };
     assert_eq!(call(&after), "ann>bob\n");
@@ -95,9 +96,5 @@ fn a_running_program_is_refused_where_parameters_moved_and_served_where_names_ch
     for (line, expected) in printed.lines().zip(expected) {
         assert!(line.contains(expected), "{printed}");
     }
-    let is_logged = (0..6000).any(|_| {
-        std::thread::sleep(Duration::from_millis(10));
-        hosts.log().contains(expected[1])
-    });
-    assert!(is_logged, "{}", hosts.log());
+    hosts.wait_for_log(expected[1]);
 }

@@ -1,9 +1,9 @@
 //! `BIN kernel` as an operator starts it: its help, and that neither a closed terminal nor a lost
 //! log ends it.
 
+use cmsl_harness::{Process, Signal};
 use cmsl_tests::{Cmsl, Outcome, run};
-use rustix::process::{Pid, Signal, kill_process};
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
@@ -47,21 +47,19 @@ fn help_explains_every_option_and_a_mistake_names_them() {
 fn a_host_in_the_background_outlives_an_interrupt_and_its_terminal() {
     // A script's shell has what it starts with `&` ignore SIGINT; `nohup` does so with SIGHUP.
     let ignoring = "trap '' INT HUP; exec \"$0\" kernel --name a --listen 127.0.0.1:0 --volatile";
-    let mut child = Command::new("sh")
-        .args(["-c", ignoring, LEDGER])
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut line = String::new();
-    let mut stdout = BufReader::new(child.stdout.take().unwrap());
-    stdout.read_line(&mut line).unwrap();
+    let mut child = Process::spawn(
+        Command::new("sh")
+            .args(["-c", ignoring, LEDGER])
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped()),
+    );
+    let line = child.read_line();
     let address = line.trim().strip_prefix("listening ").unwrap().to_owned();
     // Nobody reads its log any more.
-    drop((stdout, child.stderr.take()));
+    drop((child.stdout.take(), child.stderr.take()));
     for signal in [Signal::INT, Signal::HUP] {
-        kill_process(Pid::from_child(&child), signal).unwrap();
+        child.signal(signal);
     }
     // This is worth a line in the log.
     let mut stream = TcpStream::connect(&address).unwrap();
@@ -70,6 +68,6 @@ fn a_host_in_the_background_outlives_an_interrupt_and_its_terminal() {
     let _ = Cmsl::new(["status", "--cluster", &address])
         .run()
         .expect_status(0);
-    kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
+    child.signal(Signal::TERM);
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }

@@ -2,16 +2,16 @@
 //!
 //! The program is the ledger of the cluster tests, so that these tests need no compilation.
 
+use cmsl_harness::{Process, until};
 use cmsl_tests::{Cmsl, Outcome};
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::net::TcpListener;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
 const LEDGER: &str = env!("CARGO_BIN_EXE_cluster-program");
@@ -46,11 +46,7 @@ fn processes_of(folder: &Path) -> Vec<String> {
 
 /// Waits until a condition holds; fails the test if that takes too long.
 fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !holds() {
-        assert!(Instant::now() < deadline, "never: {what}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    until(what, || holds().then_some(()));
 }
 
 fn acknowledged(outcome: &Outcome) -> Vec<&str> {
@@ -62,16 +58,16 @@ fn acknowledged(outcome: &Outcome) -> Vec<&str> {
 }
 
 /// A run whose main takes long, with its pipes; it has started when the first line has come.
-fn started(data: &TempDir) -> (Child, BufReader<Box<dyn Read>>) {
+fn started(data: &TempDir) -> (Process, BufReader<Box<dyn Read>>) {
     let _ = run(data, &[], &["create", "3", "db", "durable"])
         .run()
         .expect_status(0);
-    let mut child = run(data, &[], &["append", "db", "0", "100000000"])
-        .into_command()
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let mut child = Process::spawn(
+        run(data, &[], &["append", "db", "0", "100000000"])
+            .into_command()
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped()),
+    );
     let stdout: Box<dyn Read> = Box::new(child.stdout.take().unwrap());
     let mut stdout = BufReader::new(stdout);
     let mut line = String::new();
@@ -104,10 +100,9 @@ fn a_run_goes_on_when_its_terminal_closes_if_it_was_told_so() {
         .run()
         .expect_status(0);
     let words = ["append", "db", "0", "100000000"];
-    let mut child = ignoring_hangups(&run(&data, &[], &words).into_command())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let mut child = Process::spawn(
+        ignoring_hangups(&run(&data, &[], &words).into_command()).stdout(Stdio::piped()),
+    );
     let mut stdout = child.stdout.take().unwrap();
     stdout.read_exact(&mut [0]).unwrap();
     for hangup in [Signal::HUP, Signal::INT] {
@@ -115,13 +110,9 @@ fn a_run_goes_on_when_its_terminal_closes_if_it_was_told_so() {
     }
     // More than the pipe held by then.
     stdout.read_exact(&mut vec![0; 100_000]).unwrap();
-    signal(&child, Signal::TERM);
+    child.signal(Signal::TERM);
     assert_eq!(child.wait().unwrap().code(), Some(128 + 15));
     assert_eq!(processes_of(data.path()), Vec::<String>::new());
-}
-
-fn signal(child: &Child, signal: Signal) {
-    kill_process(Pid::from_child(child), signal).unwrap();
 }
 
 #[test]
@@ -198,7 +189,7 @@ fn a_leader_is_killed_and_comes_back_and_nothing_is_lost() {
 fn a_signal_ends_the_run_in_order_and_nothing_is_left() {
     let data = data();
     let (mut child, _stdout) = started(&data);
-    signal(&child, Signal::TERM);
+    child.signal(Signal::TERM);
     assert_eq!(child.wait().unwrap().code(), Some(128 + 15));
     assert_eq!(processes_of(data.path()), Vec::<String>::new());
 }
@@ -207,7 +198,7 @@ fn a_signal_ends_the_run_in_order_and_nothing_is_left() {
 fn a_run_that_is_killed_leaves_nothing_running() {
     let data = data();
     let (mut child, mut stdout) = started(&data);
-    signal(&child, Signal::KILL);
+    child.signal(Signal::KILL);
     child.wait().unwrap();
     // Main holds the pipe: it is closed when main is gone too.
     let mut rest = String::new();
@@ -225,7 +216,7 @@ fn a_second_run_on_the_same_data_is_refused() {
         "{}",
         outcome.stderr
     );
-    signal(&child, Signal::TERM);
+    child.signal(Signal::TERM);
     child.wait().unwrap();
 }
 
@@ -257,7 +248,7 @@ fn the_status_of_a_running_cluster_names_who_leads() {
         let leader = ledger["leader"].as_str().unwrap_or_default();
         leader.starts_with("host") && ledger["effective_tolerance"] == 1
     });
-    signal(&child, Signal::TERM);
+    child.signal(Signal::TERM);
     child.wait().unwrap();
 }
 

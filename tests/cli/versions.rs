@@ -1,8 +1,8 @@
 //! Programs of different texts work together: clients with hosts, and hosts that are started again
 //! one by one.
 
+use cmsl_harness::{Hosts, until};
 use cmsl_tests::Cmsl;
-use cmsl_tests::cluster::harness::{free_addresses, until};
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -24,43 +24,16 @@ fn built(folder: &Path, name: &str, text: &str) -> PathBuf {
     program
 }
 
-/// A host, until it is dropped.
-struct Host(Child);
-
-impl Host {
-    /// Starts the host with this place among all of its cluster.
-    fn start(program: &Path, place: usize, all: &[SocketAddr], data: &Path) -> Self {
-        let peers: Vec<String> = (1..)
-            .zip(all)
-            .map(|(number, address)| format!("host{number}={address}"))
-            .collect();
-        let name = format!("host{}", place + 1);
-        let mut child = Command::new(program)
-            .args([
-                "kernel",
-                "--name",
-                &name,
-                "--listen",
-                &all[place].to_string(),
-            ])
-            .args(["--peers", &peers.join(","), "--data"])
-            .arg(data.join(&name))
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut line = String::new();
-        let output = child.stdout.as_mut().unwrap();
-        BufReader::new(output).read_line(&mut line).unwrap();
-        assert!(line.starts_with("listening"), "{line}");
-        Self(child)
-    }
+/// Kills a host, starts it again with `program`, and waits until it listens.
+fn restart(hosts: &mut Hosts, host: usize, program: &Path) {
+    hosts.kill(host);
+    start(hosts, host, program);
 }
 
-impl Drop for Host {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Starts a stopped host, and waits until it listens.
+fn start(hosts: &mut Hosts, host: usize, program: &Path) {
+    hosts.start(host, program);
+    hosts.wait_until_listening(host);
 }
 
 /// Starts a program as a client of these hosts.
@@ -117,16 +90,13 @@ fn a_running_client_finds_its_methods_by_name() {
     let other = built(folder, "other", &bank(["debit", "credit"], "10"));
     let without = built(folder, "without", &bank(["debit", "pay"], "10"));
     for (next, expected) in [(&other, Some("21\n31\n")), (&without, None)] {
-        let data = tempfile::tempdir().unwrap();
-        let all = free_addresses(1);
-        let host = Host::start(&first, 0, &all, data.path());
-        let mut client = client(&first, &all, &[]);
+        let mut hosts = Hosts::running(1, &first, &[]);
+        let mut client = client(&first, &hosts.addresses, &[]);
         let mut output = BufReader::new(client.stdout.take().unwrap());
         let mut line = String::new();
         output.read_line(&mut line).unwrap();
         assert_eq!(line, "1\n");
-        drop(host);
-        let _host = Host::start(next, 0, &all, data.path());
+        restart(&mut hosts, 0, next);
         let mut rest = String::new();
         output.read_to_string(&mut rest).unwrap();
         let ended = client.wait_with_output().unwrap();
@@ -209,9 +179,8 @@ fn hosts_get_another_program_one_by_one_while_a_client_calls() {
     let [former, latter] = stores();
     let former = built(folder, "former", &former);
     let latter = built(folder, "latter", &latter);
-    let all = free_addresses(3);
-    let start = |program: &Path, place| Host::start(program, place, &all, folder);
-    let mut hosts: Vec<Host> = (0..3).map(|place| start(&former, place)).collect();
+    let mut hosts = Hosts::running(3, &former, &[]);
+    let all = hosts.addresses.clone();
     let mut adding = client(&former, &all, &[]);
     let mut output = BufReader::new(adding.stdout.take().unwrap());
     let mut longest = Duration::ZERO;
@@ -227,10 +196,9 @@ fn hosts_get_another_program_one_by_one_while_a_client_calls() {
     };
     assert!(adds(10).is_ok());
     for place in 0..3 {
-        // It ends before it begins again.
-        drop(hosts.remove(place));
+        hosts.kill(place);
         assert!(adds(10).is_ok(), "host{} is gone", place + 1);
-        hosts.insert(place, start(&latter, place));
+        start(&mut hosts, place, &latter);
         // The replica there holds what the others hold before the next one goes.
         for _ in 0..10 {
             assert!(adds(20).is_ok(), "host{} is back", place + 1);
@@ -320,24 +288,22 @@ fn a_method_that_was_interrupted_is_ended_by_the_program_that_began_it() {
     let folder = folder.path();
     let first = built(folder, "first", &transfers(""));
     let other = built(folder, "other", &transfers(" * 2"));
-    let all = free_addresses(3);
-    let start = |program: &Path, place| Host::start(program, place, &all, folder);
-    let hosts: Vec<Host> = (0..3).map(|place| start(&first, place)).collect();
+    let mut hosts = Hosts::running(3, &first, &[]);
+    let all = hosts.addresses.clone();
     assert_eq!(says(&first, &all, "balances").unwrap(), "0 0\n");
     let mut moving = client(&first, &all, &["move"]);
     until("first call", || {
         (says(&first, &all, "balances").unwrap() == "-10 0\n").then_some(())
     });
-    drop(hosts);
+    hosts.kill_all();
     let _ = moving.kill();
     let _ = moving.wait();
 
-    let mut hosts: Vec<Host> = (0..3).map(|place| start(&other, place)).collect();
+    (0..3).for_each(|host| start(&mut hosts, host, &other));
     let why = says(&other, &all, "count").unwrap_err();
     assert!(why.contains("unavailable"), "{why}");
     assert_eq!(says(&other, &all, "balances").unwrap(), "-10 0\n");
-    drop(hosts.pop());
-    hosts.push(start(&first, 2));
+    restart(&mut hosts, 2, &first);
     until("end of the method", || {
         says(&other, &all, "count")
             .ok()
@@ -416,8 +382,8 @@ void main (list<string> args) {{
         &text(method, "println (\"{}\", b->credit (7));"),
     );
     let without = built(folder, "without", &text("", ""));
-    let all = free_addresses(1);
-    let host = Host::start(&first, 0, &all, folder);
+    let mut hosts = Hosts::running(1, &first, &[]);
+    let all = hosts.addresses.clone();
     assert_eq!(says(&first, &all, "").unwrap(), "0\n");
     let relay = Relay::to(all[0]);
     let mut calling = client(&first, &[relay.address], &["call"]);
@@ -430,9 +396,9 @@ void main (list<string> args) {{
             .ok()
             .filter(|balance| balance == "7\n")
     });
-    drop(host);
+    hosts.kill(0);
     relay.is_mute.store(false, Relaxed);
-    let _host = Host::start(&without, 0, &all, folder);
+    start(&mut hosts, 0, &without);
     line.clear();
     output.read_line(&mut line).unwrap();
     let ended = calling.wait_with_output().unwrap();

@@ -1,7 +1,8 @@
 //! Backups of a cluster that runs, and clusters that begin with one.
 
-use crate::harness::{all, append, call, free_addresses, ledger, until, with_ledger};
-use crate::members::{Host, invite, kernel, voters};
+use crate::harness::{all, append, call, ledger, with_ledger};
+use crate::members::{invite, kernel, start_host, voters};
+use cmsl_harness::{free_addresses, until};
 use cmsl_runtime::call::method;
 use cmsl_runtime::client::Client;
 use cmsl_runtime::identity::ServerId;
@@ -64,7 +65,7 @@ fn a_new_cluster_begins_with_what_was_acknowledged_before_the_backup_and_grows()
     assert!(restored.status.success(), "{}", said(&restored));
     let again = restore(&file, &at("a"), addresses[0]);
     assert!(said(&again).contains("folder already"), "{}", said(&again));
-    let first = Host::start(&["run"], &at("a"), addresses[0]);
+    let first = start_host(&["run"], &at("a"), addresses[0]);
     let mut new = client(&addresses[..1]);
     let numbers = all(&mut new, server);
     let (filled, appended) = numbers.split_at(NUMBERS as usize);
@@ -78,7 +79,7 @@ fn a_new_cluster_begins_with_what_was_acknowledged_before_the_backup_and_grows()
     let _others = [("b", addresses[1]), ("c", addresses[2])].map(|(name, address)| {
         let invitation = invite(&at("a"), &[name], at(name).with_extension("join"));
         let joins = ["join", invitation.to_str().unwrap()];
-        Host::start(&joins, &at(name), address)
+        start_host(&joins, &at(name), address)
     });
     for server in [ServerId::DIRECTORY, server, other] {
         voters(&addresses, server, &[0, 1, 2]);

@@ -15,12 +15,13 @@ pub mod replacements;
 pub mod slowness;
 pub mod storms;
 
+use cmsl_harness::until;
 use std::fmt;
 use std::time::Duration;
 
 use cmsl_runtime::identity::ServerId;
 
-use super::harness::{AWAY_MAX, Cluster, all, away, ledger, until};
+use super::harness::{AWAY_MAX, Cluster, all, away, ledger};
 use super::history::History;
 use super::load::{Load, Manner, Recorder};
 use super::network::Network;

@@ -1,11 +1,10 @@
 //! How the packets of a server on `protocol logical` travel, on networks that block or lose them.
 
 use crate::greedy;
-use crate::harness::{
-    APPEND, Cluster, all, append, call, free_addresses, ledger, until, with_ledger,
-};
-use crate::members::{Host, invite};
+use crate::harness::{APPEND, Cluster, all, append, call, ledger, with_ledger};
+use crate::members::{invite, start_host_in};
 use crate::network::Network;
+use cmsl_harness::{free_addresses, until};
 use cmsl_runtime::call::method;
 use cmsl_runtime::client::{Client, ServerSpec};
 use cmsl_runtime::contact::Contact;
@@ -227,7 +226,7 @@ fn nothing_can_be_read_between_hosts_with_keys() {
         folder.path().join(name)
     });
     let start = |host: usize, how: &[&str], name| {
-        Host::start_in(&network.namespace(host), how, &at(name), addresses[host])
+        start_host_in(&network.namespace(host), how, &at(name), addresses[host])
     };
     let mut hosts = vec![start(0, &["init", "--name", "a"], "a")];
     for (host, name) in [(1, "b"), (2, "c")] {
@@ -269,7 +268,7 @@ fn no_port_is_opened_before_it_is_needed_and_one_that_is_taken_means_tcp() {
 
     // It comes back with the port, and is told to do without multicast.
     cluster.kill(2);
-    cluster.set("CMSL_CARRIERS", "udp,tcp");
+    cluster.set_variable("CMSL_CARRIERS", "udp,tcp");
     cluster.restart(2);
     caller.until_served(asking(&cluster), |from, to| {
         if from == 2 || to == 2 { Udp } else { Multicast }

@@ -3,16 +3,16 @@
 //! The offsets here are an hour, so a result tells which clock it is of however slow the machine
 //! is.
 
-use crate::compiled::{Hosts, ORIGINAL, PROTOCOLS, shift, shifted_clock};
-use crate::harness::until;
+use crate::compiled::{CompiledCluster, ORIGINAL, PROTOCOLS, shift, shifted_clock};
+use cmsl_harness::until;
 use std::path::PathBuf;
 
 /// The commands that read the time: in a change, in a read, and in a class that calls servers.
 const READINGS: [&str; 3] = ["stamp", "peek", "relay-stamp"];
 
 /// Three hosts whose clocks have these offsets, and the files that hold the offsets.
-fn hosts_with_clocks(protocol: &str, offsets: [&str; 3]) -> (Hosts, Vec<PathBuf>) {
-    let mut hosts = Hosts::prepare(3);
+fn hosts_with_clocks(protocol: &str, offsets: [&str; 3]) -> (CompiledCluster, Vec<PathBuf>) {
+    let mut hosts = CompiledCluster::prepare(3);
     let files: Vec<PathBuf> = (0..3)
         .map(|host| hosts.data(host).with_extension("clock"))
         .collect();
@@ -23,7 +23,7 @@ fn hosts_with_clocks(protocol: &str, offsets: [&str; 3]) -> (Hosts, Vec<PathBuf>
 }
 
 /// The distance of `now ()` from the real time, in whole hours.
-fn hours_ahead(hosts: &Hosts, reading: &str) -> i64 {
+fn hours_ahead(hosts: &CompiledCluster, reading: &str) -> i64 {
     let said = hosts.says(reading);
     let seconds: f64 = said.parse().unwrap_or_else(|_| panic!("{said}"));
     (seconds / 3600.0).round() as i64
@@ -72,7 +72,7 @@ fn time_stands_still_across_a_restart_until_the_operator_resets_it() {
         for reading in READINGS {
             assert_eq!(hours_ahead(&hosts, reading), 1, "{protocol} {reading}");
         }
-        hosts.await_log("now () stands still until");
+        hosts.wait_for_log("now () stands still until");
         let status = hosts.status().to_text();
         assert!(status.contains("now () stands still until"), "{status}");
         let _ = hosts.operate(&ORIGINAL, "reset-clock").expect_status(0);
@@ -111,7 +111,7 @@ fn a_logical_member_far_ahead_of_most_hosts_uses_their_time() {
 #[test]
 fn most_reads_of_the_time_need_no_write() {
     for protocol in PROTOCOLS {
-        let hosts = Hosts::with_servers(protocol);
+        let hosts = CompiledCluster::with_servers(protocol);
         assert_eq!(hosts.says("peeks"), "");
         let replicas = hosts.view("counter").replicas.into_iter();
         let commands = replicas.map(|(_, replica)| replica.issued).max().unwrap();

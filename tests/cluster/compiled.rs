@@ -1,15 +1,13 @@
 //! Clusters of the compiled program `relay.cmsl`, and of an edited version of it.
 
-use crate::harness::{free_addresses, until};
+use cmsl_harness::{Hosts, Process, Signal, until};
 use cmsl_runtime::status::{self, ClusterStatus, ServerView};
 use cmsl_tests::{Cmsl, Outcome, beside_tests, build, run, write_if_changed};
-use rustix::process::{Pid, Signal, kill_process};
-use std::fs::{self, File};
-use std::net::SocketAddr;
+use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::LazyLock;
-use tempfile::TempDir;
+use std::{fs, io};
 
 pub const PROTOCOLS: [&str; 2] = ["executive", "logical"];
 
@@ -35,24 +33,27 @@ pub fn built(name: &str, text: &str) -> PathBuf {
     executable
 }
 
-/// Hosts of these programs. They are killed when this is dropped.
-pub struct Hosts {
-    addresses: Vec<SocketAddr>,
-    processes: Vec<Option<Child>>,
-    pub folder: TempDir,
-    /// Environment variables of each host, for its next start.
-    pub variables: Vec<Vec<(&'static str, String)>>,
+/// [`Hosts`] that run compiled programs, with the clients and queries that their tests share.
+pub struct CompiledCluster(Hosts);
+
+impl Deref for CompiledCluster {
+    type Target = Hosts;
+
+    fn deref(&self) -> &Hosts {
+        &self.0
+    }
 }
 
-impl Hosts {
-    /// Hosts that do not run yet.
+impl DerefMut for CompiledCluster {
+    fn deref_mut(&mut self) -> &mut Hosts {
+        &mut self.0
+    }
+}
+
+impl CompiledCluster {
+    /// Prepares hosts without starting them.
     pub fn prepare(count: usize) -> Self {
-        Self {
-            addresses: free_addresses(count),
-            processes: (0..count).map(|_| None).collect(),
-            folder: TempDir::new().unwrap(),
-            variables: vec![Vec::new(); count],
-        }
+        Self(Hosts::new(count))
     }
 
     /// Three hosts of the original program, with its servers under this protocol.
@@ -67,62 +68,6 @@ impl Hosts {
         assert_eq!(self.says(&format!("create {how}")), "");
     }
 
-    pub fn data(&self, host: usize) -> PathBuf {
-        self.folder.path().join(format!("host{}", host + 1))
-    }
-
-    pub fn start(&mut self, host: usize, program: &Path) {
-        let peers = (1..).zip(&self.addresses);
-        let peers: Vec<String> = peers.map(|(at, to)| format!("host{at}={to}")).collect();
-        let log = self.data(host).with_extension("log");
-        let log = File::options().create(true).append(true).open(log).unwrap();
-        let child = Command::new(program)
-            .args(["kernel", "--with-parent", "--peers", &peers.join(",")])
-            .args(["--name", &format!("host{}", host + 1)])
-            .args(["--listen", &self.addresses[host].to_string(), "--data"])
-            .arg(self.data(host))
-            .envs(self.variables[host].iter().cloned())
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(log)
-            .spawn();
-        assert!(self.processes[host].replace(child.unwrap()).is_none());
-    }
-
-    pub fn start_all(&mut self, program: &Path) {
-        (0..self.addresses.len()).for_each(|host| self.start(host, program));
-    }
-
-    pub fn signal(&self, host: usize, signal: Signal) {
-        let child = self.processes[host].as_ref().unwrap();
-        kill_process(Pid::from_child(child), signal).unwrap();
-    }
-
-    /// Sends the signal to these hosts at once, and waits until they have ended.
-    pub fn end(&mut self, hosts: &[usize], signal: Signal) {
-        hosts.iter().for_each(|host| self.signal(*host, signal));
-        for host in hosts {
-            let mut child = self.processes[*host].take().unwrap();
-            until("end of a host", || child.try_wait().unwrap());
-        }
-    }
-
-    pub fn kill_all(&mut self) {
-        self.end(&Vec::from_iter(0..self.addresses.len()), Signal::KILL);
-    }
-
-    pub fn log(&self, host: usize) -> String {
-        fs::read_to_string(self.data(host).with_extension("log")).unwrap_or_default()
-    }
-
-    /// Waits until some host has logged this.
-    pub fn await_log(&self, text: &str) {
-        let mut hosts = (0..self.addresses.len()).cycle();
-        until(text, || {
-            self.log(hosts.next()?).contains(text).then_some(())
-        });
-    }
-
     /// The command that runs `main` of the original program.
     pub fn client(&self, words: &str) -> Command {
         self.client_of(&ORIGINAL, words)
@@ -130,10 +75,9 @@ impl Hosts {
 
     /// The command that runs `main` of a program.
     pub fn client_of(&self, program: &Path, words: &str) -> Command {
-        let addresses: Vec<String> = self.addresses.iter().map(ToString::to_string).collect();
         let mut command = Command::new(program);
         command.args(words.split(' '));
-        command.env("CMSL_CLUSTER", addresses.join(","));
+        command.env("CMSL_CLUSTER", self.address_list());
         command
     }
 
@@ -142,8 +86,8 @@ impl Hosts {
     }
 
     /// Starts a client without waiting for it.
-    pub fn begin(&self, words: &str) -> Child {
-        self.client(words).stdout(Stdio::piped()).spawn().unwrap()
+    pub fn begin(&self, words: &str) -> Process {
+        Process::spawn(self.client(words).stdout(Stdio::piped()))
     }
 
     /// Repeats a command until it prints this.
@@ -201,15 +145,10 @@ impl Hosts {
 }
 
 /// The standard output of a client, without the line end.
-pub fn output_of(mut client: Child) -> String {
-    until("end of a client", || client.try_wait().unwrap());
-    let output = client.wait_with_output().unwrap().stdout;
-    String::from_utf8(output).unwrap().trim_end().to_owned()
-}
-
-pub fn kill(mut client: Child) {
-    client.kill().unwrap();
-    client.wait().unwrap();
+pub fn output_of(mut client: Process) -> String {
+    client.wait_for_exit();
+    let output = io::read_to_string(client.stdout.take().unwrap()).unwrap();
+    output.trim_end().to_owned()
 }
 
 /// The environment variables that shift the wall clock of a process by the offset in this file.
@@ -232,16 +171,4 @@ pub fn shift(file: &Path, offset: &str) {
     let new = file.with_extension("new");
     fs::write(&new, offset).unwrap();
     fs::rename(new, file).unwrap();
-}
-
-impl Drop for Hosts {
-    fn drop(&mut self) {
-        for child in self.processes.iter_mut().flatten() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
-        if std::thread::panicking() {
-            (0..self.addresses.len()).for_each(|host| eprintln!("{}", self.log(host)));
-        }
-    }
 }

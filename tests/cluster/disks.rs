@@ -3,9 +3,10 @@
 
 use crate::backup::said;
 use crate::campaigns::disks::SmallDisk;
-use crate::harness::{Cluster, all, append, call, free_addresses, ledger, until};
+use crate::harness::{Cluster, all, append, call, ledger};
 use crate::limits::{ADD, PROTOCOLS, PUT, call_with, greedy, put};
 use crate::members::output;
+use cmsl_harness::{free_addresses, until};
 use cmsl_runtime::call::WITH_REQUEST_ID;
 use cmsl_runtime::client::{Client, Reply, ServerSpec};
 use cmsl_runtime::identity::{Replication, ServerId};
@@ -19,7 +20,7 @@ const RESERVE: &str = "CMSL_DISK_RESERVE_MIB";
 const PETABYTE: &str = "1000000000";
 
 fn restart_with_reserve(cluster: &mut Cluster, hosts: &[usize], mib: &str) {
-    cluster.set(RESERVE, mib);
+    cluster.set_variable(RESERVE, mib);
     for host in hosts {
         cluster.kill(*host);
         cluster.restart(*host);
@@ -191,7 +192,7 @@ fn a_host_that_waits_for_room_ends_at_sigterm() {
     put(&mut client, server, &"a".repeat(10_000));
     await_log(&cluster, 0, "the disk is full");
     cluster.signal(0, Signal::TERM);
-    assert!(cluster.ended(0).success());
+    assert!(cluster.wait_for_exit(0).success());
 }
 
 #[test]
@@ -205,14 +206,14 @@ fn a_snapshot_that_does_not_fit_leaves_the_disk_usable_at_a_stop_and_a_start() {
     assert_eq!(add(&mut client, server), Ok(1));
     fs::write(cluster.data(0).join("filler"), vec![0; 6600 << 10]).unwrap();
     cluster.signal(0, Signal::TERM);
-    assert!(cluster.ended(0).success());
+    assert!(cluster.wait_for_exit(0).success());
     assert!(!cluster.log(0).contains("the disk is full"));
     // As if the host had been killed while it wrote a snapshot.
     let unfinished = cluster
         .data(0)
         .join(format!("server-{}/snapshot.new", server.0));
     fs::write(unfinished, vec![0; 8 << 20]).unwrap_err();
-    cluster.set(RESERVE, "0");
+    cluster.set_variable(RESERVE, "0");
     cluster.restart(0);
     assert_eq!(add(&mut client, server), Ok(2));
 }

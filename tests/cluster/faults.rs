@@ -1,6 +1,7 @@
 //! Hosts end in the middle of work; nothing acknowledged is lost or done twice.
 
-use crate::harness::{APPEND, AWAY_MAX, Cluster, all, append, away, ledger, until};
+use crate::harness::{APPEND, AWAY_MAX, Cluster, all, append, away, ledger};
+use cmsl_harness::until;
 use std::time::Duration;
 
 /// Kills the leader again and again, restarting it before the next one is killed.

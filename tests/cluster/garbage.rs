@@ -1,7 +1,8 @@
 //! Peers that do not hold to the rules: each is turned away with one line that says why, and nobody
 //! else suffers.
 
-use crate::harness::{Cluster, TIMEOUT, all, append, ledger, until};
+use crate::harness::{Cluster, all, append, ledger};
+use cmsl_harness::{TIMEOUT, until};
 use cmsl_runtime::message::{BETWEEN_KERNELS, FROM_CLIENT};
 use cmsl_runtime::wire::{FrameDecoder, HEADER_BYTES, Reader, VERSION, frame, frame_with};
 use std::io::{Read, Write};

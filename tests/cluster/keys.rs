@@ -2,9 +2,10 @@
 //! this process stands on another machine than they.
 
 use crate::garbage::{CLIENT, Known, PROTOCOL_VERSION, connect as connect_to, hello, is_closed};
-use crate::harness::{all, append, ledger, until};
-use crate::members::{Host, invite, output, voters};
+use crate::harness::{all, append, ledger};
+use crate::members::{invite, output, start_host_in, voters};
 use crate::network::Network;
+use cmsl_harness::{Process, until};
 use cmsl_runtime::client::{CallError, Client};
 use cmsl_runtime::contact::Contact;
 use cmsl_runtime::identity::ServerId;
@@ -18,15 +19,15 @@ use tempfile::TempDir;
 const HOSTS: usize = 3;
 const NAMES: [&str; HOSTS] = ["a", "b", "c"];
 
-struct Hosts {
+struct Machines {
     /// They end before the rest of it.
-    running: Vec<Host>,
+    running: Vec<Process>,
     network: Network,
     addresses: Vec<SocketAddr>,
     folder: TempDir,
 }
 
-impl Hosts {
+impl Machines {
     fn new() -> Self {
         let network = Network::new(HOSTS).expect("root makes network namespaces with `ip`");
         Self {
@@ -41,9 +42,9 @@ impl Hosts {
         self.folder.path().join(name)
     }
 
-    fn start(&self, host: usize, how: &[&str], data: &str) -> Host {
+    fn start(&self, host: usize, how: &[&str], data: &str) -> Process {
         let namespace = self.network.namespace(host);
-        Host::start_in(&namespace, how, &self.at(data), self.addresses[host])
+        start_host_in(&namespace, how, &self.at(data), self.addresses[host])
     }
 
     /// What a command says that is given on the first host.
@@ -56,7 +57,7 @@ impl Hosts {
 }
 
 /// Waits until all hosts refuse who has no key, and say what that takes.
-fn is_refused(hosts: &Hosts) {
+fn is_refused(hosts: &Machines) {
     until("a refusal", || {
         let why = status::ask(&hosts.addresses).err()?;
         why.to_string().contains("invite --client").then_some(())
@@ -82,7 +83,7 @@ fn invalid<T>(result: Result<T, CallError>) -> String {
 #[test]
 #[ignore = "needs root and iproute2"]
 fn only_who_has_a_listed_key_reaches_a_cluster() {
-    let mut hosts = Hosts::new();
+    let mut hosts = Machines::new();
     hosts.running = vec![hosts.start(0, &["init", "--name", "a"], "a")];
     for (host, name) in NAMES.iter().enumerate().skip(1) {
         let file = invite(
@@ -130,7 +131,7 @@ fn only_who_has_a_listed_key_reaches_a_cluster() {
     let mut elsewhere = hosts.addresses[1];
     elsewhere.set_port(7001);
     let (namespace, data) = (hosts.network.namespace(1), hosts.at("second"));
-    let second = Host::start_in(&namespace, &again, &data, elsewhere);
+    let second = start_host_in(&namespace, &again, &data, elsewhere);
     until("a refusal", || {
         second.log().contains("does not count").then_some(())
     });
@@ -154,7 +155,7 @@ fn only_who_has_a_listed_key_reaches_a_cluster() {
 #[test]
 #[ignore = "needs root and iproute2"]
 fn a_plain_cluster_is_encrypted_host_by_host() {
-    let mut hosts = Hosts::new();
+    let mut hosts = Machines::new();
     let peers = NAMES.iter().zip(&hosts.addresses);
     let peers: Vec<String> = peers.map(|(name, at)| format!("{name}={at}")).collect();
     let peers = peers.join(",");

@@ -1,7 +1,8 @@
 //! A state that is larger than any message: it reaches a host that was away, and whoever looks at
 //! it.
 
-use crate::harness::{Cluster, append, call, ledger, until};
+use crate::harness::{Cluster, append, call, ledger};
+use cmsl_harness::until;
 use cmsl_runtime::call::method;
 use cmsl_runtime::wire::{Wire as _, checksum};
 

@@ -1,6 +1,6 @@
 //! Calls that take all they can get: they end by an exception, and nothing else does.
 
-use crate::compiled::Hosts;
+use crate::compiled::CompiledCluster;
 use crate::harness::{Cluster, append, call, ledger};
 use cmsl_runtime::call::method;
 use cmsl_runtime::client::{CallError, Client, Reply, ServerSpec};
@@ -42,7 +42,7 @@ pub fn put(client: &mut Client, server: ServerId, text: &str) {
 
 /// The highest resident memory that the first host has had, in MiB.
 pub fn peak_mib(cluster: &Cluster) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{}/status", cluster.process(0))).unwrap();
+    let status = fs::read_to_string(format!("/proc/{}/status", cluster.pid(0))).unwrap();
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let kib = peak.unwrap().trim_end_matches("kB").trim();
     kib.parse::<u64>().unwrap() >> 10
@@ -116,13 +116,13 @@ fn a_call_that_takes_too_much_raises_and_ends_no_host() {
         assert_eq!(next.body[1], number.body[1] + 1, "the state is as before");
     }
     assert_eq!(cluster.view(greedy).unwrap().leader_changes, changes);
-    assert!((0..3).all(|host| cluster.runs(host)));
+    assert!((0..3).all(|host| cluster.is_running(host)));
     cluster.converged(greedy, 3);
 }
 
 #[test]
 fn arguments_that_exceed_a_message_are_refused_with_their_method() {
-    let hosts = Hosts::with_servers("executive");
+    let hosts = CompiledCluster::with_servers("executive");
     let said = hosts.says("oversize constructor");
     assert!(
         said.starts_with("raised: relay: relay was called with 1966"),

@@ -2,9 +2,10 @@
 
 use crate::backup::{backup, client, restore, said};
 use crate::campaigns::work_for;
-use crate::harness::{APPEND, Cluster, all, append, call, free_addresses, ledger, until};
-use crate::members::{Host, invite, voters};
+use crate::harness::{APPEND, Cluster, all, append, call, ledger};
+use crate::members::{invite, start_host, voters};
 use crate::nested::{begin, relay_arguments, relayed};
+use cmsl_harness::{free_addresses, until};
 use cmsl_runtime::call::method;
 use cmsl_runtime::client::{CallError, ServerSpec};
 use cmsl_runtime::identity::{Replication, ServerId};
@@ -172,7 +173,7 @@ fn a_replica_with_another_result_is_named_and_takes_the_state_of_the_majority() 
         ..spec()
     });
     cluster.kill(2);
-    cluster.set(MISTAKES.0, "1");
+    cluster.set_variable(MISTAKES.0, "1");
     cluster.restart(2);
     members(&cluster, server, 3);
     append(&mut cluster.client(), server, MISTAKES.1);
@@ -226,10 +227,10 @@ fn a_new_cluster_begins_with_a_backup_and_gets_its_second_member() {
     let addresses = free_addresses(2);
     let restored = restore(&at("backup"), &at("a"), addresses[0]);
     assert!(restored.status.success(), "{}", said(&restored));
-    let _first = Host::start(&["run"], &at("a"), addresses[0]);
+    let _first = start_host(&["run"], &at("a"), addresses[0]);
     append(&mut client(&addresses[..1]), server, 1);
     let invitation = invite(&at("a"), &["b"], at("b.join"));
-    let _second = Host::start(
+    let _second = start_host(
         &["join", invitation.to_str().unwrap()],
         &at("b"),
         addresses[1],

@@ -1,10 +1,11 @@
 //! Hosts that come back without what they knew: no acknowledged command is lost by them.
 
-use crate::harness::{Cluster, all, append, free_addresses, kernel, ledger, until, with_ledger};
+use crate::harness::{Cluster, all, append, kernel, ledger, with_ledger};
+use cmsl_harness::{Process, free_addresses, until};
 use cmsl_runtime::identity::ServerId;
 use cmsl_runtime::status;
 use cmsl_tests::copy_folder;
-use std::fs::{self, File};
+use std::fs;
 use std::time::Duration;
 
 const HOSTS: usize = 3;
@@ -160,21 +161,15 @@ fn a_second_process_under_a_name_is_turned_away_until_the_first_is_gone() {
     cluster.converged(server, HOSTS);
     let log = copied.with_extension("log");
     let other = free_addresses(1)[0].to_string();
-    let mut second = kernel("host1", &other, &peers, &copied)
-        .stdout(File::create(&log).unwrap())
-        .stderr(File::options().append(true).open(&log).unwrap())
-        .spawn()
-        .unwrap();
-    let said = || fs::read_to_string(&log).unwrap();
+    let second = Process::spawn_logged(&mut kernel("host1", &other, &peers, &copied), &log);
     until("a word about the name", || {
-        said()
+        second
+            .log()
             .contains("another process with the name")
             .then_some(())
     });
     (0..20).for_each(|number| append(&mut client, server, number));
     cluster.converged(server, HOSTS);
-    second.kill().unwrap();
-    second.wait().unwrap();
 }
 
 /// A backup: the folders of all hosts were copied while they stood still, and are put back

@@ -1,6 +1,7 @@
 //! Hosts that join, are replaced, and go: a cluster outlives each of its machines.
 
-use crate::harness::{all, append, call, free_addresses, ledger, until, with_ledger, within};
+use crate::harness::{all, append, call, ledger, with_ledger, within};
+use cmsl_harness::{Process, free_addresses, until};
 use cmsl_runtime::call::method;
 use cmsl_runtime::client::Client;
 use cmsl_runtime::identity::{HostId, ServerId};
@@ -9,7 +10,7 @@ use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output};
 use tempfile::TempDir;
 
 /// `kernel` of the test's program, with these arguments.
@@ -23,56 +24,20 @@ pub fn output(arguments: &[&str]) -> Output {
     kernel(arguments).output().unwrap()
 }
 
-/// A host that was not started with `--peers`; it ends with this.
-pub struct Host {
-    child: Child,
-    address: SocketAddr,
-    data: PathBuf,
+/// Starts a host outside a `Cluster`. `how` is `init`, `run`, or `join` with its file.
+pub fn start_host(how: &[&str], data: &Path, address: SocketAddr) -> Process {
+    spawn_host(kernel(how), data, address)
 }
 
-impl Host {
-    /// Starts one by `init`, `run`, or `join` with its file.
-    pub fn start(how: &[&str], data: &Path, address: SocketAddr) -> Self {
-        Self::start_by(&mut kernel(how), data, address)
-    }
-
-    /// The same in a network namespace.
-    pub fn start_in(namespace: &str, how: &[&str], data: &Path, address: SocketAddr) -> Self {
-        Self::start_by(&mut within(namespace, &kernel(how)), data, address)
-    }
-
-    fn start_by(kernel: &mut Command, data: &Path, address: SocketAddr) -> Self {
-        let log = data.with_extension("log");
-        let log = File::options().create(true).append(true).open(log).unwrap();
-        let (data, listen) = (data.to_owned(), address.to_string());
-        let child = kernel
-            .args(["--data", data.to_str().unwrap(), "--listen", &listen])
-            .arg("--with-parent")
-            .stdin(Stdio::piped())
-            .stdout(log.try_clone().unwrap())
-            .stderr(log)
-            .spawn()
-            .unwrap();
-        Self {
-            child,
-            address,
-            data,
-        }
-    }
-
-    pub fn log(&self) -> String {
-        fs::read_to_string(self.data.with_extension("log")).unwrap()
-    }
+/// Like `start_host`, in a network namespace.
+pub fn start_host_in(namespace: &str, how: &[&str], data: &Path, address: SocketAddr) -> Process {
+    spawn_host(within(namespace, &kernel(how)), data, address)
 }
 
-impl Drop for Host {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        if std::thread::panicking() {
-            eprintln!("--- {}:\n{}", self.data.display(), self.log());
-        }
-    }
+fn spawn_host(mut command: Command, data: &Path, address: SocketAddr) -> Process {
+    command.arg("--data").arg(data);
+    command.args(["--listen", &address.to_string(), "--with-parent"]);
+    Process::spawn_logged(&mut command, &data.with_extension("log"))
 }
 
 /// Makes a place for a host on another that runs; gives the file that it joins with.
@@ -142,8 +107,8 @@ fn a_host_joins_for_a_lost_one_and_then_another_may_stop() {
     let file = invite(&cluster.data(0), &replaces, folder.path().join("h3.join"));
     let address = free_addresses(1)[0];
     let joins = ["join", file.to_str().unwrap()];
-    let joined = Host::start(&joins, &folder.path().join("new"), address);
-    let addresses = [cluster.addresses[0], cluster.addresses[1], joined.address];
+    let _joined = start_host(&joins, &folder.path().join("new"), address);
+    let addresses = [cluster.addresses[0], cluster.addresses[1], address];
     voters(&addresses, ServerId::DIRECTORY, &[0, 1, 3]);
     voters(&addresses, server, &[0, 1, 3]);
     cluster.kill(0);
@@ -159,12 +124,12 @@ fn a_host_moves_to_another_address() {
     let folder = TempDir::new().unwrap();
     let at = |name: &str| folder.path().join(name);
     let addresses = free_addresses(4);
-    let _first = Host::start(&["init", "--name", "a"], &at("a"), addresses[0]);
+    let _first = start_host(&["init", "--name", "a"], &at("a"), addresses[0]);
     let mut others = Vec::new();
     for (place, name) in ["b", "c"].into_iter().enumerate() {
         let file = invite(&at("a"), &[name], at(name).with_extension("join"));
         let joins = ["join", file.to_str().unwrap()];
-        others.push(Host::start(&joins, &at(name), addresses[place + 1]));
+        others.push(start_host(&joins, &at(name), addresses[place + 1]));
     }
     voters(&addresses[..3], ServerId::DIRECTORY, &[0, 1, 2]);
     drop(others.pop());
@@ -175,7 +140,7 @@ fn a_host_moves_to_another_address() {
             is_there.then_some(())
         });
     };
-    let moved = Host::start(&["run"], &at("c"), addresses[3]);
+    let moved = start_host(&["run"], &at("c"), addresses[3]);
     is_up();
     drop(moved);
     let copied = Command::new("cp")
@@ -183,18 +148,9 @@ fn a_host_moves_to_another_address() {
         .args([at("c"), at("copy")])
         .status();
     assert!(copied.unwrap().success());
-    let mut again = kernel(&[
-        "run",
-        "--with-parent",
-        "--data",
-        at("copy").to_str().unwrap(),
-    ])
-    .stdin(Stdio::piped())
-    .spawn()
-    .unwrap();
+    let mut again = kernel(&["run", "--with-parent", "--data"]);
+    let _again = Process::spawn_logged(again.arg(at("copy")), &at("copy.log"));
     is_up();
-    again.kill().unwrap();
-    again.wait().unwrap();
 }
 
 #[test]
@@ -202,7 +158,7 @@ fn a_cluster_grows_from_one_host_to_three() {
     let folder = TempDir::new().unwrap();
     let at = |name: &str| folder.path().join(name);
     let addresses = free_addresses(3);
-    let first = Host::start(&["init", "--name", "a"], &at("a"), addresses[0]);
+    let first = start_host(&["init", "--name", "a"], &at("a"), addresses[0]);
     let mut client = until("a host", || Client::connect(&addresses[..1]).ok());
     let alone = client.create(&ledger(1)).unwrap()[0];
     append(&mut client, alone, 7);
@@ -210,7 +166,7 @@ fn a_cluster_grows_from_one_host_to_three() {
     for (name, address) in ["b", "c"].into_iter().zip(&addresses[1..]) {
         let file = invite(&at("a"), &[name], at(name).with_extension("join"));
         let joins = ["join", file.to_str().unwrap()];
-        hosts.push(Host::start(&joins, &at(name), *address));
+        hosts.push(start_host(&joins, &at(name), *address));
         until("a host that has joined", || {
             let status = status::ask(&addresses[..1]).ok()?;
             let joined = status.hosts.iter().filter(|host| host.alive).count();
@@ -224,9 +180,9 @@ fn a_cluster_grows_from_one_host_to_three() {
     let moved = free_addresses(1)[0];
     drop(hosts);
     let _hosts = [
-        Host::start(&["run"], &at("a"), moved),
-        Host::start(&["run"], &at("b"), addresses[1]),
-        Host::start(&["run"], &at("c"), addresses[2]),
+        start_host(&["run"], &at("a"), moved),
+        start_host(&["run"], &at("b"), addresses[1]),
+        start_host(&["run"], &at("c"), addresses[2]),
     ];
     let addresses = [moved, addresses[1], addresses[2]];
     voters(&addresses, server, &[0, 1, 2]);
@@ -245,12 +201,12 @@ fn replicas_go_to_a_spare_host_by_themselves_and_when_a_host_is_removed() {
     let addresses = free_addresses(names.len());
     let soon = ["--replace-after", "1"];
     let start = [&["init", "--name", "a"], &soon[..]].concat();
-    let mut hosts = vec![Host::start(&start, &at("a"), addresses[0])];
+    let mut hosts = vec![start_host(&start, &at("a"), addresses[0])];
     for (name, address) in names.into_iter().zip(&addresses).skip(1) {
         until("a host", || Client::connect(&addresses[..1]).ok());
         let file = invite(&at("a"), &[name], at(name).with_extension("join"));
         let joins = [&["join", file.to_str().unwrap()], &soon[..]].concat();
-        hosts.push(Host::start(&joins, &at(name), *address));
+        hosts.push(start_host(&joins, &at(name), *address));
     }
     voters(&addresses, ServerId::DIRECTORY, &[0, 1, 2, 3, 4]);
     let mut client = Client::connect(&addresses).unwrap();
@@ -284,7 +240,7 @@ fn a_name_that_stands_for_no_address_stops_nobody() {
     let peers = format!("a={},b={},c=c.invalid:4000", addresses[0], addresses[1]);
     let data = folder.path().join("a");
     let start = ["--name", "a", "--peers", &peers];
-    let host = Host::start(&start, &data, addresses[0]);
+    let host = start_host(&start, &data, addresses[0]);
     until("a line about it", || {
         let log = host.log();
         let told = log.contains("c.invalid:4000 stands for no address yet");

@@ -1,6 +1,7 @@
 //! What can be wrong around a kernel: each a clear line, no panic, nothing lost.
 
-use crate::harness::{Cluster, append, free_addresses, kernel, ledger, until};
+use crate::harness::{Cluster, append, kernel, ledger};
+use cmsl_harness::{Process, free_addresses, until};
 use std::fs;
 use std::net::TcpListener;
 use std::process::Output;
@@ -52,9 +53,12 @@ fn a_data_folder_that_cannot_be_used_is_named() {
 fn a_data_folder_of_another_host_is_refused() {
     let folder = TempDir::new().unwrap();
     let address = free_addresses(1)[0].to_string();
-    let mut first = kernel("a", &address, &format!("a={address}"), folder.path())
-        .spawn()
-        .unwrap();
+    let mut first = Process::spawn(&mut kernel(
+        "a",
+        &address,
+        &format!("a={address}"),
+        folder.path(),
+    ));
     until("a lock", || {
         folder.path().join("cluster").exists().then_some(())
     });

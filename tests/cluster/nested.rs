@@ -1,7 +1,8 @@
 //! Replicated servers whose methods call other servers: whatever ends in the middle, each call is
 //! made once.
 
-use crate::harness::{Cluster, all, append, call, ledger, until};
+use crate::harness::{Cluster, all, append, call, ledger};
+use cmsl_harness::until;
 use cmsl_runtime::call::method;
 use cmsl_runtime::client::{Client, ServerSpec, Ticket};
 use cmsl_runtime::identity::{HostId, ServerId};

@@ -1,9 +1,10 @@
 //! The files that an operator handles: data folders, backups and invitations.
 
 use crate::backup::{backup, client, restore, said};
-use crate::harness::{Cluster, all, append, free_addresses, ledger, until};
-use crate::members::{Host, invite};
+use crate::harness::{Cluster, all, append, ledger};
+use crate::members::{invite, start_host};
 use crate::space::below;
+use cmsl_harness::{free_addresses, until};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -36,7 +37,7 @@ fn a_data_folder_is_private_also_if_an_earlier_release_left_it_open() {
 fn a_new_cluster_has_a_private_backup_from_which_another_begins_and_grows() {
     let (folder, addresses) = (tempfile::tempdir().unwrap(), free_addresses(3));
     let at = |name: &str| folder.path().join(name);
-    let _new = Host::start(&["init"], &at("new"), addresses[0]);
+    let _new = start_host(&["init"], &at("new"), addresses[0]);
     until("a data folder", || at("new/cluster").exists().then_some(()));
     let made = backup(&at("backup"), &["--data", at("new").to_str().unwrap()]);
     assert!(said(&made).starts_with("0 servers in "), "{}", said(&made));
@@ -45,7 +46,7 @@ fn a_new_cluster_has_a_private_backup_from_which_another_begins_and_grows() {
     for name in ["backup", "a"] {
         assert_eq!(open_to_others(&at(name)), [] as [PathBuf; 0]);
     }
-    let _first = Host::start(&["run"], &at("a"), addresses[1]);
+    let _first = start_host(&["run"], &at("a"), addresses[1]);
     let mut client = client(&addresses[1..2]);
     let server = client.create(&ledger(1)).unwrap()[0];
     append(&mut client, server, 7);
@@ -56,7 +57,7 @@ fn a_new_cluster_has_a_private_backup_from_which_another_begins_and_grows() {
     let text = fs::read_to_string(&file).unwrap();
     let lines: Vec<&str> = text.lines().map(str::trim_end).collect();
     fs::write(&file, format!("\u{feff}{}", lines.join("\r\n"))).unwrap();
-    let second = Host::start(&["join", file.to_str().unwrap()], &at("b"), addresses[2]);
+    let second = start_host(&["join", file.to_str().unwrap()], &at("b"), addresses[2]);
     until("a join", || {
         second.log().contains("has joined").then_some(())
     });

@@ -1,18 +1,19 @@
 //! Debian's Prometheus reads the figures of the hosts, and gives the alarms of the example.
 
-use crate::harness::{append, free_addresses, ledger, until};
-use crate::members::{Host, invite};
+use crate::harness::{append, ledger};
+use crate::members::{invite, start_host};
+use cmsl_harness::{Process, free_addresses, until};
 use cmsl_runtime::client::Client;
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
 /// A Prometheus with the example's settings, made quick and for these hosts.
 struct Prometheus {
-    process: Child,
+    _process: Process,
     address: SocketAddr,
 }
 
@@ -30,17 +31,20 @@ impl Prometheus {
         let file = folder.join("prometheus.yml");
         fs::write(&file, settings).unwrap();
         let address = free_addresses(1)[0];
-        let process = Command::new("prometheus")
-            .arg(format!("--config.file={}", file.display()))
-            .arg(format!(
-                "--storage.tsdb.path={}",
-                folder.join("tsdb").display()
-            ))
-            .arg(format!("--web.listen-address={address}"))
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("Prometheus is installed");
-        Self { process, address }
+        let process = Process::spawn(
+            Command::new("prometheus")
+                .arg(format!("--config.file={}", file.display()))
+                .arg(format!(
+                    "--storage.tsdb.path={}",
+                    folder.join("tsdb").display()
+                ))
+                .arg(format!("--web.listen-address={address}"))
+                .stderr(Stdio::null()),
+        );
+        Self {
+            _process: process,
+            address,
+        }
     }
 
     /// What it answers to a request of its interface.
@@ -51,13 +55,6 @@ impl Prometheus {
         let mut answer = String::new();
         stream.read_to_string(&mut answer).ok()?;
         Some(answer)
-    }
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 
@@ -79,7 +76,7 @@ fn prometheus_reads_the_figures_and_gives_the_alarms() {
                 vec!["join", file.to_str().unwrap(), "--metrics", &shows]
             }
         };
-        hosts.push(Host::start(&how, &at(name), addresses[place]));
+        hosts.push(start_host(&how, &at(name), addresses[place]));
     }
     let mut client = until("three hosts", || {
         let mut client = Client::connect(&addresses[..1]).ok()?;

@@ -1,6 +1,7 @@
 //! Methods that only read are answered without a command, and never with anything old.
 
-use crate::harness::{APPEND, AWAY_MAX, COUNT, Cluster, all, append, away, call, ledger, until};
+use crate::harness::{APPEND, AWAY_MAX, COUNT, Cluster, all, append, away, call, ledger};
+use cmsl_harness::until;
 use cmsl_runtime::call::{method, read_only};
 use cmsl_runtime::client::Client;
 use cmsl_runtime::wire::Wire;

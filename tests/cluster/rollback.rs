@@ -1,7 +1,7 @@
 //! Going back to the previous program, after an edit that added things or did more than that.
 
-use crate::compiled::{Hosts, PROTOCOLS, built, output_of};
-use crate::harness::until;
+use crate::compiled::{CompiledCluster, PROTOCOLS, built, output_of};
+use cmsl_harness::{Process, until};
 use cmsl_tests::{Cmsl, Outcome, build};
 use rustix::process::Signal;
 use std::path::{Path, PathBuf};
@@ -26,13 +26,13 @@ static RENAMED: LazyLock<PathBuf> = LazyLock::new(|| {
     built("renamed-shop/shop.cmsl", &text)
 });
 
-fn says(hosts: &Hosts, program: &Path, words: &str) -> String {
+fn says(hosts: &CompiledCluster, program: &Path, words: &str) -> String {
     let mut client = hosts.client_of(program, words);
-    output_of(client.stdout(Stdio::piped()).spawn().unwrap())
+    output_of(Process::spawn(client.stdout(Stdio::piped())))
 }
 
-fn restart(hosts: &mut Hosts, program: &Path) {
-    hosts.end(&ALL, Signal::TERM);
+fn restart(hosts: &mut CompiledCluster, program: &Path) {
+    hosts.stop(&ALL, Signal::TERM);
     hosts.start_all(program);
     until("all hosts", || {
         (hosts.status().answered.len() == ALL.len()).then_some(())
@@ -40,8 +40,8 @@ fn restart(hosts: &mut Hosts, program: &Path) {
 }
 
 /// Hosts of this program, after it and the previous one have each sold once.
-fn upgraded(protocol: &str, program: &Path) -> Hosts {
-    let mut hosts = Hosts::prepare(3);
+fn upgraded(protocol: &str, program: &Path) -> CompiledCluster {
+    let mut hosts = CompiledCluster::prepare(3);
     hosts.start_all(&PREVIOUS);
     assert_eq!(says(&hosts, &PREVIOUS, &format!("create {protocol}")), "");
     assert_eq!(says(&hosts, &PREVIOUS, "sell"), "1");
@@ -51,7 +51,7 @@ fn upgraded(protocol: &str, program: &Path) -> Hosts {
     hosts
 }
 
-fn await_equal_replicas(hosts: &Hosts) {
+fn await_equal_replicas(hosts: &CompiledCluster) {
     until("equal replicas", || {
         let view = hosts.view("shop");
         let hash = view.replicas.first()?.1.state_hash?;
@@ -68,7 +68,7 @@ fn assert_contains(text: &str, parts: &[&str]) {
 }
 
 /// Asserts that a rollback is refused for this reason.
-fn assert_refused(hosts: &Hosts, reason: &str) {
+fn assert_refused(hosts: &CompiledCluster, reason: &str) {
     let refused = hosts.operate(&PREVIOUS, "rollback --yes");
     assert_contains(&refused.expect_status(125).stderr, &[reason]);
 }
@@ -93,7 +93,7 @@ fn a_rollback_names_and_drops_what_was_added() {
         ];
         assert_contains(&listed.stdout, &lost);
         assert_contains(&hosts.status().to_text(), &["kernel rollback"]);
-        hosts.await_log("kernel rollback");
+        hosts.wait_for_log("kernel rollback");
         let text = hosts.status().to_text();
         assert!(
             !text.contains("state busy") && !text.contains("no leader"),
@@ -147,10 +147,10 @@ fn a_host_that_missed_the_rollback_catches_up_and_a_backup_has_it() {
     for protocol in PROTOCOLS {
         let mut hosts = upgraded(protocol, &LATER);
         let absent = usize::from(hosts.view("shop").about.hosts[1].0).max(1);
-        hosts.end(&[absent], Signal::TERM);
+        hosts.stop(&[absent], Signal::TERM);
         assert_eq!(says(&hosts, &LATER, "sell"), "3");
         let present: Vec<usize> = ALL.into_iter().filter(|host| *host != absent).collect();
-        hosts.end(&present, Signal::TERM);
+        hosts.stop(&present, Signal::TERM);
         for host in present {
             hosts.start(host, &PREVIOUS);
         }
@@ -214,9 +214,9 @@ fn a_host_with_the_previous_program_votes_for_a_server_of_a_new_class() {
     let mut hosts = upgraded("executive", &LATER);
     assert_eq!(says(&hosts, &LATER, "stock executive"), "");
     assert_eq!(says(&hosts, &LATER, "audit"), "1");
-    hosts.end(&[0], Signal::TERM);
+    hosts.stop(&[0], Signal::TERM);
     hosts.start(0, &PREVIOUS);
-    hosts.end(&[1], Signal::KILL);
+    hosts.stop(&[1], Signal::KILL);
     assert_eq!(says(&hosts, &LATER, "audit"), "2");
 }
 

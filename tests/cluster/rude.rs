@@ -1,7 +1,8 @@
 //! Clients that take more than their part of a host: others go on, and the host stays small.
 
 use crate::garbage::{CLIENT, Known, PROTOCOL_VERSION, connect, header, hello};
-use crate::harness::{Cluster, append, call, ledger, until};
+use crate::harness::{Cluster, append, call, ledger};
+use cmsl_harness::until;
 use cmsl_runtime::call::method;
 use cmsl_runtime::identity::ServerId;
 use cmsl_runtime::message::{FROM_CLIENT, ToKernel};
@@ -27,7 +28,7 @@ fn client(cluster: &Cluster) -> TcpStream {
 
 /// The most that the first host has ever taken, in MiB.
 fn memory(cluster: &Cluster) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{}/status", cluster.process(0))).unwrap();
+    let status = fs::read_to_string(format!("/proc/{}/status", cluster.pid(0))).unwrap();
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let kib = peak.unwrap().trim().trim_end_matches(" kB");
     kib.parse::<u64>().unwrap() >> 10

@@ -1,6 +1,7 @@
 //! What an operator sees: the truth on a bad day, replicas that differ, logs and figures.
 
-use crate::harness::{APPEND, append, call, free_addresses, kernel, ledger, until, with_ledger};
+use crate::harness::{APPEND, append, call, kernel, ledger, with_ledger};
+use cmsl_harness::{Process, free_addresses, until};
 use cmsl_runtime::call::method;
 use cmsl_runtime::client::Client;
 use cmsl_runtime::identity::{HostId, ServerId};
@@ -23,11 +24,10 @@ fn a_host_that_is_turned_away_is_no_help_and_says_why() {
     let peers = format!("{},host4={}", cluster.peers(), free_addresses(1)[0]);
     let log = cluster.data(2).with_extension("other");
     let listen = cluster.addresses[2].to_string();
-    let mut other = kernel("host3", &listen, &peers, &cluster.data(2))
-        .stdout(File::create(&log).unwrap())
-        .stderr(File::options().append(true).open(&log).unwrap())
-        .spawn()
-        .unwrap();
+    let other = Process::spawn_logged(
+        &mut kernel("host3", &listen, &peers, &cluster.data(2)),
+        &log,
+    );
     until("the reason", || {
         let status = status::ask(&cluster.addresses).ok()?;
         let view = status
@@ -41,7 +41,7 @@ fn a_host_that_is_turned_away_is_no_help_and_says_why() {
     });
     // Connections are tried again all the time, and each reason is told once.
     std::thread::sleep(Duration::from_millis(500));
-    let said = fs::read_to_string(&log).unwrap();
+    let said = other.log();
     let times = said.matches("other names in --peers").count();
     assert!((1..=2).contains(&times), "{said}");
     cluster.kill(0);
@@ -50,8 +50,6 @@ fn a_host_that_is_turned_away_is_no_help_and_says_why() {
         let is_missed = view.missing == [HostId(0), HostId(2)];
         (view.availability == Availability::Unavailable && is_missed).then_some(())
     });
-    other.kill().unwrap();
-    other.wait().unwrap();
 }
 
 #[test]
@@ -79,7 +77,7 @@ fn a_method_that_runs_is_seen() {
 fn a_replica_with_another_state_ends_its_part() {
     let (mut cluster, mut client, server) = with_ledger();
     cluster.kill(2);
-    cluster.set("LEDGER_MISTAKES", "1");
+    cluster.set_variable("LEDGER_MISTAKES", "1");
     cluster.restart(2);
     cluster.converged(server, 3);
     append(&mut client, server, 1_234_567);
@@ -123,16 +121,16 @@ fn a_host_shows_figures_and_logs_in_json() {
     };
     let listen = address.to_string();
     let data = folder.path().join("data");
-    let mut host = kernel("a", &listen, &format!("a={listen}"), &data)
-        .args([
-            "--log",
-            "json,calls",
-            "--metrics",
-            &metrics.port().to_string(),
-        ])
-        .stderr(File::create(&log).unwrap())
-        .spawn()
-        .unwrap();
+    let mut host = Process::spawn(
+        kernel("a", &listen, &format!("a={listen}"), &data)
+            .args([
+                "--log",
+                "json,calls",
+                "--metrics",
+                &metrics.port().to_string(),
+            ])
+            .stderr(File::create(&log).unwrap()),
+    );
     let mut client = until("a client", || Client::connect(&[address]).ok());
     let server = client.create(&ledger(1)).unwrap()[0];
     call(&mut client, server, APPEND, &7_u64.to_le_bytes()).unwrap();

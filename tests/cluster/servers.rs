@@ -1,6 +1,7 @@
 //! Servers that are made, found, called and deleted while nothing fails.
 
-use crate::harness::{APPEND, Cluster, all, append, call, ledger, until};
+use crate::harness::{APPEND, Cluster, all, append, call, ledger};
+use cmsl_harness::until;
 use cmsl_runtime::call::method;
 use cmsl_runtime::client::CallError;
 use cmsl_runtime::identity::HostId;

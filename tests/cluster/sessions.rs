@@ -1,16 +1,16 @@
 //! No caller is locked out, whatever its clock says and whatever its server has forgotten.
 
-use crate::compiled::{Hosts, ORIGINAL, PROTOCOLS, shifted_clock};
+use crate::compiled::{CompiledCluster, ORIGINAL, PROTOCOLS, shifted_clock};
 
 /// One host, because large replies would disturb the elections of several on a busy machine.
-fn one_host(protocol: &str) -> Hosts {
-    let mut hosts = Hosts::prepare(1);
+fn one_host(protocol: &str) -> CompiledCluster {
+    let mut hosts = CompiledCluster::prepare(1);
     hosts.start_and_create(&format!("single-{protocol}"));
     hosts
 }
 
 /// Leaves more unacknowledged replies at the counter than it keeps.
-fn overflow_the_replies(hosts: &Hosts) {
+fn overflow_the_replies(hosts: &CompiledCluster) {
     for _ in 0..20 {
         assert_eq!(hosts.says("report"), "3670016");
     }

@@ -1,10 +1,11 @@
 //! Hosts that are short of file descriptors or memory, or whose output nobody reads.
 
-use crate::harness::{Cluster, call, free_addresses, kernel, until};
+use crate::harness::{Cluster, call, kernel};
 use crate::limits::{ADD, PROTOCOLS, call_with, greedy, peak_mib, put};
+use cmsl_harness::{Process, free_addresses, until};
 use cmsl_runtime::call::method;
 use cmsl_runtime::identity::Replication;
-use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
+use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::os::fd::OwnedFd;
@@ -16,7 +17,7 @@ fn logs_and_snapshots_are_written_when_the_process_can_open_no_more_files() {
     let mut cluster = Cluster::start(1);
     let mut client = cluster.client();
     let first = client.create(&greedy(1, Replication::Executive)).unwrap()[0];
-    let pid = cluster.process(0);
+    let pid = cluster.pid(0);
     let is_free = |number: &u64| !Path::new(&format!("/proc/{pid}/fd/{number}")).is_symlink();
     let current = (0..1024).find(is_free);
     let limit = Rlimit {
@@ -74,17 +75,17 @@ fn a_host_whose_output_nobody_reads_serves_and_ends_at_sigterm() {
     while full.write(&[0; 512]).is_ok() {}
     full.set_nonblocking(false).unwrap();
     let listen = addresses[0].to_string();
-    let mut host = kernel("a", &listen, &format!("a={listen}"), folder.path())
-        .args([
-            "--log",
-            "text,calls",
-            "--metrics",
-            &addresses[1].to_string(),
-        ])
-        .stdout(OwnedFd::from(full.try_clone().unwrap()))
-        .stderr(OwnedFd::from(full))
-        .spawn()
-        .unwrap();
+    let mut host = Process::spawn(
+        kernel("a", &listen, &format!("a={listen}"), folder.path())
+            .args([
+                "--log",
+                "text,calls",
+                "--metrics",
+                &addresses[1].to_string(),
+            ])
+            .stdout(OwnedFd::from(full.try_clone().unwrap()))
+            .stderr(OwnedFd::from(full)),
+    );
     let mut client = crate::backup::client(&addresses[..1]);
     let server = client.create(&greedy(1, Replication::Executive)).unwrap()[0];
     for _ in 0..6 {
@@ -100,7 +101,6 @@ fn a_host_whose_output_nobody_reads_serves_and_ends_at_sigterm() {
         "{metrics}"
     );
     assert!(metrics.contains("\ncmsl_disk_free_bytes "), "{metrics}");
-    kill_process(Pid::from_child(&host), Signal::TERM).unwrap();
-    until("the end of the host", || host.try_wait().unwrap());
-    assert!(host.wait().unwrap().success());
+    host.signal(Signal::TERM);
+    assert!(host.wait_for_exit().success());
 }

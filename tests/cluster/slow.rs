@@ -1,6 +1,7 @@
 //! Disks and distances that are slow for all hosts: a leader is found, and goes on leading.
 
-use crate::harness::{Cluster, all, append, free_addresses, ledger};
+use crate::harness::{Cluster, all, append, ledger};
+use cmsl_harness::free_addresses;
 use cmsl_runtime::client::Client;
 use cmsl_runtime::identity::ServerId;
 use std::fs;
@@ -70,8 +71,8 @@ fn hosts_with_slow_disks_find_a_leader_and_keep_it() {
     let mut cluster = Cluster::start(HOSTS);
     let server = cluster.client().create(&ledger(3)).unwrap()[0];
     (0..HOSTS).for_each(|host| cluster.kill(host));
-    cluster.set("SYNC_MILLIS", SYNC_MILLIS);
-    cluster.set("LD_PRELOAD", library.to_str().unwrap());
+    cluster.set_variable("SYNC_MILLIS", SYNC_MILLIS);
+    cluster.set_variable("LD_PRELOAD", library.to_str().unwrap());
     (0..HOSTS).for_each(|host| cluster.restart(host));
     let begun = Instant::now();
     // A start takes some syncs, one after the other.

@@ -1,9 +1,10 @@
 //! Disk space: hosts report it, and give it back when a state shrinks or an operator asks.
 
 use crate::backup::said;
-use crate::harness::{Cluster, call, until};
+use crate::harness::{Cluster, call};
 use crate::limits::{ADD, PROTOCOLS, PUT, greedy, put};
 use crate::members::output;
+use cmsl_harness::until;
 use cmsl_runtime::status;
 use cmsl_runtime::wire::Writer;
 use std::fs;

@@ -1,13 +1,12 @@
 //! System calls of a running kernel that fail or take long, by `strace`.
 
+use cmsl_harness::until;
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
-
-use super::harness::until;
 
 /// What is attached to a kernel; the kernel itself is as it was once this is gone.
 pub struct Tracer {

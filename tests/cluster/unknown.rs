@@ -1,6 +1,7 @@
 //! Calls that nobody answered in time: what became of them is found out later, and then stays so.
 
-use crate::harness::{APPEND, Cluster, all, append, until, with_ledger};
+use crate::harness::{APPEND, Cluster, all, append, with_ledger};
+use cmsl_harness::until;
 use cmsl_runtime::client::{CallError, Client, Settled, UnknownCall};
 use cmsl_runtime::identity::ServerId;
 use rustix::process::Signal;

@@ -1,7 +1,7 @@
 //! An upgrade strands no server, and an operator can end a method that would block one for good.
 
-use crate::compiled::{EDITED, Hosts, ORIGINAL, PROTOCOLS, kill, output_of};
-use crate::harness::until;
+use crate::compiled::{CompiledCluster, EDITED, ORIGINAL, PROTOCOLS, output_of};
+use cmsl_harness::until;
 use cmsl_tests::Cmsl;
 use rustix::process::Signal;
 
@@ -10,7 +10,7 @@ const ALL: [usize; 3] = [0, 1, 2];
 /// The new host has never heard the third one, so it sees one host of each program.
 #[test]
 fn a_new_program_on_one_host_of_three_executes_nothing() {
-    let mut hosts = Hosts::with_servers("executive");
+    let mut hosts = CompiledCluster::with_servers("executive");
     assert_eq!(hosts.says("add"), "1");
     hosts.kill_all();
     hosts.start(0, &EDITED);
@@ -18,23 +18,23 @@ fn a_new_program_on_one_host_of_three_executes_nothing() {
         hosts.start(2, &ORIGINAL);
         assert_eq!(hosts.says("add"), count.to_string());
         assert_eq!(hosts.leader("counter"), 2);
-        hosts.end(&[2], Signal::KILL);
+        hosts.stop(&[2], Signal::KILL);
     }
-    hosts.end(&[0], Signal::KILL);
+    hosts.stop(&[0], Signal::KILL);
     hosts.start_all(&ORIGINAL);
     assert_eq!(hosts.says("add"), "8");
 }
 
 /// Kills all hosts in the middle of `relay::forward`, and starts the edited program.
-fn interrupted_and_edited() -> Hosts {
-    let mut hosts = Hosts::with_servers("executive");
+fn interrupted_and_edited() -> CompiledCluster {
+    let mut hosts = CompiledCluster::with_servers("executive");
     let client = hosts.begin("forward 2");
     hosts.await_output("get", "1");
     hosts.kill_all();
-    kill(client);
+    drop(client);
     hosts.start_all(&EDITED);
     assert_eq!(hosts.says("add"), "2");
-    hosts.await_log("a method was interrupted");
+    hosts.wait_for_log("a method was interrupted");
     hosts
 }
 
@@ -44,7 +44,7 @@ fn a_host_with_the_old_program_starts_and_completes_its_interrupted_method() {
     // A second change makes sure that the first is known to be committed at a restart.
     assert_eq!(hosts.says("add"), "3");
     assert_eq!(hosts.says("add"), "4");
-    hosts.end(&[0], Signal::TERM);
+    hosts.stop(&[0], Signal::TERM);
     hosts.start(0, &ORIGINAL);
     hosts.await_output("forwarded", "1");
     assert_eq!(hosts.says("get"), "5");
@@ -52,7 +52,7 @@ fn a_host_with_the_old_program_starts_and_completes_its_interrupted_method() {
 
 #[test]
 fn a_host_with_the_old_program_starts_and_replays_its_logical_log() {
-    let mut hosts = Hosts::with_servers("mixed");
+    let mut hosts = CompiledCluster::with_servers("mixed");
     assert_eq!(hosts.says("forward 0"), "executed");
     let member = usize::from(hosts.view("relay").about.hosts[0].0);
     hosts.kill_all();
@@ -60,8 +60,8 @@ fn a_host_with_the_old_program_starts_and_replays_its_logical_log() {
     for count in 3..6 {
         assert_eq!(hosts.says("add"), count.to_string());
     }
-    hosts.await_log("the replica here waits");
-    hosts.end(&[member], Signal::TERM);
+    hosts.wait_for_log("the replica here waits");
+    hosts.stop(&[member], Signal::TERM);
     hosts.start(member, &ORIGINAL);
     assert_eq!(hosts.says("forward 0"), "executed");
     assert_eq!(hosts.says("forwarded"), "2");
@@ -83,7 +83,7 @@ fn an_operator_abandons_an_interrupted_method() {
 #[test]
 fn an_operator_abandons_an_endless_method() {
     for protocol in PROTOCOLS {
-        let mut hosts = Hosts::with_servers(protocol);
+        let mut hosts = CompiledCluster::with_servers(protocol);
         for (class, word) in [("counter", "spin"), ("relay", "relay-spin")] {
             let client = hosts.begin(word);
             hosts.await_method(class);
@@ -106,11 +106,11 @@ fn an_operator_abandons_an_endless_method() {
 
 #[test]
 fn an_endless_logical_method_is_abandoned_after_a_restart() {
-    let mut hosts = Hosts::with_servers("logical");
+    let mut hosts = CompiledCluster::with_servers("logical");
     let client = hosts.begin("spin");
     hosts.await_method("counter");
     hosts.kill_all();
-    kill(client);
+    drop(client);
     hosts.start_all(&ORIGINAL);
     hosts.await_method("counter");
     let _ = hosts.operate(&ORIGINAL, "abandon counter").expect_status(0);
@@ -120,10 +120,10 @@ fn an_endless_logical_method_is_abandoned_after_a_restart() {
 #[test]
 fn hosts_that_all_get_sigterm_let_a_nested_call_finish() {
     for protocol in PROTOCOLS {
-        let mut hosts = Hosts::with_servers(protocol);
+        let mut hosts = CompiledCluster::with_servers(protocol);
         let client = hosts.begin("forward 1");
         hosts.await_output("get", "1");
-        hosts.end(&ALL, Signal::TERM);
+        hosts.stop(&ALL, Signal::TERM);
         assert_eq!(output_of(client), "executed", "{protocol}");
         hosts.start_all(&EDITED);
         assert_eq!(hosts.says("forwarded"), "1", "{protocol}");
@@ -134,8 +134,8 @@ fn hosts_that_all_get_sigterm_let_a_nested_call_finish() {
 /// The last host with the old program is the last member of both logical servers.
 #[test]
 fn the_last_member_of_caller_and_callee_finishes_its_method_at_sigterm() {
-    let mut hosts = Hosts::with_servers("logical");
-    let members = |hosts: &Hosts, class: &str| -> Vec<usize> {
+    let mut hosts = CompiledCluster::with_servers("logical");
+    let members = |hosts: &CompiledCluster, class: &str| -> Vec<usize> {
         let replicas = hosts.view(class).replicas.into_iter();
         let members = replicas.filter(|(_, replica)| replica.leads);
         members.map(|(host, _)| usize::from(host.0)).collect()
@@ -146,13 +146,13 @@ fn the_last_member_of_caller_and_callee_finishes_its_method_at_sigterm() {
         callees.find(|host| callers.contains(host))
     });
     for host in ALL.into_iter().filter(|host| *host != last) {
-        hosts.end(&[host], Signal::TERM);
+        hosts.stop(&[host], Signal::TERM);
         hosts.start(host, &EDITED);
         assert_eq!(hosts.says("forwarded"), "0");
     }
     let client = hosts.begin("forward 1");
     hosts.await_output("get", "1");
-    hosts.end(&[last], Signal::TERM);
+    hosts.stop(&[last], Signal::TERM);
     hosts.start(last, &EDITED);
     assert_eq!(output_of(client), "executed");
     assert_eq!(hosts.says("forwarded"), "1");
@@ -160,7 +160,7 @@ fn the_last_member_of_caller_and_callee_finishes_its_method_at_sigterm() {
 
 #[test]
 fn a_host_that_drains_lets_others_lead_its_idle_servers() {
-    let mut hosts = Hosts::with_servers("executive");
+    let mut hosts = CompiledCluster::with_servers("executive");
     let client = hosts.begin("relay-spin");
     hosts.await_output("get", "1");
     let draining = hosts.view("relay").leader;
@@ -185,7 +185,7 @@ fn a_host_that_drains_lets_others_lead_its_idle_servers() {
         "the drain was over first: {log}"
     );
     hosts.kill_all();
-    kill(client);
+    drop(client);
 }
 
 /// The method takes longer than `cmsl run` waits for hosts whose data is thrown away.

@@ -3,6 +3,7 @@
 
 use crate::machines::{ALL, Machines};
 use crate::receiver::Receiver;
+use cmsl_harness::until_within;
 use cmsl_tests::{Cmsl, Outcome, build_by};
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -39,17 +40,6 @@ fn shows_aircraft(machines: &Machines) -> Option<usize> {
         let _ = page.read_to_string(&mut text);
         text.contains("\"hex\"")
     })
-}
-
-fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(start.elapsed() < PATIENCE, "no {what}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
 }
 
 /// The accounts that `main` has given at the end of the feed, on whichever machine.
@@ -89,7 +79,7 @@ fn the_flagship_survives_a_machine_and_an_upgrade() {
         assert_eq!(outcome.status, Some(0), "{outcome:?}");
     };
     deploy(&machines, &program);
-    let shown = until("aircraft", || shows_aircraft(&machines));
+    let shown = until_within(PATIENCE, "aircraft", || shows_aircraft(&machines));
     println!(
         "the first aircraft after {:.1} s",
         start.elapsed().as_secs_f64()
@@ -97,7 +87,7 @@ fn the_flagship_survives_a_machine_and_an_upgrade() {
 
     // The machine on which `main` runs is lost with its disk, and comes back empty.
     machines.lose(shown);
-    until("aircraft on another machine", || {
+    until_within(PATIENCE, "aircraft on another machine", || {
         shows_aircraft(&machines).filter(|host| *host != shown)
     });
     machines.boot(shown);
@@ -112,7 +102,7 @@ fn the_flagship_survives_a_machine_and_an_upgrade() {
     deploy(&machines, &later);
     assert_eq!(accounts(&machines), [""; 0], "the feed ended too early");
     receiver.finish();
-    let account = until("account", || accounts(&machines).pop());
+    let account = until_within(PATIENCE, "account", || accounts(&machines).pop());
     assert_eq!(hash_in(&account), Some(expected), "{account}");
     assert!(account.contains("\"lost\":0,\"duplicates\":0"), "{account}");
 }

@@ -1,14 +1,14 @@
 //! Machines in network namespaces: each has an ssh server, a disk, and a stand-in for systemd.
 
+use cmsl_harness::{Process, until};
 use cmsl_runtime::client::Client;
 use cmsl_runtime::contact::Contact;
 use cmsl_tests::cluster::network::Network;
 use cmsl_tests::{Cmsl, Outcome};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 const PORT: u16 = 7000;
@@ -21,7 +21,7 @@ pub struct Machines {
     pub network: Network,
     /// Their disks, and what is needed here.
     pub folder: TempDir,
-    servers: Vec<Child>,
+    servers: Vec<Process>,
 }
 
 impl Machines {
@@ -70,20 +70,11 @@ impl Machines {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &self.network.namespace(host)]);
         command.arg(tools.join("machine.sh")).arg(&disk).arg(tools);
-        let server = command.stderr(log).spawn().unwrap();
-        self.servers.push(server);
-        let deadline = Instant::now() + Duration::from_secs(20);
-        while !fs::read_to_string(disk.join("ssh.log"))
-            .unwrap()
-            .contains("listening")
-        {
-            assert!(
-                Instant::now() < deadline,
-                "no ssh server on {}",
-                disk.display()
-            );
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        self.servers.push(Process::spawn(command.stderr(log)));
+        until("the ssh server to listen", || {
+            let log = fs::read_to_string(disk.join("ssh.log")).unwrap();
+            log.contains("listening").then_some(())
+        });
     }
 
     /// What a machine answers over ssh.
@@ -144,8 +135,6 @@ impl Drop for Machines {
             }
             self.kill(host);
         }
-        for server in &mut self.servers {
-            let _ = server.wait();
-        }
+        self.servers.clear();
     }
 }

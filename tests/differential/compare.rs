@@ -7,7 +7,7 @@ use std::process::Stdio;
 
 use super::generator;
 use super::interpreter::{self, End, Run};
-use crate::programs::{self, Bundle, Case, Hosts, compile};
+use crate::programs::{self, Bundle, Case, compile};
 use crate::{Outcome, run};
 
 /// What main is told: to make its calls of a local object, or of a replicated server.
@@ -109,13 +109,13 @@ pub fn differences(krate: &str, mut subjects: Vec<Subject>) -> Vec<Difference> {
         assert!(subjects.len() < before, "{why}");
     };
     for (bundle, some) in bundles.iter().zip(subjects.chunks(IN_ONE)) {
-        let hosts = Hosts::start(&bundle.executable());
+        let hosts = programs::start_hosts(&bundle.executable(), &[]);
         let reports = programs::each(some, |subject| {
             let reports = WAYS.iter().zip(&subject.expected).map(|(way, expected)| {
                 let mut command = bundle.command(&subject.case);
                 command.arg(way).stdin(Stdio::null());
                 if *way == "server" {
-                    command.env("CMSL_CLUSTER", hosts.addresses());
+                    command.env("CMSL_CLUSTER", hosts.address_list());
                 }
                 report(way, &run(command), expected)
             });
@@ -126,7 +126,7 @@ pub fn differences(krate: &str, mut subjects: Vec<Subject>) -> Vec<Difference> {
                 found.push(Difference {
                     name: subject.name.clone(),
                     text: subject.text.clone(),
-                    report: report + &hosts.log(),
+                    report: report + &hosts.logs(),
                 });
             }
         }

@@ -20,7 +20,7 @@ mod limits;
 mod lint;
 
 use cmsl_runtime::identity::Replication;
-use cmsl_tests::programs::{self, Bundle, Hosts, LOGICAL, Place};
+use cmsl_tests::programs::{self, Bundle, LOGICAL, Place};
 use std::sync::LazyLock;
 
 static BUILT: LazyLock<Vec<Bundle>> = LazyLock::new(|| {
@@ -53,13 +53,13 @@ fn a_bundle_does_change_the_protocol() {
     let (bundle, case) = cases
         .find(|(_, case)| case.name == "replicated_calls_servers")
         .unwrap();
-    let hosts = Hosts::start_with(&bundle.executable(), &LOGICAL);
+    let hosts = programs::start_hosts(&bundle.executable(), &LOGICAL);
     let mut command = bundle.command(case);
-    command.env("CMSL_CLUSTER", hosts.addresses()).envs(LOGICAL);
+    command
+        .env("CMSL_CLUSTER", hosts.address_list())
+        .envs(LOGICAL);
     assert_eq!(case.differences(Place::Logical, command), "");
-    let addresses = hosts.addresses().split(',');
-    let addresses: Vec<_> = addresses.map(|text| text.parse().unwrap()).collect();
-    let servers = cmsl_runtime::status::ask(&addresses).unwrap().servers;
+    let servers = cmsl_runtime::status::ask(&hosts.addresses).unwrap().servers;
     let left = servers
         .iter()
         .find(|one| one.about.name.is_some() && one.about.class == "account")

@@ -4,16 +4,17 @@
 //! `README.md` beside this file says what is in the folder of a release, and how to make the next
 //! one's.
 
+use cmsl_harness::{Hosts, until};
 use cmsl_runtime::call::method;
 use cmsl_runtime::client::ServerSpec;
-use cmsl_tests::cluster::harness::{Cluster, all, free_addresses, ledger, until};
+use cmsl_tests::cluster::harness::{Cluster, all, ledger};
 use cmsl_tests::{Cmsl, build, copy_folder, repository, run};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::LazyLock;
 use std::thread;
 use std::time::Duration;
@@ -107,34 +108,14 @@ fn what_a_killed_release_had_begun_is_finished_once() {
 #[test]
 fn a_conversion_that_is_interrupted_loses_nothing() {
     for release in releases() {
-        let data = copy_of_data(&release, "stopped");
-        let addresses = free_addresses(3);
-        let peers: Vec<String> = (1..)
-            .zip(&addresses)
-            .map(|(number, address)| format!("host{number}={address}"))
-            .collect();
+        let mut hosts = Hosts::new(3);
+        copy_folder(&release.join("stopped"), hosts.folder.path());
         for round in 0..ROUNDS {
-            let hosts: Vec<Child> = (1..)
-                .zip(&addresses)
-                .map(|(number, address)| {
-                    let name = format!("host{number}");
-                    let folder = data.path().join(&name);
-                    Command::new(&*PROGRAM)
-                        .args(["kernel", "--name", &name, "--listen", &address.to_string()])
-                        .args(["--peers", &peers.join(","), "--data"])
-                        .arg(folder)
-                        .stdout(Stdio::null())
-                        .spawn()
-                        .unwrap()
-                })
-                .collect();
+            hosts.start_all(&PROGRAM);
             thread::sleep(round * STEP);
-            for mut host in hosts {
-                host.kill().unwrap();
-                host.wait().unwrap();
-            }
+            hosts.kill_all();
         }
-        read(&data, &PROGRAM, &release, "stopped", "0");
+        read(&hosts.folder, &PROGRAM, &release, "stopped", "0");
     }
 }
 

@@ -2,20 +2,25 @@
 
 mod bundle;
 mod case;
-mod hosts;
 
+use cmsl_harness::Hosts;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 pub use bundle::{Bundle, LOGICAL, build, cargo, try_build, write};
 pub use case::{Case, Place, compile};
-pub use hosts::Hosts;
 
 use crate::repository;
 
 /// Programs at a time: most of them wait for messages more than they compute.
 const AT_A_TIME: usize = 4;
+
+/// Starts four hosts of `executable` with these environment variables, and waits until they listen.
+#[must_use]
+pub fn start_hosts(executable: &Path, variables: &[(&'static str, &str)]) -> Hosts {
+    Hosts::running(4, executable, variables)
+}
 
 /// The folders of `tests/programs`.
 #[must_use]

@@ -1,10 +1,10 @@
 //! F11 and F12: packets between some hosts are dropped, in both directions or in one, while clients
 //! on each side go on asking.
 
+use cmsl_harness::until;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use super::super::harness::until;
 use super::super::load::{LIGHT, READERS};
 use super::{Reached, Scene, pick, work_for};
 

@@ -1,11 +1,12 @@
 //! F6, F7 and F8: disks whose syncs fail, that are full, or that take long.
 
+use cmsl_harness::{free_addresses, until};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use super::super::harness::{AWAY_MAX, Cluster, free_addresses, until};
+use super::super::harness::{AWAY_MAX, Cluster};
 use super::super::load::{LIGHT, Manner};
 use super::super::tracer::{self, Tracer};
 use super::{Reached, Scene, pick, work_for};
@@ -34,8 +35,8 @@ pub fn failing(rounds: u32, hosts: usize) -> Option<Reached> {
         let host = (leader + pick(round, 4) / 2) % hosts;
         let when = 1 + pick(round, 12);
         let inject = format!("fdatasync:error=EIO:when={when}");
-        let mut tracer = Tracer::attach(scene.cluster.process(host), &inject);
-        assert!(!scene.cluster.ended(host).success());
+        let mut tracer = Tracer::attach(scene.cluster.pid(host), &inject);
+        assert!(!scene.cluster.wait_for_exit(host).success());
         tracer.detach();
         let log = scene.cluster.log(host);
         let last = log.lines().last().unwrap();
@@ -75,7 +76,7 @@ pub fn slow(rounds: u32, sync: Duration) -> Option<Reached> {
         let leader = scene.cluster.leader(scene.server);
         let host = (leader + round as usize % 2) % HOSTS;
         let inject = format!("fdatasync,fsync:delay_enter={}", sync.as_micros());
-        let mut tracer = Tracer::attach(scene.cluster.process(host), &inject);
+        let mut tracer = Tracer::attach(scene.cluster.pid(host), &inject);
         reached.away.push(scene.soon_back());
         work_for(sync);
         until("a delayed sync", || (tracer.injected() > 0).then_some(()));
@@ -139,7 +140,7 @@ pub fn full(rounds: u32, hosts: usize) -> Option<Reached> {
         let disks = small.iter().map(|host| SmallDisk::at(&cluster.data(*host)));
         let disks = disks.collect::<Option<Vec<SmallDisk>>>()?;
         // Without a reserve, no call is refused before the disk is full.
-        cluster.set("CMSL_DISK_RESERVE_MIB", "0");
+        cluster.set_variable("CMSL_DISK_RESERVE_MIB", "0");
         (0..hosts).for_each(|host| cluster.restart(host));
         let mut scene = Scene::with(cluster, None, hosts);
         scene.load(Manner { depth: 64, ..LIGHT });
@@ -154,7 +155,7 @@ pub fn full(rounds: u32, hosts: usize) -> Option<Reached> {
             reached.away.push(scene.soon_back());
         }
         disks.iter().for_each(|disk| disk.resize("64m"));
-        assert!((0..hosts).all(|host| scene.cluster.runs(host)));
+        assert!((0..hosts).all(|host| scene.cluster.is_running(host)));
         scene.is_healed();
         small.iter().for_each(|host| scene.cluster.kill(*host));
         small.iter().for_each(|host| scene.cluster.restart(*host));

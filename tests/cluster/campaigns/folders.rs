@@ -2,12 +2,12 @@
 //!
 //! It stays out, so each round has a cluster of its own.
 
+use cmsl_harness::until;
 use std::fs;
 use std::time::Duration;
 
 use cmsl_runtime::status;
 
-use super::super::harness::until;
 use super::super::load::LIGHT;
 use super::{Reached, Scene, work_for};
 

@@ -1,8 +1,8 @@
 //! F18: each host in turn is lost with its data, and another takes its place, under load.
 
+use cmsl_harness::until;
 use std::time::{Duration, Instant};
 
-use super::super::harness::until;
 use super::super::history::History;
 use super::super::load::LIGHT;
 use super::{Reached, Scene, work_for};

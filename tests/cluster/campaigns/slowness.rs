@@ -1,8 +1,9 @@
 //! F16 and F21: a host behind a slow link, and more work than there is time for.
 
+use cmsl_harness::until;
 use std::time::{Duration, Instant};
 
-use super::super::harness::{away, until};
+use super::super::harness::away;
 use super::super::load::{LIGHT, Load, Manner};
 use super::{Reached, Scene, work_for};
 

@@ -1,29 +1,28 @@
 //! The example as its users meet it: the process, over HTTP, with the hosts that it starts.
 #![expect(clippy::unwrap_used, reason = "it is a test")]
 
-use std::io::{BufRead, BufReader, Read, Write};
+use cmsl_harness::{Process, Signal};
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::PathBuf;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The web server, ended with SIGKILL when it is dropped; its hosts notice and end too.
 struct Web {
-    child: Child,
+    child: Process,
     address: String,
 }
 
 impl Web {
     fn start() -> Self {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_embedded"))
-            .arg("127.0.0.1:0")
-            .env_remove("CMSL_CLUSTER")
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut line = String::new();
-        let output = child.stdout.take().unwrap();
-        BufReader::new(output).read_line(&mut line).unwrap();
+        let mut child = Process::spawn(
+            Command::new(env!("CARGO_BIN_EXE_embedded"))
+                .arg("127.0.0.1:0")
+                .env_remove("CMSL_CLUSTER")
+                .stdout(Stdio::piped()),
+        );
+        let line = child.read_line();
         let address = line.trim().strip_prefix("listening on ").unwrap();
         Self {
             address: address.to_owned(),
@@ -59,13 +58,6 @@ impl Web {
         let mut processes = processes.map(|entry| entry.path());
         let host = processes.find(is_host).unwrap();
         host.file_name().unwrap().to_string_lossy().into_owned()
-    }
-}
-
-impl Drop for Web {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 
@@ -156,9 +148,8 @@ fn ctrl_c_ends_the_web_server_and_its_hosts_in_order() {
     assert!(is_there());
     // It answers only when it also waits for the signal.
     assert_eq!(web.ask("GET", "/", "").0, 200);
-    let pid = web.child.id().to_string();
-    assert!(kill("-INT", &pid));
-    let status: ExitStatus = web.child.wait().unwrap();
+    web.child.signal(Signal::INT);
+    let status = web.child.wait_for_exit();
     assert!(status.success(), "{status}");
     assert!(!kill("-0", &host), "it still runs");
     assert!(!is_there());

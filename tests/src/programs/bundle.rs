@@ -8,7 +8,7 @@
 //! Creations of servers go through a function of the bundle, which makes them `protocol logical` if
 //! `CMSL_TEST_LOGICAL` is set: so one build serves both protocols.
 
-use super::{Case, Hosts, Place, each, folders, sources};
+use super::{Case, Place, each, folders, sources, start_hosts};
 use crate::{Cmsl, beside_tests, repository, run, write_if_changed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -172,23 +172,28 @@ impl Bundle {
         self.differences_in_cluster(Place::Logical, &LOGICAL)
     }
 
-    fn differences_in_cluster(&self, place: Place, variables: &[(&str, &str)]) -> String {
+    fn differences_in_cluster(&self, place: Place, variables: &[(&'static str, &str)]) -> String {
         let mut together = self.on(place).peekable();
         if together.peek().is_none() {
             return String::new();
         }
-        let hosts = Hosts::start_with(&self.executable(), variables);
+        let hosts = start_hosts(&self.executable(), variables);
         let reports = each(together, |case| {
             let mut command = self.command(case);
-            command.env("CMSL_CLUSTER", hosts.addresses());
+            command.env("CMSL_CLUSTER", hosts.address_list());
             command.envs(variables.iter().copied());
             case.differences(place, command)
         });
-        let report = reports.concat() + &hosts.disagreements();
+        // A program does not notice that replicas disagree, because the majority answers it.
+        let logs = hosts.logs();
+        let disagreements = logs
+            .split_inclusive('\n')
+            .filter(|line| line.contains("had another result"));
+        let report = reports.concat() + &disagreements.collect::<String>();
         if report.is_empty() {
             return report;
         }
-        report + &hosts.log()
+        report + &logs
     }
 
     /// The same for all programs, each without a cluster.

@@ -5,16 +5,14 @@ use crate::bank::{self, AccountClient};
 use crate::edited::{self, WalletClient, WalletError};
 use cmsl_runtime::embed::Node;
 use cmsl_runtime::kernel::commands;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// Each test has an address of its own, so that no other takes a port while it is free.
-fn addresses(test: u8) -> [SocketAddr; 3] {
-    let ports = [(); 3].map(|()| TcpListener::bind(format!("127.0.20.{test}:0")).unwrap());
-    ports.map(|port| port.local_addr().unwrap())
+fn addresses() -> [SocketAddr; 3] {
+    cmsl_harness::free_addresses(3).try_into().unwrap()
 }
 
 async fn start(number: usize, at: [SocketAddr; 3], data: &Path) -> Node {
@@ -39,7 +37,7 @@ async fn ready(node: &Node) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hosts_stop_and_start_in_turn_and_no_call_fails() {
-    let (at, data) = (addresses(1), tempfile::tempdir().unwrap());
+    let (at, data) = (addresses(), tempfile::tempdir().unwrap());
     let mut nodes = Vec::new();
     for number in 0..3 {
         nodes.push(start(number, at, data.path()).await);
@@ -75,7 +73,7 @@ async fn hosts_stop_and_start_in_turn_and_no_call_fails() {
 
 #[tokio::test]
 async fn hosts_with_keys_are_bootstrapped_joined_and_started_again() {
-    let (at, data) = (addresses(2), tempfile::tempdir().unwrap());
+    let (at, data) = (addresses(), tempfile::tempdir().unwrap());
     let host = |name: &str| {
         bank::host(name)
             .data(data.path().join(name))
@@ -110,7 +108,7 @@ async fn hosts_with_keys_are_bootstrapped_joined_and_started_again() {
 
 #[tokio::test]
 async fn what_keeps_a_host_from_starting_is_named() {
-    let (at, data) = (addresses(3), tempfile::tempdir().unwrap());
+    let (at, data) = (addresses(), tempfile::tempdir().unwrap());
     let (used, empty) = (data.path().join("0"), data.path().join("empty"));
     let host = || bank::host("h0").listen(at[0]).log("warnings");
     let running = host().data(&used).init().spawn().await.unwrap();
@@ -141,7 +139,7 @@ async fn what_keeps_a_host_from_starting_is_named() {
 
 #[tokio::test]
 async fn a_host_whose_disk_fails_ends_and_the_process_goes_on() {
-    let (at, data) = (addresses(4), tempfile::tempdir().unwrap());
+    let (at, data) = (addresses(), tempfile::tempdir().unwrap());
     let mut nodes = Vec::new();
     for number in 0..3 {
         nodes.push(start(number, at, data.path()).await);
@@ -159,7 +157,7 @@ async fn a_host_whose_disk_fails_ends_and_the_process_goes_on() {
 
 #[test]
 fn a_client_carries_large_values_on_one_runtime_after_the_other() {
-    let (at, data) = (addresses(5), tempfile::tempdir().unwrap());
+    let (at, data) = (addresses(), tempfile::tempdir().unwrap());
     let runtime = || tokio::runtime::Runtime::new().unwrap();
     let host = bank::host("a")
         .listen(at[0])
@@ -182,7 +180,7 @@ fn a_client_carries_large_values_on_one_runtime_after_the_other() {
 
 #[tokio::test]
 async fn a_host_that_stops_answers_the_call_that_it_has_begun() {
-    let (at, data) = (addresses(6), tempfile::tempdir().unwrap());
+    let (at, data) = (addresses(), tempfile::tempdir().unwrap());
     let host = bank::host("a")
         .listen(at[0])
         .data(data.path())
@@ -213,7 +211,7 @@ async fn a_server_without_a_name_stays_with_its_idle_creator_when_hosts_restart(
         let said = String::from_utf8_lossy(&output.stdout);
         return assert!(said.contains("ok. 1 passed"), "{said}");
     }
-    let (at, data) = (addresses(7), tempfile::tempdir().unwrap());
+    let (at, data) = (addresses(), tempfile::tempdir().unwrap());
     let host = || {
         bank::host("a")
             .listen(at[0])
@@ -230,7 +228,7 @@ async fn a_server_without_a_name_stays_with_its_idle_creator_when_hosts_restart(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_of_an_edited_program_is_refused_only_where_parameters_moved() {
-    let (at, data) = (addresses(27), tempfile::tempdir().unwrap());
+    let (at, data) = (addresses(), tempfile::tempdir().unwrap());
     let mut nodes = Vec::new();
     for number in 0..3 {
         nodes.push(start(number, at, data.path()).await);
