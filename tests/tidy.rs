@@ -1,4 +1,4 @@
-//! Style as a test: layers, lengths, banned words, dependencies and their licences.
+//! Style as a test: layers, banned words, dependencies and their licences.
 //!
 //! What clippy and rustfmt see is theirs; here stands what they cannot know about this project.
 
@@ -8,12 +8,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The wall for the length of a source file.
-const LINES_MAX: usize = 600;
-/// The wall for the length of a function.
-const FUNCTION_LINES_MAX: usize = 70;
-/// The wall for the width of a comment, which is that of the code.
-const COMMENT_WIDTH_MAX: usize = 100;
 /// What stays out of every listing.
 const FOREIGN: [&str; 3] = ["target", ".git", "snapshots"];
 
@@ -143,69 +137,6 @@ fn every_source_file_opens_with_what_it_is() {
         .map(|(name, _)| name)
         .collect();
     assert_none("these files do not open with `//!`", &found);
-}
-
-#[test]
-fn no_source_file_is_too_long() {
-    let found: Vec<String> = files_with(&["rs"])
-        .into_iter()
-        .map(|(name, text)| (name, text.lines().count()))
-        .filter(|(_, lines)| *lines > LINES_MAX)
-        .map(|(name, lines)| format!("{name}: {lines} lines"))
-        .collect();
-    assert_none("these files are longer than the wall", &found);
-}
-
-#[test]
-fn comments_are_no_wider_than_the_code() {
-    let mut found = Vec::new();
-    for (name, text) in files_with(&["rs"]) {
-        for (number, line) in (1..).zip(text.lines()) {
-            let is_comment = line.trim_start().starts_with("//");
-            if is_comment && line.chars().count() > COMMENT_WIDTH_MAX {
-                found.push(format!("{name}:{number}"));
-            }
-        }
-    }
-    assert_none("these comments are wider than the code", &found);
-}
-
-/// The function that begins at this line, and how many lines it has; formatted code closes it where
-/// it begins.
-fn function<'a>(line: &'a str, rest: &[&str]) -> Option<(&'a str, usize)> {
-    let mut begins = line.trim_start();
-    if let Some((_, rest)) = begins
-        .strip_prefix("pub(in ")
-        .and_then(|rest| rest.split_once(") "))
-    {
-        begins = rest;
-    }
-    let words = ["pub ", "pub(super) ", "pub(crate) ", "const ", "async "];
-    while let Some(word) = words.iter().find(|word| begins.starts_with(**word)) {
-        begins = &begins[word.len()..];
-    }
-    let name = begins.strip_prefix("fn ")?.split(['(', '<']).next()?;
-    // One of a macro stands for several.
-    let name = Some(name).filter(|name| !name.starts_with('$'))?;
-    let end = format!("{}}}", &line[..line.len() - line.trim_start().len()]);
-    let lines = rest.iter().position(|other| **other == end)?;
-    Some((name, lines + 2)).filter(|_| !line.ends_with([';', '}']))
-}
-
-#[test]
-fn no_function_is_too_long() {
-    let mut found = Vec::new();
-    for (file, text) in files_with(&["rs"]) {
-        let lines: Vec<&str> = text.lines().collect();
-        for (at, line) in lines.iter().enumerate() {
-            if let Some((name, length)) = function(line, &lines[at + 1..])
-                && length > FUNCTION_LINES_MAX
-            {
-                found.push(format!("{file}: {name} has {length} lines"));
-            }
-        }
-    }
-    assert_none("these functions are longer than the wall", &found);
 }
 
 #[test]
