@@ -9,7 +9,7 @@ mod fault;
 use std::collections::hash_map::DefaultHasher;
 use std::hash::{Hash, Hasher};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::time::Instant;
 
 use copy::Copy;
@@ -20,7 +20,7 @@ const USAGE: &str = "usage: cargo run -p cmsl-faults -- [NAME…]
 
 Tries the faults whose names begin so (`protocol`, `compiler/switch`); without a name, all.
   --list       only say what there is
-  --some N     so many of them, chosen by the commit
+  --some N     N of them, chosen by the seed in CMSL_FAULT_SEED (default: 0)
 
 A fault is a patch in tests/faults; CONTRIBUTING.md says how to add one.";
 
@@ -80,17 +80,12 @@ fn run(words: &[String]) -> Result<bool, String> {
     try_all(&faults)
 }
 
-/// Keeps so many faults: the same ones for a commit, others for the next.
+/// Keeps `count` faults. The choice depends only on `CMSL_FAULT_SEED`.
 fn choose(faults: &mut Vec<Fault>, count: usize) {
-    let mut git = Command::new("git");
-    let said = git
-        .args(["rev-parse", "HEAD"])
-        .current_dir(project())
-        .output();
-    let commit = said.map(|output| output.stdout).unwrap_or_default();
+    let seed = std::env::var("CMSL_FAULT_SEED").unwrap_or_else(|_| "0".to_owned());
     faults.sort_by_key(|fault| {
         let mut hasher = DefaultHasher::new();
-        (&commit, &fault.name).hash(&mut hasher);
+        (&seed, &fault.name).hash(&mut hasher);
         hasher.finish()
     });
     faults.truncate(count);
