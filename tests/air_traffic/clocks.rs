@@ -114,6 +114,7 @@ fn a_recording_is_paced_from_its_first_frame() {
             play(recording(name), &["--speed", "20", "--seconds", "20"]).fixes(),
             fixes
         );
+        // A lower bound, which a slow machine cannot break.
         assert!(start.elapsed().as_secs_f64() > 2.9);
     }
 }
@@ -131,13 +132,19 @@ fn receiver(bytes: Vec<u8>) -> String {
     feed
 }
 
-fn assert_present(seen: &Seen) {
-    let age = UNIX_EPOCH.elapsed().unwrap().as_secs_f64() - seen.json["now"].as_f64().unwrap();
-    assert!((0.0..30.0).contains(&age), "{seen:?}");
+fn unix_seconds() -> f64 {
+    UNIX_EPOCH.elapsed().unwrap().as_secs_f64()
 }
 
 #[test]
 fn a_live_feed_has_real_time_and_two_sensors_count_each_message_once() {
+    // The time in the picture is the real time, and not that of the recording. Messages of one
+    // burst may be dated a little before their arrival.
+    let earliest = unix_seconds() - 30.0;
+    let assert_present = |seen: &Seen| {
+        let now = seen.json["now"].as_f64().unwrap();
+        assert!((earliest..=unix_seconds()).contains(&now), "{seen:?}");
+    };
     assert_present(
         hear(&["--once", "--feed", &receiver(recording("live-now.beast"))]).has_both(191),
     );

@@ -1,6 +1,6 @@
 //! 500 aircraft: no call changes more than a command holds, whichever sensor is behind.
 
-use crate::harness::{once, turn};
+use crate::harness::{cluster, turn};
 use crate::scene::play;
 use cmsl_tests::{Cmsl, build_by};
 use std::fmt::Write as _;
@@ -35,7 +35,7 @@ fn a_crowd_has_the_same_tracks_without_replicas_without_its_radar_for_a_while_an
     std::fs::write(&feed, crowd(90)).unwrap();
     let feed = ["--feed", feed.path().to_str().unwrap()];
     let unreplicated = play(crowd(90), &[]);
-    let account = once(
+    let account = cluster(
         &["--kill", "host4@1"],
         &[&feed[..], &["--speed", "max"]].concat(),
     );
@@ -47,7 +47,7 @@ fn a_crowd_has_the_same_tracks_without_replicas_without_its_radar_for_a_while_an
     );
 
     // A sensor may fall too far behind at this speed, but none of its reports is lost.
-    let account = once(&[], &[&feed[..], &["--http", "127.0.0.1:0"]].concat());
+    let account = cluster(&[], &[&feed[..], &["--http", "127.0.0.1:0"]].concat());
     assert_eq!(account.number("fixes"), 45_000, "{}", account.all());
     assert_eq!(account.number("lost"), 0, "{}", account.all());
 }

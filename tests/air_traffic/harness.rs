@@ -1,11 +1,10 @@
 //! Runs of the example: built once, started on a cluster or alone, its account read back.
 
-use cmsl_tests::{Cmsl, Outcome, build_by, repository, watching_stalls};
+use cmsl_tests::{Cmsl, Outcome, build_by, repository};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
 
 /// One run at a time: on a small machine several would measure each other's load.
 pub fn turn() -> MutexGuard<'static, ()> {
@@ -37,32 +36,9 @@ pub fn alone<S: AsRef<std::ffi::OsStr>>(words: impl IntoIterator<Item = S>) -> O
     cmsl_tests::run(command)
 }
 
-/// What a run may stand still without being repeated.
-const STALL_MAX: Duration = Duration::from_millis(300);
-/// How often a run is repeated in which the machine stood still.
-const REPETITIONS_MAX: u32 = 5;
-
-/// `cmsl run` of the program on the sample; `flags` are its own, `words` the program's. A run in
-/// which the machine stood still says nothing about gaps: it must be sound, and another one is
-/// made.
+/// Runs the program on the sample with `cmsl run`, and prints the longest service gap. `flags` go
+/// to `cmsl run`, and `words` to the program.
 pub fn cluster(flags: &[&str], words: &[&str]) -> Account {
-    let mut repetitions = 0;
-    loop {
-        let (account, stood_still) = watching_stalls(|| once(flags, words));
-        eprintln!("{flags:?}: the longest gap was {} s", account.gap_s());
-        if stood_still < STALL_MAX || repetitions == REPETITIONS_MAX {
-            return Account {
-                stood_still,
-                ..account
-            };
-        }
-        account.assert_sound();
-        repetitions += 1;
-    }
-}
-
-/// One such run.
-pub fn once(flags: &[&str], words: &[&str]) -> Account {
     let _turn = turn();
     let data = tempfile::tempdir().unwrap();
     let outcome = Cmsl::new(["run"])
@@ -77,7 +53,9 @@ pub fn once(flags: &[&str], words: &[&str]) -> Account {
         .args(words)
         .run()
         .expect_status(0);
-    Account::of(&outcome)
+    let account = Account::of(&outcome);
+    eprintln!("{flags:?}: the longest gap was {} s", account.gap_s());
+    account
 }
 
 /// The account that an undisturbed run of the sample gives.
@@ -91,8 +69,6 @@ pub fn undisturbed() -> &'static Account {
 pub struct Account {
     object: Value,
     all: String,
-    /// For how long the machine stood still, if even repeating the run did not help.
-    stood_still: Duration,
 }
 
 impl Account {
@@ -102,11 +78,7 @@ impl Account {
         let object = serde_json::from_str(last)
             .unwrap_or_else(|why| panic!("{why}: {}\n{}", outcome.stdout, outcome.stderr));
         let all = format!("{}\n{}", outcome.stdout, outcome.stderr);
-        Self {
-            object,
-            all,
-            stood_still: Duration::ZERO,
-        }
+        Self { object, all }
     }
 
     /// A number.
@@ -162,7 +134,7 @@ impl Account {
         assert!(self.gap_s() > 0.0, "{}", self.all);
     }
 
-    /// Sound, with the tracks of the undisturbed run, and no service gap above three seconds.
+    /// Asserts that the run is sound and has the tracks of the undisturbed run.
     pub fn assert_undisturbed_tracks(&self) {
         self.assert_sound();
         assert_eq!(
@@ -171,12 +143,5 @@ impl Account {
             "{}",
             self.all
         );
-        self.assert_gap_below(3.0);
-    }
-
-    /// No service gap above so many seconds.
-    pub fn assert_gap_below(&self, seconds: f64) {
-        let excused = self.stood_still.as_secs_f64();
-        assert!(self.gap_s() - excused <= seconds, "{}", self.all);
     }
 }

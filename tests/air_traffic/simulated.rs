@@ -61,7 +61,8 @@ fn the_same_seed_gives_the_same_run_and_each_run_the_same_tracks() {
 fn without_a_fault_every_report_is_answered_at_once() {
     let account = account(&simulate(&["--faults", "none"]));
     account.assert_undisturbed_tracks();
-    account.assert_gap_below(0.1);
+    // This is simulated time, so it is the same on every machine.
+    assert!(account.gap_s() <= 0.1, "{}", account.all());
 }
 
 #[test]

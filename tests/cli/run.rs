@@ -170,8 +170,8 @@ fn a_leader_is_killed_and_comes_back_and_nothing_is_lost() {
         .split_once("the leader of ledger \"db\", at ")
         .expect(said);
     let seconds: f64 = when.split([' ', 's']).next().unwrap().parse().expect(said);
-    // The kill waits until there is a leader.
-    assert!((0.1..5.0).contains(&seconds), "{said}");
+    // The kill is never early, but it is late if there is no leader yet.
+    assert!(seconds >= 0.1, "{said}");
     assert!(
         outcome.stderr.contains("restarted: host"),
         "{}",

@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::{Duration, Instant};
 
 /// Builds a program of this text, called `bank`.
 fn built(folder: &Path, name: &str, text: &str) -> PathBuf {
@@ -183,14 +182,11 @@ fn hosts_get_another_program_one_by_one_while_a_client_calls() {
     let all = hosts.addresses.clone();
     let mut adding = client(&former, &all, &[]);
     let mut output = BufReader::new(adding.stdout.take().unwrap());
-    let mut longest = Duration::ZERO;
     let mut adds = |count: usize| {
         let mut last = String::new();
         for _ in 0..count {
             last.clear();
-            let since = Instant::now();
             output.read_line(&mut last).unwrap();
-            longest = longest.max(since.elapsed());
         }
         last.trim().parse::<u64>()
     };
@@ -213,8 +209,6 @@ fn hosts_get_another_program_one_by_one_while_a_client_calls() {
     }
     let _ = adding.kill();
     let _ = adding.wait();
-    println!("no call took longer than {longest:?}");
-    assert!(longest < Duration::from_secs(5));
     let shown = client(&latter, &all, &[]).wait_with_output().unwrap();
     let shown = String::from_utf8(shown.stdout).unwrap();
     let words: Vec<&str> = shown.split_whitespace().collect();

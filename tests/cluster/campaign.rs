@@ -84,22 +84,23 @@ fn logs_with_a_changed_bit_are_refused_and_left_as_they_are() {
 
 #[test]
 #[ignore = "needs root and tc"]
-fn a_host_behind_a_slow_link_slows_nobody_down() {
-    let more = Duration::from_millis(50);
-    shown(slowness::slow_link_at_rest(2, 2, more));
+fn requests_are_answered_while_a_follower_is_behind_a_slow_link() {
+    shown(slowness::slow_link_at_rest(2));
 }
 
-/// Under load a slow host may depose a leader, and be replaced as one: that takes time, which is
-/// bounded here and measured by the campaign.
 #[test]
 #[ignore = "needs root and tc"]
-fn a_host_behind_a_slow_link_slows_nobody_down_for_long() {
-    let allowance = slowness::Allowance {
-        factor: 2,
-        more: Duration::from_secs(3),
-        replaced_within: Duration::from_secs(20),
-    };
-    shown(slowness::slow_link(4, allowance));
+fn a_leader_behind_a_slow_link_is_replaced() {
+    shown(slowness::slow_link(4));
+}
+
+#[test]
+#[ignore = "a report of measured times"]
+fn report_failover_times() {
+    eprintln!("goals: an answer within 2 s after one host is killed, and 5 s after all restart");
+    eprintln!("| fault | rounds | effective | requests answered | median | longest |");
+    shown(Some(storms::kills(20)));
+    shown(Some(storms::restarts(10)));
 }
 
 #[test]

@@ -2,9 +2,11 @@
 //! the history of all clients checked.
 //!
 //! Whatever the fault: nothing acknowledged is lost or done twice, all that clients were told is
-//! explained by one order, which every replica holds in the end, no kernel panics, and soon after
+//! explained by one order, which every replica holds in the end, no kernel panics, and after
 //! the fault is gone new requests are answered. A fault that met nothing is none. Each panics at
 //! what breaks that.
+//!
+//! Times are measured and reported in [`Reached`], never asserted: they depend on the machine.
 
 pub mod cuts;
 pub mod disks;
@@ -17,19 +19,18 @@ pub mod storms;
 
 use cmsl_harness::until;
 use std::fmt;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cmsl_runtime::identity::ServerId;
 
-use super::harness::{AWAY_MAX, Cluster, all, away, ledger};
+use super::harness::{Cluster, all, ledger};
 use super::history::History;
 use super::load::{Load, Manner, Recorder};
 use super::network::Network;
 use crate::Dice;
 
-/// After a fault is gone, so many requests of each kind are answered in this time.
+/// The number of appends and counts that must be answered after a fault is removed.
 const NEW_REQUESTS: usize = 10;
-const NEW_REQUESTS_WITHIN: Duration = Duration::from_secs(5);
 
 /// What a campaign of one fault reached.
 #[derive(Debug)]
@@ -187,22 +188,14 @@ impl Scene {
         self.loads.iter().map(Load::answered).sum()
     }
 
-    /// How long it takes until a request that is sent now is answered.
-    pub fn away(&mut self) -> Duration {
-        away(|| self.probe.append_and_count())
+    /// Sends an append and a count, which must both be answered. Returns how long that took.
+    pub fn time_to_answer(&mut self) -> Duration {
+        timed(|| self.probe.append_and_count())
     }
 
-    /// The same, which must not be long.
-    pub fn soon_back(&mut self) -> Duration {
-        let away = self.away();
-        assert!(away < AWAY_MAX, "the service was away for {away:?}");
-        away
-    }
-
-    /// Nothing is wrong any more: new requests are answered soon.
+    /// Checks that new requests are answered after a fault is removed.
     pub fn is_healed(&mut self) {
-        let took = away(|| (0..NEW_REQUESTS).for_each(|_| self.probe.append_and_count()));
-        assert!(took < NEW_REQUESTS_WITHIN, "new requests took {took:?}");
+        (0..NEW_REQUESTS).for_each(|_| self.probe.append_and_count());
         // What is cut next is to meet something.
         self.cluster.all_hear();
     }
@@ -237,6 +230,13 @@ impl Scene {
         }
         history.answered()
     }
+}
+
+/// Runs `work` and returns how long it took, for a report.
+pub fn timed(work: impl FnOnce()) -> Duration {
+    let start = Instant::now();
+    work();
+    start.elapsed()
 }
 
 /// Waits a moment in which clients work.

@@ -36,17 +36,8 @@ const CAMPAIGNS: &[(&str, Campaign)] = &[
     ("F12", |rounds| cuts::partial(rounds, 3)),
     ("F12", |rounds| cuts::partial(rounds, 5)),
     ("F14", |rounds| Some(pauses::run(rounds, &PAUSES))),
-    ("F16", |rounds| {
-        slowness::slow_link_at_rest(rounds, 2, Duration::from_millis(1))
-    }),
-    ("F16", |rounds| {
-        let allowance = slowness::Allowance {
-            factor: 2,
-            more: Duration::from_millis(1),
-            replaced_within: Duration::from_secs(5),
-        };
-        slowness::slow_link(rounds, allowance)
-    }),
+    ("F16", slowness::slow_link_at_rest),
+    ("F16", slowness::slow_link),
     ("F18", replacements::replaced),
     ("F20", |rounds| Some(storms::restarts(rounds))),
     ("F21", |rounds| {

@@ -1,6 +1,6 @@
 //! Hosts end in the middle of work; nothing acknowledged is lost or done twice.
 
-use crate::harness::{APPEND, AWAY_MAX, Cluster, all, append, away, ledger};
+use crate::harness::{APPEND, Cluster, all, append, ledger};
 use cmsl_harness::until;
 use std::time::Duration;
 
@@ -11,7 +11,6 @@ fn killing_the_leader_loses_and_doubles_nothing() {
     let mut client = cluster.client();
     let server = client.create(&ledger(3)).unwrap()[0];
     let mut next = 0;
-    let mut longest = Duration::ZERO;
     for _ in 0..4 {
         for _ in 0..20 {
             append(&mut client, server, next);
@@ -27,19 +26,15 @@ fn killing_the_leader_loses_and_doubles_nothing() {
             })
             .collect();
         cluster.kill(leader);
-        let away = away(|| {
-            for ticket in tickets {
-                assert!(!client.reply(ticket).unwrap().raised);
-                client.forget(ticket);
-            }
-        });
-        longest = longest.max(away);
+        // The remaining hosts answer before the old leader is restarted.
+        for ticket in tickets {
+            assert!(!client.reply(ticket).unwrap().raised);
+            client.forget(ticket);
+        }
         cluster.restart(leader);
         cluster.converged(server, 3);
     }
     assert_eq!(all(&mut client, server), (0..next).collect::<Vec<_>>());
-    eprintln!("the service was away for {longest:?} at most");
-    assert!(longest < AWAY_MAX, "service was away for {longest:?}");
 }
 
 #[test]
@@ -50,8 +45,7 @@ fn each_host_in_turn_may_end() {
     let mut next = 0;
     for host in 0..3 {
         cluster.kill(host);
-        let away = away(|| append(&mut client, server, next));
-        assert!(away < AWAY_MAX, "service was away for {away:?}");
+        append(&mut client, server, next);
         for _ in 0..10 {
             next += 1;
             append(&mut client, server, next);

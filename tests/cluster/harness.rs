@@ -13,7 +13,6 @@ use std::net::SocketAddr;
 use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
-use std::time::{Duration, Instant};
 
 /// The constructor of a ledger.
 pub const CONSTRUCT: u64 = method("construct");
@@ -219,17 +218,6 @@ impl Cluster {
             (equal && view.replicas.len() == replicas).then_some(first.issued)
         })
     }
-}
-
-/// How long the service may be away when a host is lost.
-pub const AWAY_MAX: Duration = Duration::from_secs(2);
-
-/// How long it takes until `served` is through, without the time for which the machine itself stood
-/// still.
-pub fn away(served: impl FnOnce()) -> Duration {
-    let start = Instant::now();
-    let ((), stood_still) = crate::watching_stalls(served);
-    start.elapsed().saturating_sub(stood_still)
 }
 
 /// The `server` expression of a ledger.

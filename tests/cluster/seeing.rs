@@ -10,7 +10,7 @@ use serde_json::Value;
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 const APPEND_SLOWLY: u64 = method("append_slowly");
@@ -54,6 +54,7 @@ fn a_host_that_is_turned_away_is_no_help_and_says_why() {
 
 #[test]
 fn a_method_that_runs_is_seen() {
+    let start = Instant::now();
     let (cluster, mut client, server) = with_ledger();
     let ticket = client
         .invoke(server, APPEND_SLOWLY, &700_u64.to_le_bytes())
@@ -68,7 +69,8 @@ fn a_method_that_runs_is_seen() {
             .find_map(|(_, replica)| replica.running)
     });
     assert_eq!(running.method, "append_slowly");
-    assert!(running.age < Duration::from_secs(10), "{running:?}");
+    // The method cannot be older than this test.
+    assert!(running.age <= start.elapsed(), "{running:?}");
     client.reply(ticket).unwrap();
 }
 

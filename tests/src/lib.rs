@@ -11,11 +11,9 @@ pub mod editing;
 #[path = "../fuzz/all.rs"]
 pub mod fuzz;
 pub mod programs;
-mod stalls;
 
 pub use command::{
     Cmsl, Outcome, beside_tests, build, build_by, copy_folder, repository, run, same_command,
     same_executable, write_if_changed,
 };
 pub use dice::Dice;
-pub use stalls::watching_stalls;

@@ -67,7 +67,7 @@ pub fn sides(rounds: u32) -> Option<Reached> {
         if is_quiet {
             work_for(CUT_FOR);
         }
-        reached.away.push(scene.soon_back());
+        reached.away.push(scene.time_to_answer());
         work_for(CUT_FOR);
         let ended = Instant::now();
         let dropped = scene.network().heal();
@@ -150,7 +150,7 @@ pub fn partial(rounds: u32, hosts: usize) -> Option<Reached> {
             .filter(|(one, other)| one != other && !hears(*one, *other))
             .collect();
         scene.network().cut(&all);
-        reached.away.push(scene.soon_back());
+        reached.away.push(scene.time_to_answer());
         is_calm(&mut scene);
         let dropped = scene.network().heal();
         assert!(dropped > 0, "{shape:?} met no packet");

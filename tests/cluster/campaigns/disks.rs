@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use super::super::harness::{AWAY_MAX, Cluster};
+use super::super::harness::Cluster;
 use super::super::load::{LIGHT, Manner};
 use super::super::tracer::{self, Tracer};
 use super::{Reached, Scene, pick, work_for};
@@ -48,7 +48,7 @@ pub fn failing(rounds: u32, hosts: usize) -> Option<Reached> {
         let length = file.metadata().unwrap().len();
         file.set_len(length - bytes).unwrap();
         if hosts > 1 {
-            reached.away.push(scene.soon_back());
+            reached.away.push(scene.time_to_answer());
         }
         scene.cluster.restart(host);
         scene.is_healed();
@@ -58,8 +58,8 @@ pub fn failing(rounds: u32, hosts: usize) -> Option<Reached> {
     Some(reached)
 }
 
-/// F8: each sync of the leader's disk, or of another's, takes long: longer than the service may be
-/// away.
+/// F8: each sync on the leader's disk, or on a follower's, is delayed by `sync`. Requests do not
+/// wait for that disk.
 #[must_use]
 pub fn slow(rounds: u32, sync: Duration) -> Option<Reached> {
     if !tracer::is_available() {
@@ -67,17 +67,21 @@ pub fn slow(rounds: u32, sync: Duration) -> Option<Reached> {
     }
     let mut scene = Scene::on_loopback(HOSTS);
     let mut reached = Reached::new("F8 slow syncs", rounds, "syncs delayed");
-    assert!(
-        sync > AWAY_MAX,
-        "shorter than it may take without the fault"
-    );
     scene.load(BUSY);
     for round in 0..rounds {
         let leader = scene.cluster.leader(scene.server);
         let host = (leader + round as usize % 2) % HOSTS;
         let inject = format!("fdatasync,fsync:delay_enter={}", sync.as_micros());
         let mut tracer = Tracer::attach(scene.cluster.pid(host), &inject);
-        reached.away.push(scene.soon_back());
+        reached.away.push(scene.time_to_answer());
+        // If requests waited for the slow disk, each of these appends would take a delayed sync.
+        let (appends, before) = (10, tracer.injected());
+        (0..appends).for_each(|_| scene.probe.append_and_count());
+        let delayed = tracer.injected() - before;
+        assert!(
+            delayed < appends / 2,
+            "{appends} appends took {delayed} delayed syncs"
+        );
         work_for(sync);
         until("a delayed sync", || (tracer.injected() > 0).then_some(()));
         tracer.detach();
@@ -152,7 +156,7 @@ pub fn full(rounds: u32, hosts: usize) -> Option<Reached> {
         });
         reached.effective.0 += expected as u64;
         if small.len() < hosts {
-            reached.away.push(scene.soon_back());
+            reached.away.push(scene.time_to_answer());
         }
         disks.iter().for_each(|disk| disk.resize("64m"));
         assert!((0..hosts).all(|host| scene.cluster.is_running(host)));

@@ -103,7 +103,7 @@ pub fn cut(rounds: u32) -> Reached {
             fs::remove_file(shared.join(MARK)).unwrap();
         }
         reached.effective.0 += (bytes.len() - length) as u64;
-        reached.away.push(scene.soon_back());
+        reached.away.push(scene.time_to_answer());
         let said = scene.cluster.log(host);
         scene.cluster.restart(host);
         scene.is_healed();
@@ -143,7 +143,7 @@ pub fn changed(rounds: u32) -> Reached {
             reached.effective.0 += 1;
             fs::write(&log, &good).unwrap();
         }
-        reached.away.push(scene.soon_back());
+        reached.away.push(scene.time_to_answer());
         scene.cluster.restart(host);
         scene.is_healed();
         scene.is_caught_up();

@@ -28,7 +28,7 @@ pub fn lost(rounds: u32) -> Option<Reached> {
         scene.cluster.kill(host);
         fs::remove_dir_all(scene.cluster.data(host)).unwrap();
         scene.cluster.restart(host);
-        reached.away.push(scene.soon_back());
+        reached.away.push(scene.time_to_answer());
         let why = until("a host that takes no part", || {
             let address = &scene.cluster.addresses[host..=host];
             let mut absent = status::ask(address).ok()?.absent;

@@ -40,7 +40,7 @@ pub fn run(rounds: u32, stands_still: &[Duration]) -> Reached {
             newcomer.append_and_count();
             scene.ends(newcomer.end());
         } else {
-            reached.away.push(scene.soon_back());
+            reached.away.push(scene.time_to_answer());
         }
         (0..COUNTS).for_each(|_| devoted.ask(true));
         work_for(stands_still[pick(round, stands_still.len())]);

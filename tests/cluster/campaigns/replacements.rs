@@ -24,7 +24,7 @@ pub fn replaced(rounds: u32) -> Option<Reached> {
         reached.effective.0 += u64::from(scene.cluster.leader(scene.server) == host);
         let lost = Instant::now();
         scene.cluster.replace(host);
-        reached.away.push(scene.soon_back());
+        reached.away.push(scene.time_to_answer());
         until("a replica with a vote in its place", || {
             let view = scene.cluster.view(scene.server)?;
             let votes = view.replicas.iter().filter(|(_, replica)| replica.votes);

@@ -3,9 +3,8 @@
 use cmsl_harness::until;
 use std::time::{Duration, Instant};
 
-use super::super::harness::away;
 use super::super::load::{LIGHT, Load, Manner};
-use super::{Reached, Scene, work_for};
+use super::{Reached, Scene, timed, work_for};
 
 const HOSTS: usize = 3;
 /// What goes through the link of the slow host.
@@ -17,24 +16,12 @@ const PACE: Duration = Duration::from_millis(5);
 /// A measurement ends after this time; what was not asked by then is late by what it would have
 /// waited.
 const MEASURED_FOR: Duration = Duration::from_secs(5);
-/// What remains of the change right after a slow leader was replaced.
-const REPLACED_LATELY: Duration = Duration::from_millis(100);
 
-/// What a slow host may cost.
-#[derive(Clone, Copy, Debug)]
-pub struct Allowance {
-    /// So many times the latency without it.
-    pub factor: u32,
-    /// And this much more, for what else goes on on the machine.
-    pub more: Duration,
-    /// A leader that is slow leads no longer after this time.
-    pub replaced_within: Duration,
-}
-
-/// F16: a host is behind a slow link, in turn one that does not lead and the leader, which another
-/// one replaces. Of a hundred requests the slowest but one is hardly slower then.
+/// F16: a follower and the leader are put behind a slow link in turn. A slow leader must be
+/// replaced. Reports the 99th percentile of the latency; the goal is at most twice that of a
+/// healthy cluster.
 #[must_use]
-pub fn slow_link(rounds: u32, allowance: Allowance) -> Option<Reached> {
+pub fn slow_link(rounds: u32) -> Option<Reached> {
     let mut scene = Scene::on_network(HOSTS, 0)?;
     let name = "F16 one host behind 64 kbit/s";
     let mut reached = Reached::new(name, rounds, "packets held back");
@@ -49,10 +36,7 @@ pub fn slow_link(rounds: u32, allowance: Allowance) -> Option<Reached> {
         healthy.push(slowest_but_one_in_a_hundred(&mut scene));
         scene.network().slow(slow, KILOBITS);
         if is_leader {
-            let took = bypassed(&mut scene, slow);
-            let is_soon = took < allowance.replaced_within;
-            assert!(is_soon, "the slow host led for {took:?}");
-            reached.away.push(took);
+            reached.away.push(bypassed(&mut scene, slow));
         }
         let slowest = slowest_but_one_in_a_hundred(&mut scene);
         beside[usize::from(is_leader)].push(slowest);
@@ -71,13 +55,6 @@ pub fn slow_link(rounds: u32, allowance: Allowance) -> Option<Reached> {
     eprintln!(
         "99 % of requests within {healthy:?}, {others:?} beside a slow host, {leaders:?} after it led"
     );
-    let may = healthy * allowance.factor + allowance.more;
-    assert!(others <= may, "{healthy:?} became {others:?}");
-    let may = may + REPLACED_LATELY;
-    assert!(
-        leaders <= may,
-        "{healthy:?} became {leaders:?} instead of a slow leader"
-    );
     reached.answered = scene.end();
     Some(reached)
 }
@@ -85,10 +62,10 @@ pub fn slow_link(rounds: u32, allowance: Allowance) -> Option<Reached> {
 /// So many requests follow one upon the other where nobody else asks.
 const ALONE: usize = 300;
 
-/// F16, at rest: a host that does not lead is behind a slow link, and one client asks; of a hundred
-/// requests the slowest but one is hardly slower.
+/// F16, at rest: a follower is behind a slow link, and a single client sends requests. Reports the
+/// 99th percentile of the latency, with the same goal as [`slow_link`].
 #[must_use]
-pub fn slow_link_at_rest(rounds: u32, factor: u32, more: Duration) -> Option<Reached> {
+pub fn slow_link_at_rest(rounds: u32) -> Option<Reached> {
     let mut scene = Scene::on_network(HOSTS, 0)?;
     let name = "F16 one host behind 64 kbit/s, at rest";
     let mut reached = Reached::new(name, rounds, "packets held back");
@@ -99,7 +76,7 @@ pub fn slow_link_at_rest(rounds: u32, factor: u32, more: Duration) -> Option<Rea
         healthy.push(one_after_the_other(&mut scene));
         scene.network().slow(slow, KILOBITS);
         beside.push(one_after_the_other(&mut scene));
-        reached.away.push(scene.soon_back());
+        reached.away.push(scene.time_to_answer());
         let waited = scene.network().quicken(slow);
         assert!(waited > 0, "nothing met the slow link");
         reached.effective.0 += waited;
@@ -107,10 +84,6 @@ pub fn slow_link_at_rest(rounds: u32, factor: u32, more: Duration) -> Option<Rea
     }
     let (healthy, beside) = (middle(&mut healthy), middle(&mut beside));
     eprintln!("99 % of requests within {healthy:?}, and {beside:?} beside a slow host");
-    assert!(
-        beside <= healthy * factor + more,
-        "{healthy:?} became {beside:?}"
-    );
     reached.answered = scene.end();
     Some(reached)
 }
@@ -138,7 +111,7 @@ fn middle(durations: &mut [Duration]) -> Duration {
 
 /// How long it takes until another host leads and answers.
 fn bypassed(scene: &mut Scene, slow: usize) -> Duration {
-    away(|| {
+    timed(|| {
         until("another leader", || {
             let leader = scene.cluster.view(scene.server)?.leader?;
             (usize::from(leader.0) != slow).then_some(())

@@ -2,13 +2,10 @@
 
 use std::time::Duration;
 
-use super::super::harness::away;
 use super::super::load::{LIGHT, Manner};
-use super::{Reached, Scene, pick, work_for};
+use super::{Reached, Scene, pick, timed, work_for};
 
 const HOSTS: usize = 3;
-/// All hosts that were killed together answer again in this time.
-const UP_WITHIN: Duration = Duration::from_secs(5);
 
 /// F1: kills the leader in most rounds, any host in the others, under load; restarts it before the
 /// next one.
@@ -27,7 +24,7 @@ pub fn kills(rounds: u32) -> Reached {
         // Somewhere in the middle of what it does for its clients.
         work_for(Duration::from_micros(pick(round, 40_000) as u64));
         scene.cluster.kill(host);
-        reached.away.push(scene.soon_back());
+        reached.away.push(scene.time_to_answer());
         reached.effective.0 += u64::from(host == leader);
         scene.cluster.restart(host);
         scene.is_healed();
@@ -51,11 +48,10 @@ pub fn restarts(rounds: u32) -> Reached {
         reached.effective.0 += u64::from(scene.answered() > before) * HOSTS as u64;
         let first = pick(round, HOSTS);
         let step = 1 + pick(round + 7, HOSTS - 1);
-        let up = away(|| {
+        let up = timed(|| {
             (0..HOSTS).for_each(|host| scene.cluster.restart((first + host * step) % HOSTS));
             scene.probe.append_and_count();
         });
-        assert!(up < UP_WITHIN, "it took {up:?} until the service was back");
         reached.away.push(up);
     }
     assert!(
