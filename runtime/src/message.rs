@@ -8,7 +8,7 @@ mod digest;
 mod piece;
 
 pub use digest::{Digest, StateMark};
-pub use piece::{BackupPiece, StateHere};
+pub use piece::{BackupPiece, StatePiece};
 
 use crate::clock::Time;
 use crate::identity::{HostId, HostInfo, JoinState, RequestId, ServerId};
@@ -157,7 +157,7 @@ pub enum ToClient {
     ReplicaState {
         server: ServerId,
         /// `None` if this host has no replica.
-        state: Option<StateHere>,
+        state: Option<StatePiece>,
     },
     /// A piece of a server's backup data.
     Backup {

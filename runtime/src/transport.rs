@@ -46,9 +46,9 @@ pub use handshake::Introduction;
 pub use handshake::{FIRST_FRAME_BYTES_MAX, Identity, KIND_MIN, Role};
 #[cfg(feature = "host")]
 pub(crate) use introduce::Established;
+pub(crate) use stream::{BlockingConnection, find_key};
 #[cfg(feature = "host")]
 pub(crate) use stream::{Stream, dial};
-pub(crate) use stream::{Talk, find_key};
 #[cfg(feature = "host")]
 pub(crate) use tls::{Tls, feed, sealed};
 

@@ -14,7 +14,7 @@ use crate::{Outcome, run};
 const WAYS: [&str; 2] = ["new", "server"];
 
 /// Programs in one executable.
-const IN_ONE: usize = 80;
+const PER_EXECUTABLE: usize = 80;
 
 /// A program, compiled, with what it prints in each of the ways to run it.
 pub struct Subject {
@@ -84,7 +84,7 @@ pub(super) fn load(path: &str, text: &str) -> cmsl_codegen::Loaded {
 pub fn differences(krate: &str, mut subjects: Vec<Subject>) -> Vec<Difference> {
     let mut found = Vec::new();
     let bundles = loop {
-        let chunks = subjects.chunks(IN_ONE).zip(0..);
+        let chunks = subjects.chunks(PER_EXECUTABLE).zip(0..);
         let bundles: Vec<Bundle> = chunks
             .map(|(some, number)| {
                 let cases = some.iter().map(|subject| subject.case.clone()).collect();
@@ -108,7 +108,7 @@ pub fn differences(krate: &str, mut subjects: Vec<Subject>) -> Vec<Difference> {
         });
         assert!(subjects.len() < before, "{why}");
     };
-    for (bundle, some) in bundles.iter().zip(subjects.chunks(IN_ONE)) {
+    for (bundle, some) in bundles.iter().zip(subjects.chunks(PER_EXECUTABLE)) {
         let hosts = programs::start_hosts(&bundle.executable(), &[]);
         let reports = programs::each(some, |subject| {
             let reports = WAYS.iter().zip(&subject.expected).map(|(way, expected)| {

@@ -15,7 +15,7 @@ use std::process::{Command, Stdio};
 const STORAGE_MODES: [&str; 3] = ["log", "snapshot", "both"];
 
 /// Maximum number of families in one executable.
-const IN_ONE: usize = 20;
+const PER_EXECUTABLE: usize = 20;
 
 /// Source code of the driver that is compiled into each executable.
 const JUDGE: &str = include_str!("judge.rs");
@@ -170,19 +170,22 @@ pub fn is_valid(family: &Family) -> bool {
 /// Panics if the compiler rejects a program or the cargo build fails.
 pub fn differences(krate: &str, families: &[Family], test_cases: &[TestCase]) -> Vec<Difference> {
     let places: Vec<usize> = (0..families.len()).collect();
-    let bundles = places.chunks(IN_ONE).zip(0..).map(|(some, number)| {
-        let cases = some.iter().flat_map(|place| {
-            cases(*place, &families[*place]).unwrap_or_else(|why| panic!("{why}"))
+    let bundles = places
+        .chunks(PER_EXECUTABLE)
+        .zip(0..)
+        .map(|(some, number)| {
+            let cases = some.iter().flat_map(|place| {
+                cases(*place, &families[*place]).unwrap_or_else(|why| panic!("{why}"))
+            });
+            Bundle::with_main(format!("{krate}-{number}"), cases.collect(), JUDGE)
         });
-        Bundle::with_main(format!("{krate}-{number}"), cases.collect(), JUDGE)
-    });
     let bundles: Vec<Bundle> = bundles.collect();
     if let Err(why) = try_build(krate, &bundles) {
         panic!("{why}");
     }
     let mut found = Vec::new();
     for (bundle, number) in bundles.iter().zip(0..) {
-        let own = |story: &&TestCase| story.family / IN_ONE == number;
+        let own = |story: &&TestCase| story.family / PER_EXECUTABLE == number;
         let own: Vec<&TestCase> = test_cases.iter().filter(own).collect();
         let told = told(&bundle.executable(), &own);
         for (story, told) in own.iter().zip(told) {

@@ -12,15 +12,15 @@ use cmsl_runtime::call::{Call, method, read_only};
 use cmsl_runtime::client::{Model, ServerSpec};
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::identity::{HostId, HostInfo, JoinState, PublicKey, ServerId};
-use cmsl_runtime::kernel::directory::{Catalogue, Change, Coming, Entry, Members, Moves};
+use cmsl_runtime::kernel::directory::{Catalogue, Change, Entry, Members, Moves, PendingMove};
 use cmsl_runtime::message::{
-    BackupPiece, Digest, Refusal, ServerRequest, StateHere, StateMark, Stop, ToClient, ToKernel,
+    BackupPiece, Digest, Refusal, ServerRequest, StateMark, StatePiece, Stop, ToClient, ToKernel,
     ToPeer,
 };
 use cmsl_runtime::object::{Service, Verdict};
 use cmsl_runtime::protocol::executive::{
-    Advice, Answered, Ballot, Command, CommandId, Entry as Executed, Frontier, Heartbeat, Message,
-    PeerState, Record, Stands, Timing, Vote, What,
+    Advice, Answered, Ballot, Candidacy, Command, CommandId, Entry as Executed, EntryKind,
+    Frontier, Heartbeat, Message, PeerState, Record, Timing, Vote,
 };
 use cmsl_runtime::protocol::{Bytes, LogIndex, ReplicaId, RequestId, Step};
 use cmsl_runtime::storage::disk::{Disk, Simulated};
@@ -84,11 +84,11 @@ fn command(number: u64) -> Arc<Command> {
         acknowledged: sequence - 1,
         what,
     };
-    let done = What::Done {
+    let done = EntryKind::Done {
         reply: Bytes::from(&b"reply"[..]),
         delta: Bytes::from(&b"delta"[..]),
     };
-    let journal = What::Journal {
+    let journal = EntryKind::Journal {
         call: Bytes::from(&b"call"[..]),
         step: Step {
             session: 5,
@@ -118,7 +118,7 @@ fn heartbeat() -> Message {
     Message::Heartbeat(Heartbeat {
         promised: ballot(301),
         alive: true,
-        stands: Stands::Tries,
+        stands: Candidacy::Tries,
         connected: false,
         hears: 0b101,
         leader_age: Some(Duration::from_millis(7)),
@@ -318,7 +318,7 @@ fn clients() -> Vec<Vec<u8>> {
         ToClient::Status(Box::new(status())),
         ToClient::ReplicaState {
             server: ServerId(3),
-            state: Some(StateHere {
+            state: Some(StatePiece {
                 class: "store".to_owned(),
                 committed: 5,
                 hash: [8; 32],
@@ -440,7 +440,7 @@ fn catalogues() -> [Vec<u8>; 5] {
         end: vec![ServerId(9)],
         ..Change::default()
     };
-    let coming = Some(Coming {
+    let coming = Some(PendingMove {
         hosts: vec![HostId(3)],
         instead_of: Some(HostId(2)),
     });

@@ -2,7 +2,7 @@
 
 use super::{CallError, Client, LinkEvent, ReplicaState};
 use crate::identity::{HostId, ServerId};
-use crate::message::{StateHere, ToClient, ToKernel};
+use crate::message::{StatePiece, ToClient, ToKernel};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ enum SurveyStep<T> {
 }
 
 /// Appends `next` to `state`. Returns `None` if it is not the next piece of the same snapshot.
-fn continued(mut state: StateHere, next: StateHere) -> Option<StateHere> {
+fn continued(mut state: StatePiece, next: StatePiece) -> Option<StatePiece> {
     let fits = next.committed == state.committed
         && next.total == state.total
         && next.offset == state.piece.len() as u64
@@ -41,7 +41,7 @@ impl Client {
             committed,
             offset,
         };
-        let mut begun: BTreeMap<HostId, StateHere> = BTreeMap::new();
+        let mut begun: BTreeMap<HostId, StatePiece> = BTreeMap::new();
         let found = self.survey(&piece(0, 0), |host, message| {
             let state = match message {
                 ToClient::ReplicaState { server: of, state } if of == server => state,

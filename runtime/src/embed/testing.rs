@@ -122,7 +122,7 @@ impl IntoFuture for TestClusterBuilder {
             beyond: false,
             at_most: Duration::MAX,
             arguments: Vec::new(),
-            recorded_values: self.picture.is_some(),
+            draws_picture: self.picture.is_some(),
             outside: Recordings::new(),
             next: None,
         };

@@ -14,7 +14,7 @@ mod members;
 mod placement;
 
 pub use catalogue::{Catalogue, Change, Entry};
-pub use members::{Coming, Member, Members, Moves};
+pub use members::{Member, Members, Moves, PendingMove};
 pub use placement::{HostLoad, PlacementRequest, TooFewHosts, place};
 
 use crate::call::directory::{DirectoryCall, DirectoryReply, Model, ServerSpec};
@@ -142,7 +142,7 @@ impl Directory {
                 instead_of,
             } => {
                 let (hosts, instead_of) = (hosts.clone(), *instead_of);
-                let change = self.move_replicas(*server, Coming { hosts, instead_of });
+                let change = self.move_replicas(*server, PendingMove { hosts, instead_of });
                 (DirectoryReply::Done, change)
             }
             DirectoryCall::Moved { server, hosts } => {

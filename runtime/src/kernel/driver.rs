@@ -14,13 +14,13 @@
 mod announce;
 mod carriers;
 mod connections;
+mod deferred;
 mod dialer;
 mod effects;
 mod embedded;
 mod ending;
 mod event_queue;
 mod greedy;
-mod late;
 mod limits;
 mod logger;
 mod metrics;

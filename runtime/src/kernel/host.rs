@@ -7,15 +7,15 @@
 //! "The directory" is the replicated list of servers and their hosts, and its state is the
 //! *catalogue*. The core acts only on the committed catalogue.
 
-mod agreement;
-mod belonging;
+mod change_log;
 mod clients;
 mod disks;
+mod divergence;
 mod events;
 mod groups;
+mod joining;
 mod members;
 mod moves;
-mod noticed;
 mod orphans;
 mod programs;
 mod refused;
@@ -36,12 +36,12 @@ use crate::message::ToPeer;
 use crate::program::ServerClass;
 use crate::protocol::{Input, ReplicaId};
 use crate::transport::{Listed, Rights};
-use belonging::Logged;
+use change_log::Observations;
 pub use clients::ListedReplica;
 use disks::Disks;
 pub use events::{Effect, Event};
+use joining::Logged;
 pub use members::{Peer, Stranger};
-use noticed::Observations;
 use orphans::Presence;
 use programs::Record;
 use space::Space;

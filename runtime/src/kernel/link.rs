@@ -2,7 +2,7 @@
 
 use crate::identity::{HostId, HostInfo};
 use crate::message::{FROM_CLIENT, TO_CLIENT, ToClient, ToKernel};
-use crate::transport::{Access, Identity, Listed, Role, Talk};
+use crate::transport::{Access, BlockingConnection, Identity, Listed, Role};
 use crate::wire::{Wire, frame_with};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -13,13 +13,13 @@ const CONNECT: Duration = Duration::from_secs(2);
 pub(super) const ANSWER: Duration = Duration::from_secs(10);
 
 /// A connection to a host. Errors are messages for the operator.
-pub(super) struct Link(Talk);
+pub(super) struct Link(BlockingConnection);
 
 impl Link {
     /// Connects to a host as the command `name`.
     pub(super) fn open(address: SocketAddr, access: &Access, name: &str) -> Result<Self, String> {
         let identity = Identity::outside(Role::Status, name);
-        let talk = Talk::open(address, &identity, access, CONNECT);
+        let talk = BlockingConnection::open(address, &identity, access, CONNECT);
         talk.map(Self).map_err(|why| format!("{address}: {why}"))
     }
 

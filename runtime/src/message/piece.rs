@@ -4,7 +4,7 @@ use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// A piece of the committed state of one replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StateHere {
+pub struct StatePiece {
     pub class: String,
     /// Log index of the last committed command that the state includes.
     pub committed: u64,
@@ -49,7 +49,7 @@ impl Wire for BackupPiece {
     }
 }
 
-impl Wire for StateHere {
+impl Wire for StatePiece {
     const BYTES_MIN: usize = 58;
     fn write(&self, to: &mut Writer) {
         to.str(&self.class);

@@ -102,7 +102,7 @@ fn sim_options(matches: &ArgMatches) -> Result<SimOptions, String> {
         },
         at_most: Duration::from_secs(number(matches, "seconds")?.unwrap_or(3600)),
         arguments: values(matches, "ARGUMENTS"),
-        recorded_values: picture.is_some(),
+        draws_picture: picture.is_some(),
         outside: Recordings::new(),
         next: None,
     };

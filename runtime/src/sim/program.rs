@@ -76,7 +76,7 @@ pub struct Options {
     /// The program's own arguments.
     pub arguments: Vec<String>,
     /// Whether to include a picture in the report.
-    pub recorded_values: bool,
+    pub draws_picture: bool,
     /// Recordings that replace external network addresses.
     pub outside: Recordings,
     /// A newer version of the program, which each host runs after its first restart.
@@ -151,7 +151,7 @@ impl Simulation {
     ) -> Self {
         let shared = Arc::new(Shared::new(options.seed, BEGIN));
         let names = Names::of(program);
-        shared.inner().record = Record::new(options.recorded_values || steps.is_some(), names);
+        shared.inner().record = Record::new(options.draws_picture || steps.is_some(), names);
         shared.inner().sockets = Sockets::new(options.hosts, options.outside.clone());
         crate::world::enter(Arc::new(SimulatedWorld {
             shared: Arc::clone(&shared),
@@ -205,7 +205,7 @@ impl Simulation {
         Report {
             picture: self
                 .options
-                .recorded_values
+                .draws_picture
                 .then(|| self.picture(to_the_end, found.clone())),
             status,
             stopped: stopped.filter(|_| found.is_none()),
@@ -260,7 +260,7 @@ impl Simulation {
                 return Err(format!("main has not exited after {at_most} s"));
             }
             if status.is_some() {
-                if self.ended.is_none() && self.options.recorded_values {
+                if self.ended.is_none() && self.options.draws_picture {
                     self.ended = Some((self.shared.inner().record.clone(), now));
                 }
                 let until = *settled.get_or_insert_with(|| now + SETTLING);

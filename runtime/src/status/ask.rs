@@ -2,7 +2,7 @@
 
 use super::{ClusterStatus, HostStatus};
 use crate::message::{FROM_CLIENT, TO_CLIENT, ToClient, ToKernel};
-use crate::transport::{Access, Closed, Identity, Listed, Role, Talk, find_key};
+use crate::transport::{Access, BlockingConnection, Closed, Identity, Listed, Role, find_key};
 use crate::wire::{Wire as _, frame_with};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -103,7 +103,7 @@ fn identity() -> Identity {
 }
 
 fn ask_host(address: SocketAddr, access: &Access) -> Answer {
-    let mut talk = Talk::open(address, &identity(), access, TIMEOUT)?;
+    let mut talk = BlockingConnection::open(address, &identity(), access, TIMEOUT)?;
     let garbage = || Closed::Garbage("the peer is not a CMSL kernel".to_owned());
     if talk.peer.identity.role != Role::Kernel {
         return Err(garbage());

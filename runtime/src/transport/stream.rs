@@ -104,7 +104,7 @@ pub(crate) fn find_key(addresses: &[SocketAddr], own: &Identity, access: &Access
 }
 
 /// A blocking request-response connection to a kernel.
-pub(crate) struct Talk {
+pub(crate) struct BlockingConnection {
     stream: Stream,
     decoder: FrameDecoder,
     tls: Option<Arc<Tls>>,
@@ -112,7 +112,7 @@ pub(crate) struct Talk {
     plain: Vec<u8>,
 }
 
-impl Talk {
+impl BlockingConnection {
     /// See [`dial`].
     pub(crate) fn open(
         address: SocketAddr,

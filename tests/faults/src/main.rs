@@ -1,6 +1,8 @@
+//! Mutation testing with a fixed set of bugs.
+//!
 //! `cargo run -p cmsl-faults` plants each fault of `tests/faults` in a copy of the project, builds
-//! only what the fault needs, runs what must notice it, and prints a table. It ends with status 1
-//! if a fault goes unnoticed.
+//! and runs only the checks that must detect it, and prints a table of results. It exits with
+//! status 1 if a fault goes undetected.
 
 mod check;
 mod copy;
@@ -15,16 +17,15 @@ use std::time::Instant;
 use copy::Copy;
 use fault::{Fault, all};
 
-/// What can be asked for.
 const USAGE: &str = "usage: cargo run -p cmsl-faults -- [NAME…]
 
-Tries the faults whose names begin so (`protocol`, `compiler/switch`); without a name, all.
-  --list       only say what there is
+Tests the faults whose names start with a NAME (`protocol`, `compiler/switch`), or all faults.
+  --list       list the faults without testing them
   --some N     N of them, chosen by the seed in CMSL_FAULT_SEED (default: 0)
 
-A fault is a patch in tests/faults; CONTRIBUTING.md says how to add one.";
+A fault is a patch in tests/faults; docs/book/src/testing.md explains how to add one.";
 
-/// The project that this command belongs to.
+/// Returns the root folder of the project.
 fn project() -> PathBuf {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     let project = package.ancestors().nth(2);
@@ -43,7 +44,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Does what is asked for; says whether every fault that was tried was noticed.
+/// Executes the command line. Returns whether every planted fault was detected.
 fn run(words: &[String]) -> Result<bool, String> {
     let mut faults = all(&project())?;
     let (mut names, mut some, mut lists) = (Vec::new(), None, false);
@@ -53,7 +54,7 @@ fn run(words: &[String]) -> Result<bool, String> {
             "--list" => lists = true,
             "--some" => {
                 let count = words.next().and_then(|count| count.parse().ok());
-                some = Some(count.ok_or("--some: how many?")?);
+                some = Some(count.ok_or("--some needs a number")?);
             }
             flag if flag.starts_with('-') => return Err(USAGE.to_owned()),
             name => names.push(name),
@@ -62,7 +63,7 @@ fn run(words: &[String]) -> Result<bool, String> {
     for name in &names {
         if !faults.iter().any(|fault| fault.name.starts_with(name)) {
             return Err(format!(
-                "there is no fault `{name}`: --list says which there are"
+                "no fault name starts with `{name}`; use --list to see all faults"
             ));
         }
     }
@@ -91,14 +92,11 @@ fn choose(faults: &mut Vec<Fault>, count: usize) {
     faults.truncate(count);
 }
 
-/// Tries these faults, with a line of a table for each thing that must notice one.
+/// Plants each fault in turn and prints one table row for each of its checks.
 fn try_all(faults: &[Fault]) -> Result<bool, String> {
     let copy = Copy::of(&project())?;
     let (mut tried, mut unnoticed) = (0, 0);
-    println!(
-        "{:46} {:44}    s  what was noticed",
-        "fault", "must be noticed by"
-    );
+    println!("{:46} {:44}    s  result", "fault", "check");
     for fault in faults {
         for check in &fault.noticed_by {
             let begun = Instant::now();
@@ -109,7 +107,7 @@ fn try_all(faults: &[Fault]) -> Result<bool, String> {
             let seconds = begun.elapsed().as_secs();
             tried += 1;
             unnoticed += usize::from(found.is_err());
-            let what = found.unwrap_or_else(|why| format!("NOTHING: {why}"));
+            let what = found.unwrap_or_else(|why| format!("NOT DETECTED: {why}"));
             println!(
                 "{:46} {:44} {seconds:4}  {what}",
                 fault.name,
@@ -117,6 +115,6 @@ fn try_all(faults: &[Fault]) -> Result<bool, String> {
             );
         }
     }
-    println!("{unnoticed} of {tried} went unnoticed");
+    println!("{unnoticed} of {tried} checks did not detect their fault");
     Ok(unnoticed == 0)
 }

@@ -56,12 +56,12 @@ pub struct Moves {
     pub first: Vec<HostId>,
     /// The target number of replicas, given enough hosts.
     pub replicas: u16,
-    pub coming: Option<Coming>,
+    pub coming: Option<PendingMove>,
 }
 
 /// A pending move or addition of replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Coming {
+pub struct PendingMove {
     /// The hosts that will receive a replica.
     pub hosts: Vec<HostId>,
     /// The host that gives up its replica, or `None` if replicas are only added.
@@ -343,7 +343,7 @@ impl Directory {
     }
 
     /// Records a pending move of a server's replicas.
-    pub(super) fn move_replicas(&self, server: ServerId, coming: Coming) -> Change {
+    pub(super) fn move_replicas(&self, server: ServerId, coming: PendingMove) -> Change {
         let Some(entry) = self.live.entry(server) else {
             return Change::default();
         };
@@ -377,7 +377,8 @@ impl Directory {
             return Change::default();
         }
         let mut moves = moves.clone();
-        let has_come = |coming: &mut Coming| coming.hosts.iter().all(|host| hosts.contains(host));
+        let has_come =
+            |coming: &mut PendingMove| coming.hosts.iter().all(|host| hosts.contains(host));
         moves.coming.take_if(has_come);
         let entry = Entry {
             hosts,
@@ -446,7 +447,7 @@ impl Catalogue {
 
     /// Returns the pending move of a server's replicas, if any.
     #[must_use]
-    pub fn coming(&self, server: ServerId) -> Option<&Coming> {
+    pub fn coming(&self, server: ServerId) -> Option<&PendingMove> {
         self.moves(server)?.coming.as_ref()
     }
 }

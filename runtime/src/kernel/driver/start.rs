@@ -3,11 +3,11 @@
 use super::announce::{announce, listed};
 use super::carriers::Carriers;
 use super::connections::Connections;
+use super::deferred::DeferredHandler;
 use super::dialer::{Dialer, known};
 use super::ending::Ending;
 use super::event_queue::EventQueue;
 use super::greedy::Greedy;
-use super::late::DeferredHandler;
 use super::limits::LimitSettings;
 use super::logger::Logger;
 use super::service::keep_main;

@@ -9,7 +9,7 @@ use super::{Effect, Host};
 use crate::call::directory::DirectoryCall;
 use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
-use crate::kernel::directory::{Catalogue, Coming, Entry};
+use crate::kernel::directory::{Catalogue, Entry, PendingMove};
 use crate::kernel::replica::Replica;
 use crate::protocol::{Input, ReplicaId};
 use crate::wire::Wire;
@@ -173,7 +173,7 @@ impl Host {
         let mut classes = self.options.classes.iter();
         let class = classes.find(|class| class.is_called(&entry.class));
         let is_bound = !entry.durable || class.is_none_or(|class| class.unreplicable);
-        let comes = |coming: &Coming| !coming.hosts.iter().any(is_gone);
+        let comes = |coming: &PendingMove| !coming.hosts.iter().any(is_gone);
         if is_bound || coming.is_some_and(comes) {
             return None;
         }

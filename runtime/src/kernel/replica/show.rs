@@ -3,7 +3,7 @@
 
 use super::{BackgroundTask, ClientId, HostContext, Replica};
 use crate::kernel::host::Effect;
-use crate::message::{StateHere, ToClient};
+use crate::message::{StatePiece, ToClient};
 
 const PIECE_BYTES: usize = 1 << 20;
 /// Maximum number of concurrent inspections. Each holds a copy of the state.
@@ -70,7 +70,7 @@ impl Replica {
         let total = shown.snapshot.len();
         let begin = usize::try_from(offset).unwrap_or(total).min(total);
         let end = begin.saturating_add(PIECE_BYTES).min(total);
-        let state = shown.snapshot.get(begin..end).map(|piece| StateHere {
+        let state = shown.snapshot.get(begin..end).map(|piece| StatePiece {
             class: self.entry.class.clone(),
             committed: shown.committed,
             hash: shown.hash,
@@ -98,7 +98,7 @@ impl Replica {
     pub(super) fn send_state(
         &self,
         to: ClientId,
-        state: Option<StateHere>,
+        state: Option<StatePiece>,
         effects: &mut Vec<Effect>,
     ) {
         let server = self.entry.id;

@@ -1,7 +1,7 @@
 //! Test harness for a single replica. The test acts as its peers.
 
 use super::command::{Ballot, Command};
-use super::heartbeat::{Advice, Heartbeat, Stands, Timing};
+use super::heartbeat::{Advice, Candidacy, Heartbeat, Timing};
 use super::{CommandId, Config, Configuration, Executive, Frontier, Message, Record, RoleState};
 use crate::clock::Time;
 use crate::protocol::{
@@ -121,7 +121,7 @@ impl Harness {
         Heartbeat {
             promised: Ballot::ZERO,
             alive: false,
-            stands: Stands::No,
+            stands: Candidacy::No,
             connected: true,
             hears: 0b11,
             leader_age: None,

@@ -112,12 +112,12 @@ pub struct Entry {
     pub id: RequestId,
     /// The session's replies up to this sequence number may be dropped.
     pub acknowledged: u64,
-    pub what: What,
+    pub what: EntryKind,
 }
 
 /// The payload of an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum What {
+pub enum EntryKind {
     /// The execution has finished.
     Done {
         /// The reply to the request and to every retry of it.
@@ -161,7 +161,7 @@ impl Entry {
                 sequence: 0,
             },
             acknowledged: 0,
-            what: What::Members(configuration),
+            what: EntryKind::Members(configuration),
         }
     }
 
@@ -169,11 +169,11 @@ impl Entry {
     #[must_use]
     pub fn size(&self) -> usize {
         64 + match &self.what {
-            What::Done { reply, delta } => reply.len() + delta.len(),
-            What::Journal { call, step } => {
+            EntryKind::Done { reply, delta } => reply.len() + delta.len(),
+            EntryKind::Journal { call, step } => {
                 call.len() + step.recorded_values.len() + 16 * step.calls.len()
             }
-            What::Members(configuration) => 2 * configuration.replica_ids().len(),
+            EntryKind::Members(configuration) => 2 * configuration.replica_ids().len(),
         }
     }
 
@@ -181,8 +181,8 @@ impl Entry {
     #[must_use]
     pub fn done(&self) -> Option<(&Bytes, &Bytes)> {
         match &self.what {
-            What::Done { reply, delta } => Some((reply, delta)),
-            What::Journal { .. } | What::Members(_) => None,
+            EntryKind::Done { reply, delta } => Some((reply, delta)),
+            EntryKind::Journal { .. } | EntryKind::Members(_) => None,
         }
     }
 }
@@ -216,17 +216,17 @@ impl Wire for Entry {
         to.varint(self.id.sequence);
         to.varint(self.acknowledged);
         match &self.what {
-            What::Done { reply, delta } => {
+            EntryKind::Done { reply, delta } => {
                 to.u8(0);
                 to.bytes(reply);
                 to.bytes(delta);
             }
-            What::Journal { call, step } => {
+            EntryKind::Journal { call, step } => {
                 to.u8(1);
                 to.bytes(call);
                 step.write(to);
             }
-            What::Members(configuration) => {
+            EntryKind::Members(configuration) => {
                 to.u8(2);
                 configuration.write(to);
             }
@@ -241,15 +241,15 @@ impl Wire for Entry {
             },
             acknowledged: from.varint()?,
             what: match from.u8()? {
-                0 => What::Done {
+                0 => EntryKind::Done {
                     reply: Bytes::from(from.bytes()?),
                     delta: Bytes::from(from.bytes()?),
                 },
-                1 => What::Journal {
+                1 => EntryKind::Journal {
                     call: Bytes::from(from.bytes()?),
                     step: Step::read(from)?,
                 },
-                2 => What::Members(Configuration::read(from)?),
+                2 => EntryKind::Members(Configuration::read(from)?),
                 _ => return Err(WireError::BadTag("entry")),
             },
         })
@@ -285,8 +285,8 @@ impl Command {
     #[must_use]
     pub fn members(&self) -> Option<&Configuration> {
         let mut changes = self.entries.iter().filter_map(|entry| match &entry.what {
-            What::Members(configuration) => Some(configuration),
-            What::Done { .. } | What::Journal { .. } => None,
+            EntryKind::Members(configuration) => Some(configuration),
+            EntryKind::Done { .. } | EntryKind::Journal { .. } => None,
         });
         changes.next_back()
     }
@@ -362,12 +362,12 @@ mod tests {
             acknowledged: 0,
             what,
         };
-        let done = entry(What::Done {
+        let done = entry(EntryKind::Done {
             reply: bytes(5),
             delta: bytes(7),
         });
         assert_eq!(done.size(), 64 + 12);
-        let journal = entry(What::Journal {
+        let journal = entry(EntryKind::Journal {
             call: bytes(5),
             step: Step {
                 session: 1,

@@ -20,7 +20,7 @@ use super::command::Ballot;
 use super::config::Config;
 use super::configuration::{Configuration, ReplicaSet};
 use super::handover::Handover;
-use super::heartbeat::{Heartbeat, Stands};
+use super::heartbeat::{Candidacy, Heartbeat};
 use super::links::Link;
 use super::pre_vote::PreVote;
 use super::stale_recovery::Answered;
@@ -71,7 +71,7 @@ struct Peer {
     heard: Option<Time>,
     hears_me: bool,
     votes: bool,
-    stands: Stands,
+    stands: Candidacy,
     promised: Ballot,
     answered: Answered,
     /// Whether the peer has granted this replica's current pre-vote request.
@@ -92,7 +92,7 @@ impl Peer {
         heard: None,
         hears_me: false,
         votes: false,
-        stands: Stands::No,
+        stands: Candidacy::No,
         promised: Ballot::ZERO,
         answered: Answered::NOTHING,
         pre_votes: false,
@@ -255,7 +255,7 @@ impl Election {
     pub(super) fn candidate_heard(&mut self, replica_id: ReplicaId, now: Time) {
         self.evidence = now;
         if let Some(peer) = self.peer(replica_id) {
-            peer.stands = Stands::Tries;
+            peer.stands = Candidacy::Tries;
         }
     }
 
@@ -404,7 +404,7 @@ impl Executive {
         position
             .and_then(|position| self.election.peers.get(position))
             .is_some_and(|peer| {
-                matches!(peer.stands, Stands::Tries | Stands::Leads)
+                matches!(peer.stands, Candidacy::Tries | Candidacy::Leads)
                     && peer.is_reachable(silence, self.now)
             })
     }
@@ -426,11 +426,11 @@ impl Executive {
             peer.promised = heartbeat.promised;
         }
         self.measure_round_trip();
-        if heartbeat.connected && heartbeat.stands == Stands::Leads {
+        if heartbeat.connected && heartbeat.stands == Candidacy::Leads {
             self.election.leader_heard(heartbeat.promised, now);
         }
         let word = match (heartbeat.connected, heartbeat.stands, heartbeat.leader_age) {
-            (true, Stands::Leads | Stands::Tries, _) => Some(now),
+            (true, Candidacy::Leads | Candidacy::Tries, _) => Some(now),
             (_, _, Some(age)) => Some(now - age),
             _ => None,
         };
@@ -463,7 +463,7 @@ impl Executive {
             if peer.heard.take().is_none() {
                 continue;
             }
-            peer.stands = Stands::No;
+            peer.stands = Candidacy::No;
             if leader == Some(*replica_id) && matches!(self.role, RoleState::Following) {
                 // Allow time for peers to report that they can still reach the leader.
                 let beat = self.config.heartbeat;

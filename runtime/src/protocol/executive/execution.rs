@@ -8,7 +8,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use super::command::{Entry, What};
+use super::command::{Entry, EntryKind};
 use super::config::Config;
 use super::request_queue::RequestQueue;
 use super::{Executive, RoleState};
@@ -180,7 +180,7 @@ impl Executor {
         let entry = Entry {
             id: *id,
             acknowledged: *acknowledged,
-            what: What::Journal { call, step },
+            what: EntryKind::Journal { call, step },
         };
         Some((entry, executing.time))
     }
@@ -445,7 +445,7 @@ impl Executive {
             let entry = Entry {
                 id,
                 acknowledged: done.request.acknowledged,
-                what: What::Done {
+                what: EntryKind::Done {
                     reply: execution.reply,
                     delta: execution.delta,
                 },

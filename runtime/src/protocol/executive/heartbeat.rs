@@ -20,7 +20,7 @@ pub struct Heartbeat {
     pub promised: Ballot,
     /// Whether the sender has recently seen the owner of that ballot act as leader or candidate.
     pub alive: bool,
-    pub stands: Stands,
+    pub stands: Candidacy,
     /// Whether the sender has two-way contact with a quorum.
     pub connected: bool,
     /// The replicas from which the sender has recently received messages, as a bitmap in the order
@@ -66,7 +66,7 @@ pub enum Advice {
 
 /// The sender's progress towards leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Stands {
+pub enum Candidacy {
     /// The sender is a follower.
     No,
     /// The sender is requesting pre-votes and has not started a ballot.
@@ -83,10 +83,10 @@ impl Executive {
         let connected = self.election.connected(&self.config, self.now);
         let connected = self.configuration().is_quorum(connected);
         let stands = match self.role {
-            RoleState::Following if self.election.pre_vote.is_asking() => Stands::Asks,
-            RoleState::Following => Stands::No,
-            RoleState::Trying(_) => Stands::Tries,
-            RoleState::Leading(_) => Stands::Leads,
+            RoleState::Following if self.election.pre_vote.is_asking() => Candidacy::Asks,
+            RoleState::Following => Candidacy::No,
+            RoleState::Trying(_) => Candidacy::Tries,
+            RoleState::Leading(_) => Candidacy::Leads,
         };
         let leader_age = match self.role {
             RoleState::Leading(_) => connected.then_some(Duration::ZERO),
@@ -163,10 +163,10 @@ impl Wire for Heartbeat {
         self.promised.write(to);
         to.bool(self.alive);
         to.u8(match self.stands {
-            Stands::No => 0,
-            Stands::Tries => 1,
-            Stands::Leads => 2,
-            Stands::Asks => 3,
+            Candidacy::No => 0,
+            Candidacy::Tries => 1,
+            Candidacy::Leads => 2,
+            Candidacy::Asks => 3,
         });
         to.bool(self.connected);
         to.u64(self.hears);
@@ -189,10 +189,10 @@ impl Wire for Heartbeat {
             promised: Ballot::read(from)?,
             alive: from.bool()?,
             stands: match from.u8()? {
-                0 => Stands::No,
-                1 => Stands::Tries,
-                2 => Stands::Leads,
-                3 => Stands::Asks,
+                0 => Candidacy::No,
+                1 => Candidacy::Tries,
+                2 => Candidacy::Leads,
+                3 => Candidacy::Asks,
                 _ => return Err(WireError::BadTag("heartbeat")),
             },
             connected: from.bool()?,

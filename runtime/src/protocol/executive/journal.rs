@@ -19,7 +19,7 @@
 #[cfg(test)]
 mod tests;
 
-use super::command::{Command, Entry, What};
+use super::command::{Command, Entry, EntryKind};
 use super::{Executive, RoleState};
 use crate::protocol::journal::{Journal, Open};
 use crate::protocol::{Bytes, Journaled, Output, Request, RequestId, Step, Ticket};
@@ -28,7 +28,7 @@ impl Journal {
     /// Whether `entry` may come next. While a request is open, no other request's execution may.
     pub(super) fn accepts(&self, entry: &Entry) -> bool {
         let open = self.open.as_ref();
-        let is_execution = !matches!(entry.what, What::Members(_));
+        let is_execution = !matches!(entry.what, EntryKind::Members(_));
         !is_execution || open.is_none_or(|open| open.request.id == entry.id)
     }
 
@@ -44,7 +44,7 @@ impl Journal {
 
     /// Updates the journal with one entry.
     pub(super) fn enter(&mut self, entry: &Entry) {
-        let What::Journal { call, step } = &entry.what else {
+        let EntryKind::Journal { call, step } = &entry.what else {
             self.open.take_if(|open| open.request.id == entry.id);
             return;
         };

@@ -310,8 +310,8 @@ mod tests {
     use super::*;
     use crate::clock::Time;
     use crate::protocol::executive::command::Entry;
-    use crate::protocol::executive::command::What;
-    use crate::protocol::executive::heartbeat::{Advice, Stands, Timing};
+    use crate::protocol::executive::command::EntryKind;
+    use crate::protocol::executive::heartbeat::{Advice, Candidacy, Timing};
     use crate::protocol::{ReplicaId, RequestId};
     use std::time::Duration;
 
@@ -337,7 +337,7 @@ mod tests {
                 sequence: 400,
             },
             acknowledged: 5,
-            what: What::Done {
+            what: EntryKind::Done {
                 reply: Bytes::from(&b"reply"[..]),
                 delta: Bytes::from(&b"delta"[..]),
             },
@@ -377,10 +377,10 @@ mod tests {
         };
         let age = Duration::from_micros(12_345_678);
         vec![
-            heartbeat(Stands::No, None, Advice::MayStand),
-            heartbeat(Stands::Asks, None, Advice::None),
-            heartbeat(Stands::Tries, Some(age), Advice::None),
-            heartbeat(Stands::Leads, Some(Duration::ZERO), Advice::Lead),
+            heartbeat(Candidacy::No, None, Advice::MayStand),
+            heartbeat(Candidacy::Asks, None, Advice::None),
+            heartbeat(Candidacy::Tries, Some(age), Advice::None),
+            heartbeat(Candidacy::Leads, Some(Duration::ZERO), Advice::Lead),
         ]
     }
 

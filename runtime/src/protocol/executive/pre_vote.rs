@@ -12,7 +12,7 @@
 #[cfg(test)]
 mod tests;
 
-use super::heartbeat::{Advice, Heartbeat, Stands};
+use super::heartbeat::{Advice, Candidacy, Heartbeat};
 use super::{Eligibility, Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::{Output, Reason, ReplicaId};
@@ -113,7 +113,7 @@ impl Executive {
         heartbeat: &Heartbeat,
         out: &mut Vec<Output>,
     ) {
-        if heartbeat.stands == Stands::Asks && heartbeat.connected {
+        if heartbeat.stands == Candidacy::Asks && heartbeat.connected {
             self.handle_pre_vote_request(from, out);
         }
         match heartbeat.advice {

@@ -1,7 +1,7 @@
 //! Tests of a replica's status, its invariants and its handling of invalid messages.
 
 use super::bench::{Harness, command, frontier, id, read, receivers};
-use super::{Ballot, Executive, Message, Stands, Vote};
+use super::{Ballot, Candidacy, Executive, Message, Vote};
 use crate::protocol::{Input, Protocol, ReplicaId, RequestId, Role, Verdict};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -56,7 +56,7 @@ fn leader_changes_are_counted() {
         let Message::Heartbeat(mut heartbeat) = bench.heartbeat() else {
             panic!("expected a heartbeat")
         };
-        (heartbeat.promised, heartbeat.alive, heartbeat.stands) = (ballot, true, Stands::Leads);
+        (heartbeat.promised, heartbeat.alive, heartbeat.stands) = (ballot, true, Candidacy::Leads);
         heartbeat.leader_age = Some(Duration::ZERO);
         heartbeat.frontier = frontier();
         bench.deliver(leader, &Message::Heartbeat(heartbeat));

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::object::{Environment, Execution, Service};
-use cmsl_runtime::protocol::executive::{Ballot, Command, CommandId, Entry, What};
+use cmsl_runtime::protocol::executive::{Ballot, Command, CommandId, Entry, EntryKind};
 use cmsl_runtime::protocol::{Bytes, Input, LogIndex, RequestId, Step, Ticket};
 use cmsl_runtime::wire::{Reader, Wire, Writer};
 
@@ -202,7 +202,7 @@ impl Cluster {
         (ticket, id, time): (Ticket, RequestId, Time),
         execution: Execution,
     ) {
-        let what = What::Done {
+        let what = EntryKind::Done {
             reply: execution.reply.as_slice().into(),
             delta: execution.delta.as_slice().into(),
         };

@@ -1,6 +1,6 @@
 //! The encoding of the cluster's hosts and of move records.
 
-use super::{Coming, Member, Members, Moves};
+use super::{Member, Members, Moves, PendingMove};
 use crate::identity::{HostId, PublicKey};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
@@ -83,7 +83,7 @@ impl Wire for Moves {
             first: from.value()?,
             replicas: from.u16()?,
             coming: from.option(|from| {
-                Ok(Coming {
+                Ok(PendingMove {
                     hosts: from.value()?,
                     instead_of: from.value()?,
                 })

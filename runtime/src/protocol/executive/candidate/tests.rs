@@ -142,7 +142,7 @@ fn new_leader_announces_itself_immediately() {
     let mut bench = Harness::trying(3);
     let out = bench.promises(1, frontier());
     let leads = |message: &Message| {
-        let stands = crate::protocol::executive::Stands::Leads;
+        let stands = crate::protocol::executive::Candidacy::Leads;
         matches!(message, Message::Heartbeat(heartbeat) if heartbeat.stands == stands)
     };
     assert_eq!(receivers(&out, leads), [1, 2]);

@@ -7,7 +7,7 @@ use crate::protocol::{Input, Protocol, Role};
 
 /// Returns a heartbeat from replica 1 as leader, or from a peer whose last contact with the leader
 /// was `leader_age` milliseconds ago.
-fn heartbeat(stands: Stands, leader_age: Option<u64>) -> Heartbeat {
+fn heartbeat(stands: Candidacy, leader_age: Option<u64>) -> Heartbeat {
     Heartbeat {
         promised: leader(),
         alive: true,
@@ -49,8 +49,8 @@ fn reachable(bench: &mut Harness, replica_count: &[u16]) {
 fn led() -> Harness {
     let mut bench = Harness::new(3);
     pass(&mut bench, 1000);
-    bench.deliver(2, &Message::Heartbeat(heartbeat(Stands::No, None)));
-    bench.deliver(1, &Message::Heartbeat(heartbeat(Stands::Leads, Some(0))));
+    bench.deliver(2, &Message::Heartbeat(heartbeat(Candidacy::No, None)));
+    bench.deliver(1, &Message::Heartbeat(heartbeat(Candidacy::Leads, Some(0))));
     bench
 }
 
@@ -63,7 +63,7 @@ fn stands_after(bench: &mut Harness) -> u64 {
         let passed = bench.now.since(before);
         assert!(passed < Duration::from_secs(1));
         bench.step(Input::Tick);
-        let word = granting(bench, heartbeat(Stands::No, Some(5_000)));
+        let word = granting(bench, heartbeat(Candidacy::No, Some(5_000)));
         bench.deliver(2, &word);
     }
     bench.now.since(before).as_millis() as u64
@@ -73,10 +73,10 @@ fn stands_after(bench: &mut Harness) -> u64 {
 fn silent_peer_or_one_way_link_is_not_connected() {
     let mut bench = Harness::new(3);
     pass(&mut bench, 1000);
-    let mut deaf = heartbeat(Stands::No, None);
+    let mut deaf = heartbeat(Candidacy::No, None);
     deaf.hears = 0b110;
     bench.deliver(2, &Message::Heartbeat(deaf));
-    bench.deliver(1, &Message::Heartbeat(heartbeat(Stands::No, None)));
+    bench.deliver(1, &Message::Heartbeat(heartbeat(Candidacy::No, None)));
     let config = bench.replica.config.clone();
     let (hears, connected) = (config.election_min, config.election_min);
     let at = |time: Time| {
@@ -110,7 +110,7 @@ fn indirectly_reachable_leader_is_neither_hinted_nor_deposed() {
     pass(&mut bench, 1000);
     let before = bench.now;
     while bench.now.since(before) < Duration::from_secs(2) {
-        bench.deliver(2, &Message::Heartbeat(heartbeat(Stands::No, Some(0))));
+        bench.deliver(2, &Message::Heartbeat(heartbeat(Candidacy::No, Some(0))));
         bench.step(Input::Tick);
         assert_eq!(bench.replica.status().role, Role::Following);
         assert_eq!(bench.replica.leader_hint(), None);
@@ -125,7 +125,7 @@ fn connected_candidate_is_not_disrupted() {
         let mut bench = Harness::new(3);
         pass(&mut bench, 1000);
         let before = bench.now;
-        let mut word = heartbeat(Stands::Tries, None);
+        let mut word = heartbeat(Candidacy::Tries, None);
         word.connected = connected;
         let mut followed = true;
         while bench.now.since(before) < Duration::from_secs(1) {
@@ -194,7 +194,7 @@ fn peer_contact_with_suspected_leader_delays_the_election() {
     for age in [0, 10] {
         let mut bench = led();
         reachable(&mut bench, &[0, 2]);
-        let word = heartbeat(Stands::No, Some(age));
+        let word = heartbeat(Candidacy::No, Some(age));
         bench.deliver(2, &Message::Heartbeat(word));
         let took = stands_after(&mut bench);
         assert!((50..=100).contains(&took), "{took} ms");
@@ -202,7 +202,7 @@ fn peer_contact_with_suspected_leader_delays_the_election() {
     let mut bench = led();
     reachable(&mut bench, &[0, 2]);
     pass(&mut bench, 10);
-    let word = heartbeat(Stands::No, Some(9));
+    let word = heartbeat(Candidacy::No, Some(9));
     bench.deliver(2, &Message::Heartbeat(word));
     let took = stands_after(&mut bench);
     assert!((140..=300).contains(&took), "{took} ms");
@@ -256,7 +256,7 @@ fn leader_without_a_quorum_steps_down() {
 #[test]
 fn new_ballot_exceeds_all_promises_of_peers() {
     let mut bench = Harness::new(3);
-    let mut word = heartbeat(Stands::No, None);
+    let mut word = heartbeat(Candidacy::No, None);
     word.promised.round = 7;
     bench.deliver(2, &Message::Heartbeat(word));
     stands_after(&mut bench);

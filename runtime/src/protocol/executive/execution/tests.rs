@@ -175,7 +175,7 @@ fn follower_executes_nothing() {
     command.entries.push(Entry {
         id: id(1),
         acknowledged: 0,
-        what: What::Done {
+        what: EntryKind::Done {
             reply: bytes("answer"),
             delta: bytes("change"),
         },

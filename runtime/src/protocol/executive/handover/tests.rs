@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::protocol::executive::bench::{Harness, receivers};
-use crate::protocol::executive::{Advice, Message, Stands};
+use crate::protocol::executive::{Advice, Candidacy, Message};
 use crate::protocol::{Input, Protocol, Role};
 
 const fn ms(milliseconds: u64) -> Duration {
@@ -70,7 +70,7 @@ fn handover_request_is_accepted_only_from_the_leader() {
         bench.step(Input::Tick);
         bench.deliver(2, &Message::Heartbeat(word.clone()));
         word.promised = word.promised.above(ReplicaId(1));
-        word.stands = Stands::Leads;
+        word.stands = Candidacy::Leads;
         bench.deliver(1, &Message::Heartbeat(word.clone()));
         let (ballot, first) = (word.promised, crate::protocol::LogIndex(1));
         bench.deliver(1, &Message::NextBallot { ballot, first });

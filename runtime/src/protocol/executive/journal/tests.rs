@@ -24,7 +24,7 @@ fn journals(sequence: u64, step: Step) -> Entry {
     Entry {
         id: id(sequence),
         acknowledged: 0,
-        what: What::Journal {
+        what: EntryKind::Journal {
             call: bytes("call"),
             step,
         },
@@ -36,7 +36,7 @@ fn ends(sequence: u64) -> Entry {
     Entry {
         id: id(sequence),
         acknowledged: 0,
-        what: What::Done {
+        what: EntryKind::Done {
             reply: bytes("answer"),
             delta: bytes("change"),
         },
@@ -138,7 +138,7 @@ fn calls_are_sent_once_their_step_and_earlier_executions_commit() {
     let [command] = &proposals(&out)[..] else {
         panic!("expected exactly one proposal");
     };
-    let What::Journal { call, step } = &command.entries[0].what else {
+    let EntryKind::Journal { call, step } = &command.entries[0].what else {
         panic!("{command:?}");
     };
     assert_eq!(

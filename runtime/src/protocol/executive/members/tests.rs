@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::protocol::executive::bench::{Harness, command, frontier, proposals, receivers, up_to};
-use crate::protocol::executive::{Advice, Heartbeat, Stands, Timing, Vote};
+use crate::protocol::executive::{Advice, Candidacy, Heartbeat, Timing, Vote};
 use crate::protocol::{Input, Protocol, Role};
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ fn heartbeat(frontier: Frontier) -> Message {
     Message::Heartbeat(Heartbeat {
         promised: Ballot::ZERO,
         alive: false,
-        stands: Stands::No,
+        stands: Candidacy::No,
         connected: true,
         hears: 0b11,
         leader_age: None,

@@ -14,7 +14,7 @@ fn pass(bench: &mut Harness, millis: u64) {
 /// Whether the replica grants a pre-vote request from replica `to`.
 fn pre_votes(bench: &mut Harness, to: u16) -> bool {
     let mut question = bench.beat();
-    (question.stands, question.advice) = (Stands::Asks, Advice::None);
+    (question.stands, question.advice) = (Candidacy::Asks, Advice::None);
     let out = bench.deliver(to, &Message::Heartbeat(question));
     let pre_vote = |message: &Message| matches!(message, Message::Heartbeat(heartbeat) if heartbeat.advice == Advice::MayStand);
     let told = receivers(&out, pre_vote);
@@ -28,7 +28,7 @@ fn replica_with_active_leader_refuses_pre_vote() {
     pass(&mut bench, 1_000);
     let mut leads = bench.beat();
     leads.promised = leads.promised.above(ReplicaId(1));
-    leads.stands = Stands::Leads;
+    leads.stands = Candidacy::Leads;
     bench.deliver(1, &Message::Heartbeat(leads));
     assert!(!pre_votes(&mut bench, 2));
     pass(&mut bench, 149);
@@ -69,7 +69,7 @@ fn no_ballot_starts_without_pre_votes() {
         word.advice = Advice::MayStand;
         word.timing.answers = Some((Time::ZERO, Duration::ZERO));
         bench.deliver(2, &Message::Heartbeat(word));
-        let asks = |message: &Message| matches!(message, Message::Heartbeat(heartbeat) if heartbeat.stands == Stands::Asks);
+        let asks = |message: &Message| matches!(message, Message::Heartbeat(heartbeat) if heartbeat.stands == Candidacy::Asks);
         asked += receivers(&bench.step(Input::Tick), asks).len();
         let status = bench.replica.status();
         assert_eq!((status.role, status.round), (Role::Following, 0));

@@ -4,7 +4,7 @@ use super::*;
 use crate::protocol::executive::bench::{Harness, bytes, command, id, messages, reply, up_to};
 
 use crate::protocol::executive::transfer::REQUESTS_MAX;
-use crate::protocol::executive::{Entry, What};
+use crate::protocol::executive::{Entry, EntryKind};
 use crate::protocol::offered::SNAPSHOT_BYTES_MAX;
 use crate::protocol::{Bytes, Input, ReplicaId};
 use crate::wire::checksum;
@@ -393,7 +393,7 @@ fn snapshot_includes_the_session_table() {
     let entry = Entry {
         id: id(1),
         acknowledged: 0,
-        what: What::Done {
+        what: EntryKind::Done {
             reply: bytes("answer"),
             delta: bytes("change"),
         },

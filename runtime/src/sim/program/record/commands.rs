@@ -6,7 +6,7 @@ use super::content::short;
 use crate::identity::ServerId;
 use crate::message::ServerRequest;
 use crate::protocol::Bytes;
-use crate::protocol::executive::{Command, Entry, Record as Written, What};
+use crate::protocol::executive::{Command, Entry, EntryKind, Record as Written};
 use crate::wire::Wire;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -73,16 +73,16 @@ impl Commands {
         };
         let from = format!("request {number} of {}", short(session));
         match &entry.what {
-            What::Members(configuration) => {
+            EntryKind::Members(configuration) => {
                 let hosts = configuration.replica_ids().iter();
                 let hosts: Vec<String> = hosts.map(ToString::to_string).collect();
                 format!("the replicas are now {}", hosts.join(", "))
             }
-            What::Done { delta, .. } if delta.is_empty() => {
+            EntryKind::Done { delta, .. } if delta.is_empty() => {
                 format!("{method}, {from}, changed nothing")
             }
-            What::Done { .. } => format!("{method}, {from}"),
-            What::Journal { step, .. } => {
+            EntryKind::Done { .. } => format!("{method}, {from}"),
+            EntryKind::Journal { step, .. } => {
                 let calls = step.calls.iter();
                 let calls: Vec<String> = calls
                     .map(|(server, _)| names.server(ServerId(*server)))

@@ -1,7 +1,7 @@
 //! Logging of the changes that a host observes: server leaders and why they changed, reachability
 //! of hosts, lagging replicas and a slow disk. Each change is logged once.
 
-use super::agreement::Agreement;
+use super::divergence::Agreement;
 use super::refused::Refusals;
 use super::{Effect, Host};
 use crate::clock::Time;
