@@ -1,23 +1,41 @@
-//! Syntax tree to Rust text. See `ARCHITECTURE.md`.
+//! The CMSL compiler, from syntax trees to Rust source.
+//!
+//! To compile a CMSL file as part of a Rust crate, use [`build`] in its build script. The other
+//! items are public only for the `cmsl` command and the tests. They are hidden from this
+//! documentation and may change in any release.
 
 mod analyse;
 pub mod build;
+#[doc(hidden)]
 pub mod check;
+#[doc(hidden)]
 pub mod emit;
 mod fingerprint;
+#[doc(hidden)]
 pub mod format;
+#[doc(hidden)]
 pub mod index;
+#[doc(hidden)]
 pub mod ir;
+#[doc(hidden)]
 pub mod load;
 mod lower;
 mod optimise;
+#[doc(hidden)]
 pub mod package;
+#[doc(hidden)]
 pub mod replicate;
+#[doc(hidden)]
 pub mod report;
 mod resolve;
 
+#[doc(hidden)]
 pub use analyse::{Analysis, Incremental, Version, VersionFile, Work, analyse};
+#[doc(hidden)]
 pub use check::embedding::{RustFile, direct_uses, embedding, embedding_mismatch, lint_settings};
+#[doc(hidden)]
 pub use check::{RULES, check};
+#[doc(hidden)]
 pub use load::{Loaded, load};
+#[doc(hidden)]
 pub use package::package;

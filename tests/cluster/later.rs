@@ -130,7 +130,7 @@ pub fn simulate(seed: u64) -> Result<(), String> {
         beyond: false,
         at_most: Duration::from_secs(600),
         arguments: ["book", "400"].map(str::to_owned).to_vec(),
-        recorded_values: false,
+        draws_picture: false,
         outside: Recordings::new(),
         next: Some(&NEXT),
     };

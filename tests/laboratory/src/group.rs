@@ -101,7 +101,7 @@ impl<S: Service + Default> Group<S> {
                     message,
                 }),
                 Output::Committed { log_index: number } => {
-                    let protocol = self.replicas[index].replica_id.as_ref();
+                    let protocol = self.replicas[index].protocol.as_ref();
                     let command = protocol.and_then(|protocol| protocol.committed(number));
                     self.committed[index].extend(command.map(|command| Command::clone(command)));
                 }
@@ -143,7 +143,7 @@ impl<S: Service + Default> Group<S> {
     /// Returns the status of a replica, or `None` if it is down.
     #[must_use]
     pub fn status(&self, index: usize) -> Option<Status> {
-        let protocol = self.replicas[index].replica_id.as_ref();
+        let protocol = self.replicas[index].protocol.as_ref();
         protocol.map(Protocol::status)
     }
 }

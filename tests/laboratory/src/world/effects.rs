@@ -341,9 +341,9 @@ impl World {
             self.violation = Some(Violation { property, what });
             return;
         };
-        let protocol = ReplicaId(index as u16);
+        let replica_id = ReplicaId(index as u16);
         self.observe(&Observation::Committed {
-            protocol,
+            replica_id,
             command: &command,
         });
         if let Entry::Vacant(place) = self.history.committed.entry(command.log_index()) {

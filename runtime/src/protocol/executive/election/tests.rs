@@ -39,9 +39,9 @@ fn pass(bench: &mut Harness, millis: u64) {
     bench.now = bench.now + Duration::from_millis(millis);
 }
 
-fn reachable(bench: &mut Harness, replica_count: &[u16]) {
-    let replica_count = replica_count.iter().copied().map(ReplicaId).collect();
-    bench.step(Input::Reachable { replica_count });
+fn reachable(bench: &mut Harness, ids: &[u16]) {
+    let replica_ids = ids.iter().copied().map(ReplicaId).collect();
+    bench.step(Input::Reachable { replica_ids });
 }
 
 /// Returns a follower that has just received heartbeats from replica 2 and from the leader, replica
@@ -271,7 +271,7 @@ fn first_replica_of_a_new_group_campaigns_first() {
         let range = (0..50).map(|seed| {
             let configuration =
                 Configuration::new((0..replica_count).map(ReplicaId).collect()).unwrap();
-            let config = Config::new(ReplicaId(replica), configuration);
+            let config = Config::new(ReplicaId(replica_id), configuration);
             let now = Time::from_nanos(1_000_000_000);
             let mut replica = Executive::new(config, seed, now);
             replica.next_ballot = promised;

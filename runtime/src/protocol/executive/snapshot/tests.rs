@@ -398,7 +398,7 @@ fn snapshot_includes_the_session_table() {
             delta: bytes("change"),
         },
     };
-    let limits = Harness::new(1).replica_id.config.sessions;
+    let limits = Harness::new(1).replica.config.sessions;
     shared.sessions.committed(LogIndex(5), &entry, limits);
     let all = Bytes::from(encoded(&shared));
     let whole = Message::Snapshot {
