@@ -110,7 +110,7 @@ impl World {
 
     fn step(&mut self, index: usize, input: Input<'_>) {
         let mut out = Vec::new();
-        let protocol = self.replicas[index].replica_id.as_mut().unwrap();
+        let protocol = self.replicas[index].protocol.as_mut().unwrap();
         protocol.step(input, self.now, &mut out);
         self.perform(index, out);
     }
@@ -242,7 +242,7 @@ impl World {
     }
 
     fn status(&self, index: usize) -> Status {
-        self.replicas[index].replica_id.as_ref().unwrap().status()
+        self.replicas[index].protocol.as_ref().unwrap().status()
     }
 
     /// Returns the round of the highest ballot.
