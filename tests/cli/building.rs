@@ -1,5 +1,5 @@
-//! From a folder to an executable: whatever it is called, with other crates and files, and where
-//! something is missing.
+//! Tests of building a project into an executable: unusual program names, dependencies and included
+//! files, and missing build tools.
 
 use cmsl_tests::{Cmsl, Outcome};
 use std::fs;
@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use tempfile::TempDir;
 
-/// A folder with these files.
+/// Creates a temporary folder with these files, given as path and contents.
 fn folder(files: &[(&str, &str)]) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     for (name, text) in files {
@@ -23,8 +23,8 @@ fn write(folder: &Path, name: &str, text: &str) {
 }
 
 #[test]
-fn what_the_rust_code_uses_comes_along_and_its_changes_are_seen() {
-    // The program and the crate that it uses have one name.
+fn dependencies_and_included_files_are_built_and_tracked() {
+    // The program and its dependency have the same name.
     let settings = "name = \"mine\"\nmain = \"src/main.cmsl\"\nextern = \"src/feed.rs\"\n\
                     [dependencies]\nmine = { path = \"../mine\" }\n";
     let code = "pub fn seen() -> String {\n    let table = include_str!(\"table.csv\");\n    \
@@ -61,14 +61,14 @@ fn what_the_rust_code_uses_comes_along_and_its_changes_are_seen() {
     let place = folder.join("mine/src/lib.rs:1:25");
     assert!(said.contains(place.to_str().unwrap()), "{said}");
     assert!(
-        said.contains("`mine`, a crate that the program uses"),
+        said.contains("dependency `mine` does not compile"),
         "{said}"
     );
     assert!(!said.contains("internal error"), "{said}");
 }
 
 #[test]
-fn a_program_may_be_called_like_what_stands_beside_it() {
+fn program_name_may_be_long_or_match_a_build_folder() {
     let long = "n".repeat(240);
     for name in ["build", "fingerprint", &long] {
         let source = format!("{name}.cmsl");
@@ -82,7 +82,8 @@ fn a_program_may_be_called_like_what_stands_beside_it() {
     }
 }
 
-/// What is said if cargo writes this and fails.
+/// Runs `cmsl run` with a fake cargo that prints `message` on stdout and `complaint` on stderr,
+/// then fails.
 fn said(message: &str, complaint: &str) -> Outcome {
     let script = format!("#!/bin/sh\necho '{message}'\necho '{complaint}' >&2\nexit 101\n");
     let folder = folder(&[("a.cmsl", "void main () { }\n"), ("cargo", &script)]);
@@ -93,7 +94,7 @@ fn said(message: &str, complaint: &str) -> Outcome {
 }
 
 #[test]
-fn what_the_machine_lacks_is_said_with_what_to_do() {
+fn missing_linker_and_full_disk_are_reported_with_advice() {
     let message = "{\"reason\":\"compiler-message\",\"target\":{\"kind\":[\"bin\"],\"name\":\"a\"},\"message\":{\
                    \"rendered\":\"error: linker `cc` not found\\\\n\",\"level\":\"error\",\"spans\":[]}}";
     let linker = said(message, "error: could not compile `a`").stderr;
@@ -101,7 +102,7 @@ fn what_the_machine_lacks_is_said_with_what_to_do() {
     let complaint =
         "error: failed to write `x`\n\nCaused by:\n  No space left on device (os error 28)";
     let disk = said("", complaint).stderr;
-    assert!(disk.contains("\nhelp: make room"), "{disk}");
+    assert!(disk.contains("\nhelp: free some disk space"), "{disk}");
     for text in [linker, disk] {
         assert!(
             !text.contains("internal error") && !text.contains("network"),
@@ -110,10 +111,10 @@ fn what_the_machine_lacks_is_said_with_what_to_do() {
     }
 }
 
-/// Two programs of one name are built in one place; each has a crate of its own, so that cargo is
-/// asked every time.
+/// Two programs with the same name share a build folder. Each has a path dependency, so cargo runs
+/// every time.
 #[test]
-fn programs_of_one_name_are_not_taken_for_each_other() {
+fn programs_with_the_same_name_are_not_confused() {
     let settings = "name = \"twin\"\nmain = \"main.cmsl\"\nextern = \"own.rs\"\n\
                     [dependencies]\nown = { path = \"../own\" }\n";
     let main = "extern \"rust\" { string name (); }\nvoid main () { println (\"{}\", name ()); }\n";

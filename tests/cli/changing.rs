@@ -1,10 +1,11 @@
-//! A program is edited, and finds what it stored before.
+//! Tests that an edited program reads the data that its earlier versions stored.
 
 use cmsl_tests::{Cmsl, Outcome};
 use std::fs;
 use std::path::Path;
 
-/// A program with these types, whose server has these attributes, and what is told of it.
+/// Returns a program with these types and server attributes. The expression `shown` is appended to
+/// the result of `show ()`.
 fn program(types: &str, attributes: &str, shown: &str) -> String {
     format!(
         "{types}
@@ -43,7 +44,7 @@ class note : public base {
 const ATTRIBUTES: &str = "attribute int total; attribute string owner; attribute list<int> steps;
     attribute map<string, note> notes; attribute set<level> met; attribute note last;";
 
-/// What `cmsl check` says of a text and the data of the one that was built last.
+/// Runs `cmsl check` on the source code `text` against the schema of the last build.
 fn check(folder: &Path, text: &str) -> Outcome {
     fs::write(folder.join("shop.cmsl"), text).unwrap();
     let check = Cmsl::new(["check", "shop.cmsl", "--against", "schema.json"]);
@@ -58,7 +59,7 @@ fn run(folder: &Path, text: &str) -> Outcome {
 }
 
 #[test]
-fn an_edited_program_finds_its_data_by_name_or_is_refused() {
+fn an_edited_program_reads_its_data_by_name_or_is_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let prints = |text: &str, expected: &str| {
@@ -74,12 +75,12 @@ fn an_edited_program_finds_its_data_by_name_or_is_refused() {
     let refuses = |text: &str, expected: &str| {
         let outcome = run(folder, text).expect_status(125);
         assert!(outcome.stderr.contains(expected), "{}", outcome.stderr);
-        // The data has several versions of a class; the schema has the last one.
+        // The data holds several versions of a class, but the schema only describes the last.
         let said = check(folder, text).expect_status(1).stderr;
         assert!(said.contains("class `store` was stored with"), "{said}");
     };
     prints(&program(TYPES, ATTRIBUTES, "\"\""), "7 ann 5 text 3 1\n");
-    // Another order everywhere, and new classes, values and attributes.
+    // Reorder everything, and add classes, enum values and attributes.
     let types = "class first { public: attribute int none; }
 class note : public base {
   public:
@@ -98,22 +99,22 @@ enum level { none, high, low };";
         "format (\" {} {} {}\", sizes[2], last->price, last->mood)",
     );
     prints(&edited, "8 ann 50 text 4 2 0 0 none\n");
-    // Wider numbers, also within a list and another class, and a longer array.
+    // Widen numbers, including those in a list and in another class, and lengthen an array.
     let wider = |text: &str| {
         text.replace("int total", "long total")
             .replace("list<int>", "list<long>")
             .replace("int sizes[3]", "int sizes[5]")
     };
-    // What nobody has written stays as it was with the former order of values.
+    // An attribute that was never written keeps its value when the enum is reordered.
     let types = types
         .replace("attribute int weight", "attribute long weight")
         .replace("{ none, high, low }", "{ low, none, high }");
     let shown = "format (\" {} {}\", sizes[4], last->mood)";
     let edited = program(&types, &wider(attributes), shown);
     prints(&edited, "9 ann 50 text 5 2 0 none\n");
-    // A host that starts may not know that its last command is committed, so one more follows.
+    // A restarted host may be unaware that its last command was committed, so add another.
     prints(&edited, "10 ann 50 text 6 2 0 none\n");
-    // What does not fit is refused before anything is changed.
+    // An incompatible edit is rejected before any data is changed.
     let other = wider(attributes).replace("string owner", "int owner");
     let other = program(&types, &other, "\"\"").replace("\"ann\"", "1");
     refuses(
@@ -128,10 +129,10 @@ enum level { none, high, low };";
     let less = wider(attributes).replace("attribute int sizes[5];", "");
     refuses(
         &program(&types, &less, "\"\""),
-        "class `store` was stored with `int[5] sizes`, which it has no more: write `was sizes`",
+        "class `store` was stored with `int[5] sizes`, which it no longer has: write `was sizes`",
     );
     prints(&edited, "11 ann 50 text 7 2 0 none\n");
-    // Unless the class says that it is gone, or what it is called now.
+    // The edit is accepted if the class declares the attribute as dropped or renamed.
     let renamed = wider(attributes)
         .replace("attribute int sizes[5];", "drop sizes;")
         .replace("string owner;", "string keeper was owner;")
@@ -145,9 +146,9 @@ enum level { none, high, low };";
     prints(&renamed, "13 ann 50 text 9 2 true\n");
 }
 
-/// Its log holds calls: an edited method must not execute them again.
+/// The log of a logical server holds calls, which must not be replayed with the edited method.
 #[test]
-fn a_logical_server_goes_on_with_what_the_former_methods_did() {
+fn logical_server_keeps_the_effects_of_old_methods() {
     let folder = tempfile::tempdir().unwrap();
     let former =
         program(TYPES, ATTRIBUTES, "\"\"").replace("model crash", "model crash protocol logical");

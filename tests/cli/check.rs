@@ -1,14 +1,15 @@
-//! `cmsl check` and `cmsl explain`: coded diagnostics, and the pages behind the codes.
+//! Tests of `cmsl check` and `cmsl explain`: diagnostics, their codes and their documentation
+//! pages.
 
 use cmsl_tests::{Cmsl, repository};
 use std::collections::BTreeSet;
 use std::fs;
 
-/// Set to write the pages instead of comparing them.
+/// Environment variable that makes the test write the pages instead of comparing them.
 const UPDATE: &str = "UPDATE_PAGES";
 
 #[test]
-fn an_error_has_a_code_a_place_and_status_1() {
+fn error_has_a_code_a_location_and_status_1() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(
         folder.path().join("a.cmsl"),
@@ -24,12 +25,12 @@ fn an_error_has_a_code_a_place_and_status_1() {
     assert!(outcome.stderr.contains("a.cmsl:2:"), "{}", outcome.stderr);
     assert!(
         !outcome.stderr.contains('\u{1b}'),
-        "colours where there is no terminal"
+        "output is coloured although stderr is not a terminal"
     );
 }
 
 #[test]
-fn a_program_without_errors_passes_in_silence() {
+fn valid_program_passes_without_output() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(
         folder.path().join("a.cmsl"),
@@ -58,7 +59,7 @@ fn every_file_is_checked_even_after_one_with_errors() {
 }
 
 #[test]
-fn an_import_that_is_not_there_is_an_error_where_it_stands() {
+fn missing_import_is_reported_at_its_location() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(
         folder.path().join("a.cmsl"),
@@ -78,7 +79,7 @@ fn an_import_that_is_not_there_is_an_error_where_it_stands() {
 }
 
 #[test]
-fn bytes_that_are_no_text_are_an_error_and_no_panic() {
+fn invalid_utf8_is_an_error() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("a.cmsl"), [0xff, 0xfe, 0x00, 0x80]).unwrap();
     let outcome = Cmsl::new(["check", "a.cmsl"])
@@ -93,7 +94,7 @@ fn bytes_that_are_no_text_are_an_error_and_no_panic() {
 }
 
 #[test]
-fn a_code_is_explained_and_an_unknown_one_is_wrong_usage() {
+fn known_code_is_explained_and_unknown_code_is_a_usage_error() {
     let outcome = Cmsl::new(["explain", "E0101"]).run().expect_status(0);
     assert!(
         outcome.stdout.starts_with("# E0101: "),

@@ -1,10 +1,10 @@
-//! `cmsl deploy` where no machine is reached: what it writes, and what it refuses.
+//! Tests of `cmsl deploy` that need no remote machine: generated manifests and rejected input.
 
 use cmsl_tests::Cmsl;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-/// Five hosts are needed, and the server with fewer replicas survives the loss of one.
+/// A program that needs five hosts, and whose smaller server tolerates the loss of one.
 const PROGRAM: &str = "
 server class store {
   public:
@@ -22,7 +22,7 @@ int main () {
 ";
 
 #[test]
-fn kubernetes_gets_hosts_with_names_and_a_budget() {
+fn kubernetes_manifest_has_named_hosts_and_a_disruption_budget() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("My_store.cmsl");
     fs::write(&program, PROGRAM).unwrap();
@@ -34,11 +34,11 @@ fn kubernetes_gets_hosts_with_names_and_a_budget() {
 }
 
 #[test]
-fn what_is_no_program_reaches_no_machine() {
+fn file_that_is_not_a_program_is_rejected() {
     for (file, why) in [
         (
             "/bin/true",
-            "`/bin/true` is no program that this release of `cmsl build` has written",
+            "`/bin/true` was not built by this release of `cmsl build`",
         ),
         (
             "/nowhere/store",
@@ -50,7 +50,7 @@ fn what_is_no_program_reaches_no_machine() {
     }
 }
 
-/// In place of ssh: a machine with the processor that its name says, which runs scripts here.
+/// A replacement for ssh that runs scripts locally. The machine's name is also its architecture.
 const MACHINE: &str = "#!/bin/sh
 [ \"$1\" = -G ] && { echo 'hostname 127.0.0.1'; exit; }
 machine=$2
@@ -59,7 +59,7 @@ PATH=$(dirname \"$0\")/$machine:$PATH exec sh -c \"$1\"
 ";
 
 #[test]
-fn a_machine_with_another_processor_needs_a_build_of_its_own() {
+fn other_architecture_needs_its_own_build() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("store.cmsl");
     fs::write(&program, PROGRAM).unwrap();
@@ -85,8 +85,8 @@ fn a_machine_with_another_processor_needs_a_build_of_its_own() {
         refused.expect_status(125).stderr
     };
     let said = deploy("vax");
-    assert!(said.contains("does not build programs for vax"), "{said}");
+    assert!(said.contains("cannot build programs for vax"), "{said}");
     let said = deploy("riscv64");
-    let help = "`rustup target add riscv64gc-unknown-linux-gnu` lets it";
+    let help = "run `rustup target add riscv64gc-unknown-linux-gnu`";
     assert!(said.contains(help), "{said}");
 }

@@ -1,5 +1,6 @@
-//! Hosts with an edited program meet the data and the calls of the previous one. Both programs are
-//! in the folder `edited`; `tests/compiler/edits.rs` has what `cmsl check` says of such edits.
+//! Tests that run an edited program against the data and the calls of its previous version. Both
+//! versions are in the folder `edited`. `tests/compiler/edits.rs` tests what `cmsl check` reports
+//! for such edits.
 
 use cmsl_tests::programs::start_hosts;
 use cmsl_tests::{Cmsl, Outcome, build, repository};
@@ -62,7 +63,7 @@ fn a_new_invariant_and_an_unused_initial_value_are_logged_until_the_state_is_wri
 }
 
 #[test]
-fn renamed_classes_and_data_that_fits_open_in_silence_in_both_directions() {
+fn renamed_classes_and_compatible_data_open_without_warnings_in_both_directions() {
     let (data, outcome, log) = upgrade("harmless");
     assert_eq!(outcome.expect_status(0).stdout, "1 1 tea\n");
     assert!(!log.contains('`'), "{log}");
@@ -71,7 +72,7 @@ fn renamed_classes_and_data_that_fits_open_in_silence_in_both_directions() {
 }
 
 #[test]
-fn a_running_program_is_refused_where_parameters_moved_and_served_where_names_changed() {
+fn old_client_is_rejected_if_parameters_moved_but_served_if_names_changed() {
     let (before, after) = (build(BEFORE), build(AFTER));
     let hosts = start_hosts(&after, &[]);
     let call = |program: &Path| {

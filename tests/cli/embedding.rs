@@ -1,5 +1,5 @@
-//! What `cmsl` says of the Rust code behind `extern "rust"`: in terms of the program, never of what
-//! it printed.
+//! Tests of the diagnostics for Rust code behind `extern "rust"`. They must refer to the user's
+//! source, never to generated code.
 
 use cmsl_tests::{Cmsl, Outcome};
 use std::fs;
@@ -53,7 +53,7 @@ pub fn circle(a: f64, b: f64) -> f64 {
 }
 ";
 
-/// The program with its Rust code, in which one text is replaced.
+/// Runs `cmsl` with the arguments `words` after replacing `wrong` with `instead` in the Rust code.
 fn with(wrong: &str, instead: &str, words: &[&str]) -> Outcome {
     let folder = tempfile::tempdir().unwrap();
     assert!(RIGHT.contains(wrong), "{wrong}");
@@ -67,14 +67,14 @@ fn with(wrong: &str, instead: &str, words: &[&str]) -> Outcome {
     Cmsl::new(words).current_dir(&folder).run()
 }
 
-/// What `cmsl check` says, which no longer asks rustc.
+/// Returns the errors that `cmsl check` reports. It does not run rustc.
 fn said(wrong: &str, instead: &str) -> String {
     with(wrong, instead, &["check", "."])
         .expect_status(1)
         .stderr
 }
 
-/// What `cmsl build` says when only rustc can know.
+/// Returns the errors of `cmsl build` for code that passes `cmsl check` but not rustc.
 fn said_by_rustc(wrong: &str, instead: &str) -> String {
     let _ = with(wrong, instead, &["check", "."]).expect_status(0);
     let stderr = with(wrong, instead, &["build", "."])
@@ -86,20 +86,20 @@ fn said_by_rustc(wrong: &str, instead: &str) -> String {
 }
 
 #[test]
-fn code_that_fits_its_declarations_is_built_and_runs() {
+fn code_that_matches_its_declarations_builds_and_runs() {
     let outcome = with("a + b", "a + b", &["run", "."]).expect_status(0);
     assert_eq!(outcome.stdout, "3 3\n", "{}", outcome.stderr);
 }
 
 #[test]
-fn what_is_missing_is_shown_with_the_signature_that_the_declaration_asks_for() {
+fn missing_item_is_reported_with_the_expected_signature() {
     insta::assert_snapshot!("function_missing", said("fn circle", "fn circles"));
     insta::assert_snapshot!("method_missing", said("fn at_end", "fn ended"));
     insta::assert_snapshot!("class_missing", said("Radar", "RadarFeed"));
 }
 
 #[test]
-fn what_takes_or_gives_something_else_is_shown_with_the_signature_that_the_declaration_asks_for() {
+fn mismatched_item_is_reported_with_the_expected_signature() {
     insta::assert_snapshot!("parameter_of_another_type", said("b: f64)", "b: i32)"));
     insta::assert_snapshot!("parameters_too_many", said("b: f64)", "b: f64, _c: f64)"));
     insta::assert_snapshot!(
@@ -111,14 +111,14 @@ fn what_takes_or_gives_something_else_is_shown_with_the_signature_that_the_decla
 }
 
 #[test]
-fn references_to_wholes_and_results_with_errors_fit_too() {
+fn string_references_and_fallible_results_are_accepted() {
     let _ = with("_path: &str", "_path: &String", &["check", "."]).expect_status(0);
     let optional = "-> Result<bool, std::fmt::Error>";
     let _ = with("-> bool", optional, &["check", "."]).expect_status(0);
 }
 
 #[test]
-fn what_only_rustc_sees_is_said_of_the_declaration() {
+fn mismatch_found_by_rustc_is_reported_at_the_declaration() {
     let aliased = said_by_rustc(
         "pub fn circle(a: f64, b: f64) -> f64 {",
         "type Angle = i32;\npub fn circle(a: Angle, b: f64) -> f64 {\n    let a = f64::from(a);",
@@ -136,14 +136,14 @@ fn what_only_rustc_sees_is_said_of_the_declaration() {
 }
 
 #[test]
-fn a_mistake_inside_the_users_rust_is_shown_as_rustc_says_it() {
+fn error_in_user_code_is_shown_in_rustc_format() {
     let stderr = said_by_rustc("a + b", "a + c");
     assert!(stderr.contains("error[E0425]"), "{stderr}");
     assert!(stderr.contains("feed.rs:23:9"), "{stderr}");
 }
 
 #[test]
-fn what_is_declared_may_be_handed_the_way_to_what_is_outside() {
+fn extern_functions_may_take_an_outside_parameter() {
     for (wrong, instead) in [
         ("fn circle(a", "fn circle(_: &cmsl_runtime::Outside, a"),
         (
@@ -158,7 +158,7 @@ fn what_is_declared_may_be_handed_the_way_to_what_is_outside() {
         let outcome = with(wrong, instead, &["run", "."]).expect_status(0);
         assert_eq!(outcome.stdout, "3 3\n", "{}", outcome.stderr);
     }
-    // It stands before all others, and is borrowed.
+    // The `Outside` parameter must come first and be a reference.
     insta::assert_snapshot!(
         "outside_in_the_wrong_place",
         said("b: f64)", "b: f64, outside: &mut cmsl_runtime::Outside)")

@@ -33,11 +33,11 @@ fn files_and_folders_are_formatted_in_place() {
     assert_eq!(text(folder.path(), "b/c.cmsl"), GOOD);
     assert_eq!(text(folder.path(), "b/notes.txt"), UGLY);
     let names = fs::read_dir(folder.path().join("b")).unwrap().count();
-    assert_eq!(names, 2, "something was left behind");
+    assert_eq!(names, 2, "a temporary file was left behind");
 }
 
 #[test]
-fn check_names_what_is_not_formatted_and_changes_nothing() {
+fn check_lists_unformatted_files_and_changes_nothing() {
     let folder = folder(&[("a.cmsl", UGLY), ("b.cmsl", GOOD)]);
     let outcome = Cmsl::new(["fmt", "--check", "."])
         .current_dir(&folder)
@@ -52,7 +52,7 @@ fn check_names_what_is_not_formatted_and_changes_nothing() {
 }
 
 #[test]
-fn a_file_with_errors_stays_and_the_others_are_formatted() {
+fn file_with_errors_is_skipped_and_others_are_formatted() {
     let folder = folder(&[("a.cmsl", "void main ( {}"), ("b.cmsl", UGLY)]);
     let outcome = Cmsl::new(["fmt", "."])
         .current_dir(&folder)
@@ -78,7 +78,7 @@ fn stdin_is_formatted_to_stdout() {
 }
 
 #[test]
-fn what_does_not_exist_is_said() {
+fn missing_file_and_folder_without_sources_are_reported() {
     let folder = folder(&[("empty/notes.txt", "")]);
     let outcome = Cmsl::new(["fmt", "none.cmsl"])
         .current_dir(&folder)
@@ -92,7 +92,7 @@ fn what_does_not_exist_is_said() {
 }
 
 #[test]
-fn relations_to_classes_of_imported_files_are_called_so() {
+fn imported_types_decide_between_attribute_and_relation() {
     let folder = folder(&[
         ("parts/a.cmsl", "import \"b.cmsl\";\nenum colour { red }\n"),
         (

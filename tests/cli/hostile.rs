@@ -1,28 +1,27 @@
-//! Hostile sources: a diagnostic with a place and status 1, in little time and memory; or, where
-//! nothing is wrong with them but their size, no complaint.
+//! Tests with pathological source code. Invalid input must produce a diagnostic with a location and
+//! status 1, within limits of time and memory. Input that is merely large must be accepted.
 
 use cmsl_tests::{Cmsl, Outcome, run};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs;
 
-/// What the address space of the command is limited to.
+/// Limit on the command's address space.
 const KIBIBYTES_MAX: u32 = 512 << 10;
 
-/// The seconds of the processor, not of the clock, that a refusal may take. The command under test
-/// is not optimised and takes two on a slow machine; what grows with the square of a text takes
-/// minutes.
+/// CPU time limit for rejecting a program. The unoptimised command needs two seconds on a slow
+/// machine, whereas a quadratic algorithm would need minutes.
 const REFUSAL_SECONDS_MAX: u32 = 10;
 
-/// The same for a program that is large.
+/// CPU time limit for accepting a large program.
 const SECONDS_MAX: u32 = 30;
 
-/// `cmsl check` on files, of which the first is the root, with little memory.
+/// Runs `cmsl check` within the default limits. The first file is the root.
 fn check(files: &[(&str, &[u8])]) -> Outcome {
     check_within(REFUSAL_SECONDS_MAX, KIBIBYTES_MAX, files)
 }
 
-/// What uses more seconds of the processor, or more memory, is killed.
+/// Runs `cmsl check` with these limits on CPU time and memory.
 fn check_within(seconds: u32, kibibytes: u32, files: &[(&str, &[u8])]) -> Outcome {
     let folder = tempfile::tempdir().unwrap();
     for (name, bytes) in files {
@@ -49,21 +48,24 @@ fn refused(what: &str, text: impl AsRef<[u8]>) {
         "{what}: {}",
         outcome.stderr
     );
-    assert!(outcome.stderr.len() < 100_000, "{what}: a long message");
+    assert!(
+        outcome.stderr.len() < 100_000,
+        "{what}: the message is too long"
+    );
 }
 
 #[test]
-fn what_is_no_text_is_refused() {
+fn binary_and_oversized_files_are_rejected() {
     refused("not UTF-8", b"void main () { println (\"\xff\"); }");
     refused("NUL", b"void main () { println (\"\0\"); }");
     refused("too large", vec![b' '; 64 << 20]);
 }
 
-/// What nests: the recursive rules of the grammar that it goes through, what is repeated before the
-/// middle and behind.
+/// A nesting construct: the recursive grammar rules that it exercises, its opening text and its
+/// closing text.
 type Nested = (&'static str, &'static str, &'static str);
 
-/// In an expression.
+/// Expressions that nest.
 const EXPRESSIONS: &[Nested] = &[
     ("expr primary operand", "(", ")"),
     ("", "- ", ""),
@@ -98,7 +100,7 @@ const EXPRESSIONS: &[Nested] = &[
     ("", "a::f (", ")"),
 ];
 
-/// As a statement.
+/// Statements that nest.
 const STATEMENTS: &[Nested] = &[
     ("block statement good_statement keyword_statement", "{", "}"),
     ("if_statement body condition", "if (a) ", ""),
@@ -116,7 +118,7 @@ const STATEMENTS: &[Nested] = &[
     ("accept_statement", "accept (a, 1) timeout (1.0) { ", "}"),
 ];
 
-/// Where an expression stands that nests: the text around it.
+/// Contexts for a nested expression, with the text before and after it.
 const PLACES: &[Nested] = &[
     ("simple", "void main () { x[1] = ", "; }"),
     (
@@ -146,7 +148,7 @@ const PLACES: &[Nested] = &[
     ("", "class c { attribute int x = ", "; }"),
 ];
 
-/// Where a type stands that nests.
+/// Contexts for a nested type, with the text before and after it.
 const TYPED: &[Nested] = &[
     ("type generic", "", " x;"),
     ("", "typedef ", " t;"),
@@ -168,7 +170,7 @@ fn nested(open: &str, middle: &str, close: &str) -> String {
 }
 
 #[test]
-fn nesting_and_literals_without_bound_are_refused() {
+fn unbounded_nesting_and_literals_are_rejected() {
     for (_, open, close) in EXPRESSIONS {
         let text = nested(open, "1", close);
         refused(open, format!("void main () {{ x = {text}; }}"));
@@ -193,7 +195,7 @@ fn nesting_and_literals_without_bound_are_refused() {
 }
 
 #[test]
-fn each_rule_of_the_grammar_that_may_stand_in_itself_is_nested() {
+fn every_recursive_grammar_rule_is_covered() {
     let rules = rules();
     let stands_in_itself = |rule: &str| {
         let mut inside: BTreeSet<&str> = BTreeSet::new();
@@ -209,7 +211,8 @@ fn each_rule_of_the_grammar_that_may_stand_in_itself_is_nested() {
         .into_iter()
         .flatten();
     let mut nested: BTreeSet<&str> = tables.flat_map(|(rules, ..)| rules.split(' ')).collect();
-    // What takes the text that no rule took; and the modules of the test above.
+    // `braces` and `parentheses` skip text that no other rule matched. The test above nests
+    // `module` separately.
     nested.extend(["braces", "parentheses", "module"]);
     let missing: Vec<&str> = rules
         .keys()
@@ -219,7 +222,7 @@ fn each_rule_of_the_grammar_that_may_stand_in_itself_is_nested() {
     assert!(rules.len() > 100 && missing.is_empty(), "{missing:?}");
 }
 
-/// The rules of the grammar, and which others each of them names.
+/// Returns each grammar rule with the rules that it refers to.
 fn rules() -> BTreeMap<&'static str, Vec<&'static str>> {
     const GRAMMAR: &str = include_str!("../../cmsl-parser/src/cmsl.pest");
     let mut rules: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
@@ -233,7 +236,7 @@ fn rules() -> BTreeMap<&'static str, Vec<&'static str>> {
         if !line.starts_with(' ') && !head.is_empty() {
             rule = head.trim();
         }
-        // What stands between quotes is text.
+        // Skip quoted literals.
         let words = body
             .split('"')
             .step_by(2)
@@ -247,7 +250,7 @@ fn rules() -> BTreeMap<&'static str, Vec<&'static str>> {
     rules
 }
 
-/// A program of a few constructs, one of them this often.
+/// Asserts that `cmsl check` accepts a large program within the limits.
 fn accepted(what: &str, text: &str) {
     let outcome = check_within(
         SECONDS_MAX,
@@ -266,7 +269,7 @@ fn repeated(count: usize, part: impl Fn(usize) -> String) -> String {
 
 #[test]
 #[ignore = "takes long"]
-fn a_million_terms_are_a_program() {
+fn a_million_terms_are_accepted() {
     for (op, ty, term) in [
         ("+", "int", "x"),
         ("-", "long", "1"),
@@ -283,7 +286,7 @@ fn a_million_terms_are_a_program() {
 
 #[test]
 #[ignore = "takes long"]
-fn a_hundred_thousand_of_anything_are_a_program() {
+fn a_hundred_thousand_of_each_construct_are_accepted() {
     const MANY: usize = 100_000;
     let arms = repeated(MANY, |n| format!("if (x == {n}) {{ x = 1; }} else "));
     accepted(
@@ -307,7 +310,7 @@ fn a_hundred_thousand_of_anything_are_a_program() {
 }
 
 #[test]
-fn what_leads_on_without_bound_is_refused() {
+fn unbounded_chains_of_definitions_are_rejected() {
     let bases = repeated(2_000, |n| format!("class c{n} : public c{} {{ }}\n", n + 1));
     refused("bases before", format!("{bases} class c2000 {{ }}"));
     let bases = repeated(2_000, |n| format!("class c{} : public c{n} {{ }}\n", n + 1));
@@ -337,9 +340,9 @@ fn what_leads_on_without_bound_is_refused() {
     );
 }
 
-/// Each mistake may look at everything that could have been meant.
+/// Each error may search all declarations for a suggestion, which could take quadratic time.
 #[test]
-fn mistakes_without_number_are_refused_in_time() {
+fn thousands_of_errors_are_reported_in_time() {
     const MANY: usize = 5_000;
     let names = repeated(MANY, |n| {
         format!("int aaa{n} () {{ return bbb{n} () + ccc{n}; }}\n")
@@ -347,8 +350,8 @@ fn mistakes_without_number_are_refused_in_time() {
     refused("unknown names", names);
     let types = repeated(MANY, |n| format!("t{n} x{n};\n"));
     refused("unknown types", types);
-    refused("what does not parse", "int = ;\n".repeat(MANY));
-    refused("twins", "int f () { return 1; }\n".repeat(MANY));
+    refused("syntax errors", "int = ;\n".repeat(MANY));
+    refused("duplicates", "int f () { return 1; }\n".repeat(MANY));
     let overloads = repeated(MANY, |n| {
         format!("class c{n} {{ }} int f (c{n} x) {{ return 1; }}\n")
     });
@@ -358,7 +361,7 @@ fn mistakes_without_number_are_refused_in_time() {
 }
 
 #[test]
-fn a_circle_of_imports_is_refused() {
+fn import_cycle_is_rejected() {
     let outcome = check(&[
         ("a.cmsl", b"import \"b.cmsl\";\nvoid main () {}"),
         ("b.cmsl", b"import \"a.cmsl\";"),
@@ -368,7 +371,7 @@ fn a_circle_of_imports_is_refused() {
 }
 
 #[test]
-fn a_byte_order_mark_other_line_ends_and_the_words_of_rust_are_accepted() {
+fn byte_order_mark_crlf_and_rust_keywords_are_accepted() {
     let text = "\u{feff}int fn (int impl) {\r\n    int let = impl; // c\r\n    return let;\r\n}\r\n\
                 void main () {\r\n    int match = fn (1);\r\n    println (\"{}\", match);\r\n}\r\n";
     let outcome = check(&[("a.cmsl", text.as_bytes())]);

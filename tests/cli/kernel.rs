@@ -1,5 +1,5 @@
-//! `BIN kernel` as an operator starts it: its help, and that neither a closed terminal nor a lost
-//! log ends it.
+//! Tests of `BIN kernel` as an operator runs it: its help, and that it survives a closed terminal
+//! and a closed log.
 
 use cmsl_harness::{Process, Signal};
 use cmsl_tests::{Cmsl, Outcome, run};
@@ -16,7 +16,7 @@ fn ledger(words: &[&str]) -> Outcome {
 }
 
 #[test]
-fn help_explains_every_option_and_a_mistake_names_them() {
+fn help_lists_every_option_and_errors_show_the_usage() {
     for word in ["--help", "-h"] {
         let outcome = ledger(&["kernel", word]).expect_status(0);
         let options = "--name --listen --peers --data --volatile --with-parent --help";
@@ -38,14 +38,15 @@ fn help_explains_every_option_and_a_mistake_names_them() {
         let usage = format!("\nUsage: cluster-program {} --", words[0]);
         assert!(said.contains(why) && said.contains(&usage), "{said}");
     }
-    // All else is main's, as it is in programs that explain themselves.
+    // All other arguments go to `main`, so that a program can have its own `--help`.
     let main = ledger(&["--help"]).expect_status(1).stdout;
     assert!(main.contains("unknown command [\"--help\"]"), "{main}");
 }
 
 #[test]
 fn a_host_in_the_background_outlives_an_interrupt_and_its_terminal() {
-    // A script's shell has what it starts with `&` ignore SIGINT; `nohup` does so with SIGHUP.
+    // A non-interactive shell makes commands started with `&` ignore SIGINT, and `nohup` makes them
+    // ignore SIGHUP.
     let ignoring = "trap '' INT HUP; exec \"$0\" kernel --name a --listen 127.0.0.1:0 --volatile";
     let mut child = Process::spawn(
         Command::new("sh")
@@ -56,12 +57,12 @@ fn a_host_in_the_background_outlives_an_interrupt_and_its_terminal() {
     );
     let line = child.read_line();
     let address = line.trim().strip_prefix("listening ").unwrap().to_owned();
-    // Nobody reads its log any more.
+    // Close the pipes, so that writing the log fails.
     drop((child.stdout.take(), child.stderr.take()));
     for signal in [Signal::INT, Signal::HUP] {
         child.signal(signal);
     }
-    // This is worth a line in the log.
+    // Send an invalid request, which the host logs.
     let mut stream = TcpStream::connect(&address).unwrap();
     stream.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
     let _ = stream.read_to_end(&mut Vec::new());

@@ -1,10 +1,10 @@
-//! `cmsl check --effects` and `--message-format json`: what the compiler knows, for people and for
-//! programs.
+//! Tests of the compiler's reports: `cmsl check --effects`, `--explain-parallel` and
+//! `--message-format json`.
 
 use cmsl_tests::Cmsl;
 use std::fs;
 
-/// A program in a folder of its own, and what a command says about it.
+/// Runs `cmsl check` on `program` with the extra arguments `words`, and returns its stdout.
 fn said(program: &str, words: &[&str], status: i32) -> String {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("a.cmsl"), program).unwrap();
@@ -58,7 +58,7 @@ fn the_table_of_effects_says_what_each_method_may_do() {
 }
 
 #[test]
-fn effects_as_json_are_one_object_a_line() {
+fn effects_as_json_are_one_object_per_line() {
     let text = said(EFFECTS, &["--effects", "--message-format", "json"], 0);
     let rows: Vec<serde_json::Value> = text
         .lines()

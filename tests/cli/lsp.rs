@@ -1,4 +1,4 @@
-//! `cmsl lsp` as an editor meets it.
+//! Tests of `cmsl lsp`, driven through the Language Server Protocol.
 
 mod client;
 mod completion;
@@ -79,7 +79,7 @@ fn codes(diagnostics: &[Value]) -> Vec<&str> {
 }
 
 #[test]
-fn diagnostics_follow_what_is_typed() {
+fn diagnostics_follow_edits() {
     let (_folder, path) = folder();
     let mut client = Client::start();
     let uri = opened(&mut client, &path);
@@ -99,7 +99,7 @@ fn diagnostics_follow_what_is_typed() {
 }
 
 #[test]
-fn unsaved_buffers_stand_before_files() {
+fn unsaved_buffers_take_precedence_over_files() {
     let (_folder, path) = folder();
     let mut client = Client::start();
     let main = opened(&mut client, &path);
@@ -108,7 +108,7 @@ fn unsaved_buffers_stand_before_files() {
     assert_eq!(
         codes(&wrong),
         ["E0204"],
-        "`label` is gone in the buffer alone"
+        "`label` was renamed in the unsaved buffer"
     );
     client.replace(&shapes, SHAPES);
     assert!(client.diagnostics(&main).is_empty());
@@ -116,7 +116,7 @@ fn unsaved_buffers_stand_before_files() {
 }
 
 #[test]
-fn hover_says_type_documentation_and_effects() {
+fn hover_shows_type_documentation_and_effects() {
     let (_folder, path) = folder();
     let mut client = Client::start();
     let uri = opened(&mut client, &path);
@@ -127,7 +127,7 @@ fn hover_says_type_documentation_and_effects() {
     assert_eq!(
         said("s->ar|ea"),
         "```cmsl\ndouble shape::area () const\n```\n\nHow large it is.\n\n*reads state*",
-        "an overrider reads it"
+        "an overriding method reads state"
     );
     assert_eq!(said("nam|es.append"), "```cmsl\nlist<string> names\n```");
     assert_eq!(
@@ -147,7 +147,7 @@ fn hover_says_type_documentation_and_effects() {
 }
 
 #[test]
-fn hover_says_what_is_predefined() {
+fn hover_describes_predefined_names() {
     let (_folder, path) = folder();
     let mut client = Client::start();
     let uri = opened(&mut client, &path);
@@ -157,7 +157,7 @@ fn hover_says_what_is_predefined() {
     };
     assert_eq!(
         said("len|gth (names)"),
-        "```cmsl\nint length (T x)\n```\n\nChars of a string, elements of a collection or array, objects of a reference."
+        "```cmsl\nint length (T x)\n```\n\nThe number of chars in a string, elements in a collection or array, or objects in a reference."
     );
     assert!(
         said("print|ln (\"{} {}\"").starts_with("```cmsl\nvoid println (string template, …)\n")
@@ -170,7 +170,7 @@ fn hover_says_what_is_predefined() {
 }
 
 #[test]
-fn places_are_right_with_a_byte_order_mark_and_line_ends_of_two_characters() {
+fn positions_are_correct_with_byte_order_mark_and_crlf() {
     let (_folder, path) = folder();
     let mut client = Client::start();
     let text = format!("\u{feff}{}", MAIN.replace('\n', "\r\n"));
@@ -280,7 +280,7 @@ fn requests_before_a_change_are_answered_before_it() {
 }
 
 #[test]
-fn formatting_gives_the_one_style_and_leaves_broken_texts_alone() {
+fn formatting_is_idempotent_and_skips_invalid_source() {
     let mut client = Client::start();
     let folder = tempfile::tempdir().unwrap();
     let text = "void main ( ) {println(\"ä😀\") ;\n\n\n}  // end\n";
@@ -303,7 +303,7 @@ fn formatting_gives_the_one_style_and_leaves_broken_texts_alone() {
 }
 
 #[test]
-fn the_grammar_of_editors_knows_the_words_of_the_language() {
+fn editor_grammar_lists_all_keywords() {
     let folder = cmsl_tests::repository().join("editors/vscode");
     let read = |name: &str| -> Value {
         serde_json::from_str(&fs::read_to_string(folder.join(name)).unwrap()).unwrap()
@@ -317,7 +317,7 @@ fn the_grammar_of_editors_knows_the_words_of_the_language() {
     let text = "void main () {  }";
     let uri = client.open(&folder.join("a.cmsl"), text);
     let proposals = client.at("textDocument/completion", &uri, "{ | }");
-    // 14 is the protocol's kind of keywords.
+    // 14 is `CompletionItemKind.Keyword`.
     let items = proposals["items"].as_array().unwrap().iter();
     let words: Vec<&str> = items
         .filter(|item| item["kind"] == 14)

@@ -1,4 +1,5 @@
-//! The `cmsl` command as a user meets it: words in, status and text out.
+//! End-to-end tests of the `cmsl` command: they pass arguments, and check the exit status and
+//! output.
 
 mod building;
 mod changing;

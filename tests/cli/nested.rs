@@ -46,11 +46,11 @@ void main ()
 }
 "#;
 
-/// Says something else in each process.
+/// An extern function whose result depends on the process.
 const RUST: &str = "pub fn sample() -> i32 { (std::process::id() % 9) as i32 }\n";
 
 #[test]
-fn each_host_may_end_while_a_method_calls_another_server() {
+fn each_host_may_crash_while_a_method_calls_another_server() {
     let folder = tempfile::tempdir().unwrap();
     let files = [
         ("cmsl.toml", "main = \"a.cmsl\"\nextern = \"a.rs\"\n"),

@@ -1,4 +1,4 @@
-//! `cmsl new`: what it makes, and what it leaves alone.
+//! Tests of `cmsl new`: the files that it creates, and the folders and names that it rejects.
 
 use cmsl_tests::Cmsl;
 
@@ -32,7 +32,7 @@ fn a_folder_that_exists_is_left_alone() {
         .run()
         .expect_status(2);
     assert!(
-        outcome.stderr.contains("`auction` exists already"),
+        outcome.stderr.contains("`auction` already exists"),
         "{}",
         outcome.stderr
     );
@@ -40,7 +40,7 @@ fn a_folder_that_exists_is_left_alone() {
 }
 
 #[test]
-fn a_name_that_is_none_is_refused() {
+fn invalid_name_is_rejected() {
     let folder = tempfile::tempdir().unwrap();
     for name in ["8bit", "a b", "..", "/"] {
         let outcome = Cmsl::new(["new", name])
@@ -48,7 +48,9 @@ fn a_name_that_is_none_is_refused() {
             .run()
             .expect_status(2);
         assert!(
-            outcome.stderr.contains("does not end in a name"),
+            outcome
+                .stderr
+                .contains("does not end in a valid program name"),
             "{name}: {}",
             outcome.stderr
         );
@@ -67,6 +69,9 @@ fn the_new_program_and_its_test_run() {
         let command = Cmsl::new(["run", program]).current_dir(&auction);
         command.run().expect_status(0).stdout
     };
-    assert_eq!(run("."), "refused: amounts only grow\napples: 30\n");
+    assert_eq!(
+        run("."),
+        "refused: the amount must not be negative\napples: 30\n"
+    );
     assert_eq!(run("tests/counter.cmsl"), "");
 }

@@ -1,5 +1,5 @@
-//! Rust code behind `extern` in the simulator: what it takes from outside follows from the seed,
-//! and nothing gets out.
+//! Tests of Rust code behind `extern` in the simulator: the seed determines all its inputs, and it
+//! has no effect on the real machine.
 
 use cmsl_tests::{Cmsl, Outcome};
 use std::collections::BTreeSet;
@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 const EXTERNS: &str = include_str!("outside/externs.rs");
 
-/// A folder with the program, in whose Rust code one text is replaced.
+/// Creates a folder with the program, replacing `replaced` with `instead` in its Rust code.
 fn program(replaced: &str, instead: &str) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     assert!(EXTERNS.contains(replaced), "{replaced}");
@@ -29,7 +29,7 @@ fn simulate(folder: &Path, words: &[&str]) -> Outcome {
     sim.current_dir(folder).run()
 }
 
-/// The program's own lines.
+/// Returns the lines that the program printed, without those of the simulator.
 fn printed(outcome: &Outcome) -> Vec<&str> {
     let lines = outcome.stdout.lines();
     lines.filter(|line| !line.starts_with("-- ")).collect()
@@ -42,7 +42,7 @@ fn talk(folder: &Path, seed: &str) -> Outcome {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_run_and_another_one_another() {
+fn seed_determines_the_run() {
     let folder = program("", "");
     let outcomes = ["1", "2", "3"].map(|seed| talk(folder.path(), seed));
     for outcome in &outcomes {
@@ -50,7 +50,7 @@ fn the_same_seed_gives_the_same_run_and_another_one_another() {
         let lines = printed(outcome);
         let has = |what: &str| lines.iter().any(|line| line.contains(what));
         assert!(has("synced") && has("line 2 "), "{lines:#?}");
-        // Main is a machine of its own, with files of its own.
+        // `main` runs on a separate simulated machine with its own files.
         assert!(has("not here: "), "{lines:#?}");
         assert!(
             has("true said main at ") && has("true said host3 at "),
@@ -59,7 +59,7 @@ fn the_same_seed_gives_the_same_run_and_another_one_another() {
         assert!(has("sum 190, ") && has("10000 bytes in "), "{lines:#?}");
         assert!(
             has(
-                "connection refused: in this simulation nobody listens at 10.1.2.3:80; `cmsl sim --outside 10.1.2.3:80=FILE`"
+                "connection refused: in this simulation nothing listens at 10.1.2.3:80; `cmsl sim --outside 10.1.2.3:80=FILE`"
             ),
             "{lines:#?}"
         );
@@ -68,10 +68,10 @@ fn the_same_seed_gives_the_same_run_and_another_one_another() {
     assert_eq!(again.stdout, outcomes[1].stdout);
     let first: BTreeSet<&str> = outcomes.iter().map(|run| printed(run)[0]).collect();
     assert_eq!(first.len(), 3, "{outcomes:#?}");
-    // The simulated files are nowhere else.
+    // Simulated files never reach the real disk.
     assert!(!folder.path().join("notes").exists());
 
-    // A host that loses its power has what was synced, and of the rest what chance leaves.
+    // After a power loss, a host keeps the synced data and a random part of the rest.
     let mut lost = 0;
     for (number, seed) in ["1", "2", "3", "4"].into_iter().enumerate() {
         for fault in [
@@ -94,11 +94,14 @@ fn the_same_seed_gives_the_same_run_and_another_one_another() {
             }
         }
     }
-    assert!(lost >= 2, "power was lost four times, and nothing with it");
+    assert!(
+        lost >= 2,
+        "fewer than two of four power losses lost unsynced data"
+    );
 }
 
 #[test]
-fn what_runs_in_the_simulator_runs_in_production() {
+fn simulated_program_also_runs_in_production() {
     let folder = program("", "");
     let listening = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listening.local_addr().unwrap().to_string();
@@ -108,7 +111,8 @@ fn what_runs_in_the_simulator_runs_in_production() {
         .replace("0.0.0.0:9000", "127.0.0.1:0")
         .replace("host2:9000", "127.0.0.1:1")
         .replace("10.1.2.3:80", "127.0.0.1:1");
-    // Nobody can know a port that is drawn: who asks is refused.
+    // The test cannot know the port that the system assigns, so remove the calls that connect to
+    // it.
     let text = text
         .replace(
             "    println (\"{}\", ask (\"127.0.0.1:1\", \"main\"));\n",
@@ -136,11 +140,11 @@ fn what_runs_in_the_simulator_runs_in_production() {
         outcome.stdout
     );
     assert!(has("onnection refused"), "{}", outcome.stdout);
-    assert!(!path.exists(), "main removed it");
+    assert!(!path.exists(), "main should have removed the file");
 }
 
 #[test]
-fn code_that_goes_past_the_simulator_is_named_with_what_to_use_instead() {
+fn code_that_bypasses_the_simulator_gets_a_warning() {
     let folder = program("outside.now()\n", "stamp()\n");
     let text = fs::read_to_string(folder.path().join("externs.rs")).unwrap();
     let more = "use std::time::{self, SystemTime as Calendar};\n\nfn stamp() -> i64 {\n    \
@@ -160,15 +164,15 @@ fn code_that_goes_past_the_simulator_is_named_with_what_to_use_instead() {
 }
 
 #[test]
-fn recordings_that_are_not_there_and_addresses_that_are_none_are_refused() {
+fn missing_recordings_and_invalid_addresses_are_rejected() {
     let folder = program("", "");
     for (recording, says) in [
         ("127.0.0.1:1=none.bin", "--outside: cannot read none.bin: "),
         (
             "127.0.0.1=heard.bin",
-            "names no recording; write 127.0.0.1:30005=FILE",
+            "is not of the form ADDRESS=FILE; write 127.0.0.1:30005=FILE",
         ),
-        ("heard.bin", "names no recording"),
+        ("heard.bin", "is not of the form ADDRESS=FILE"),
     ] {
         let outcome = simulate(folder.path(), &["--outside", recording]).expect_status(2);
         assert!(outcome.stderr.contains(says), "{}", outcome.stderr);

@@ -45,7 +45,7 @@ fn text(folder: &Path) -> String {
 }
 
 #[test]
-fn each_new_becomes_a_server_and_the_rest_stays_as_it_was() {
+fn each_new_becomes_a_server_and_the_rest_is_unchanged() {
     let folder = program(BEFORE);
     let outcome = replicate(&folder, &["--class", "counter"]).expect_status(0);
     let expected = BEFORE
@@ -76,7 +76,7 @@ fn each_new_becomes_a_server_and_the_rest_stays_as_it_was() {
 }
 
 #[test]
-fn all_properties_can_be_given_and_one_line_be_meant() {
+fn all_properties_can_be_set_for_a_single_line() {
     let folder = program(BEFORE);
     let words = [
         "--class",
@@ -123,7 +123,7 @@ fn an_imported_file_is_edited_too() {
 }
 
 #[test]
-fn nothing_is_changed_where_the_outcome_would_be_wrong() {
+fn nothing_is_changed_if_the_result_would_not_compile() {
     let wrong = "class box { public: attribute int n; };\n\
                  void main () { box b = new box; println (\"{}\", b->n); }\n";
     let folder = program(wrong);
@@ -134,7 +134,7 @@ fn nothing_is_changed_where_the_outcome_would_be_wrong() {
         outcome.stderr
     );
     assert!(
-        outcome.stderr.contains("nothing was changed"),
+        outcome.stderr.contains("no files were changed"),
         "{}",
         outcome.stderr
     );
@@ -142,7 +142,7 @@ fn nothing_is_changed_where_the_outcome_would_be_wrong() {
 }
 
 #[test]
-fn a_class_that_is_not_there_is_wrong_usage() {
+fn unknown_class_or_line_is_a_usage_error() {
     let folder = program(BEFORE);
     let outcome = replicate(&folder, &["--class", "conuter"]).expect_status(2);
     assert!(
@@ -152,7 +152,9 @@ fn a_class_that_is_not_there_is_wrong_usage() {
     );
     let outcome = replicate(&folder, &["--class", "counter", "--line", "1"]).expect_status(2);
     assert!(
-        outcome.stderr.contains("line 1 makes no"),
+        outcome
+            .stderr
+            .contains("line 1 does not create a `counter`"),
         "{}",
         outcome.stderr
     );

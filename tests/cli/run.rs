@@ -1,6 +1,7 @@
-//! `cmsl run`: statuses, signals, kills and restarts, and what it leaves behind: nothing.
+//! Tests of `cmsl run`: exit statuses, signals, kills and restarts, and cleanup of processes and
+//! files.
 //!
-//! The program is the ledger of the cluster tests, so that these tests need no compilation.
+//! The program is the ledger of the cluster tests, so these tests need no compilation.
 
 use cmsl_harness::{Process, until};
 use cmsl_tests::{Cmsl, Outcome};
@@ -16,7 +17,7 @@ use tempfile::TempDir;
 
 const LEDGER: &str = env!("CARGO_BIN_EXE_cluster-program");
 
-/// A `cmsl run` of the ledger on three hosts, with its data in `data`.
+/// Returns a `cmsl run` command for the ledger on three hosts, with its data in `data`.
 fn run(data: &TempDir, flags: &[&str], words: &[&str]) -> Cmsl {
     Cmsl::new(["run", LEDGER, "--hosts", "3", "--data"])
         .arg(data.path())
@@ -29,7 +30,7 @@ fn data() -> TempDir {
     tempfile::tempdir().unwrap()
 }
 
-/// The processes whose command line names this folder: kernels, and `cmsl run` itself.
+/// Returns the command lines that mention this folder: those of the kernels and of `cmsl run`.
 fn processes_of(folder: &Path) -> Vec<String> {
     let folder = folder.to_str().unwrap();
     let mut found = Vec::new();
@@ -57,7 +58,7 @@ fn acknowledged(outcome: &Outcome) -> Vec<&str> {
         .collect()
 }
 
-/// A run whose main takes long, with its pipes; it has started when the first line has come.
+/// Starts a long run and waits for its first line of output. Returns the process and its stdout.
 fn started(data: &TempDir) -> (Process, BufReader<Box<dyn Read>>) {
     let _ = run(data, &[], &["create", "3", "db", "durable"])
         .run()
@@ -76,7 +77,7 @@ fn started(data: &TempDir) -> (Process, BufReader<Box<dyn Read>>) {
     (child, stdout)
 }
 
-/// A shell that runs a command in a process group of its own, as `nohup` would.
+/// Wraps a command in a shell that has its own process group and ignores SIGHUP and SIGINT.
 fn ignoring_hangups(command: &Command) -> Command {
     let mut shell = Command::new("sh");
     shell
@@ -94,7 +95,7 @@ fn ignoring_hangups(command: &Command) -> Command {
 }
 
 #[test]
-fn a_run_goes_on_when_its_terminal_closes_if_it_was_told_so() {
+fn run_survives_signals_that_it_inherited_as_ignored() {
     let data = data();
     let _ = run(&data, &[], &["create", "3", "db", "durable"])
         .run()
@@ -108,7 +109,7 @@ fn a_run_goes_on_when_its_terminal_closes_if_it_was_told_so() {
     for hangup in [Signal::HUP, Signal::INT] {
         kill_process_group(Pid::from_child(&child), hangup).unwrap();
     }
-    // More than the pipe held by then.
+    // Read more than the pipe can buffer, which proves that the program is still running.
     stdout.read_exact(&mut vec![0; 100_000]).unwrap();
     child.signal(Signal::TERM);
     assert_eq!(child.wait().unwrap().code(), Some(128 + 15));
@@ -116,7 +117,7 @@ fn a_run_goes_on_when_its_terminal_closes_if_it_was_told_so() {
 }
 
 #[test]
-fn main_alone_writes_to_stdout_and_its_status_is_that_of_the_run() {
+fn only_main_writes_to_stdout_and_sets_the_exit_status() {
     let data = data();
     let outcome = run(&data, &[], &["hosts"]).run().expect_status(0);
     assert_eq!(outcome.stdout, "host1 true\nhost2 true\nhost3 true\n");
@@ -129,7 +130,7 @@ fn main_alone_writes_to_stdout_and_its_status_is_that_of_the_run() {
 }
 
 #[test]
-fn arguments_that_look_like_ours_reach_main() {
+fn arguments_that_resemble_options_reach_main() {
     let outcome = run(&data(), &[], &["kernel", "--hosts"])
         .run()
         .expect_status(1);
@@ -141,7 +142,7 @@ fn arguments_that_look_like_ours_reach_main() {
 }
 
 #[test]
-fn the_data_folder_is_taken_up_again_and_nothing_runs_on() {
+fn data_folder_is_reused_and_no_process_remains() {
     let data = data();
     let _ = run(&data, &[], &["create", "3", "db", "durable"])
         .run()
@@ -155,7 +156,7 @@ fn the_data_folder_is_taken_up_again_and_nothing_runs_on() {
 }
 
 #[test]
-fn a_leader_is_killed_and_comes_back_and_nothing_is_lost() {
+fn killing_and_restarting_the_leader_loses_nothing() {
     let data = data();
     let _ = run(&data, &[], &["create", "3", "db", "durable"])
         .run()
@@ -186,7 +187,7 @@ fn a_leader_is_killed_and_comes_back_and_nothing_is_lost() {
 }
 
 #[test]
-fn a_signal_ends_the_run_in_order_and_nothing_is_left() {
+fn sigterm_stops_the_run_and_all_its_processes() {
     let data = data();
     let (mut child, _stdout) = started(&data);
     child.signal(Signal::TERM);
@@ -200,10 +201,10 @@ fn a_run_that_is_killed_leaves_nothing_running() {
     let (mut child, mut stdout) = started(&data);
     child.signal(Signal::KILL);
     child.wait().unwrap();
-    // Main holds the pipe: it is closed when main is gone too.
+    // `main` holds the pipe open, so end of file means that it has exited too.
     let mut rest = String::new();
     stdout.read_to_string(&mut rest).unwrap();
-    eventually("the kernels end", || processes_of(data.path()).is_empty());
+    eventually("the kernels exit", || processes_of(data.path()).is_empty());
 }
 
 #[test]
@@ -221,7 +222,7 @@ fn a_second_run_on_the_same_data_is_refused() {
 }
 
 #[test]
-fn the_status_of_a_running_cluster_names_who_leads() {
+fn status_of_a_running_cluster_names_the_leader() {
     let data = data();
     let (mut child, _stdout) = started(&data);
     let addresses = fs::read_to_string(data.path().join("addresses")).unwrap();
@@ -253,7 +254,7 @@ fn the_status_of_a_running_cluster_names_who_leads() {
 }
 
 #[test]
-fn the_status_of_no_cluster_is_an_error() {
+fn status_of_an_unreachable_cluster_is_an_error() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     drop(listener);
@@ -261,7 +262,9 @@ fn the_status_of_no_cluster_is_an_error() {
         .run()
         .expect_status(125);
     assert!(
-        outcome.stderr.contains("no host of the cluster"),
+        outcome
+            .stderr
+            .contains("cannot reach any host of the cluster"),
         "{}",
         outcome.stderr
     );
@@ -269,14 +272,14 @@ fn the_status_of_no_cluster_is_an_error() {
         .run()
         .expect_status(2);
     assert!(
-        outcome.stderr.contains("`nonsense` is no address"),
+        outcome.stderr.contains("`nonsense` is not an address"),
         "{}",
         outcome.stderr
     );
 }
 
 #[test]
-fn a_port_that_was_taken_since_is_named() {
+fn port_taken_since_the_last_run_is_reported() {
     let data = data();
     let _ = run(&data, &[], &["hosts"]).run().expect_status(0);
     let addresses = fs::read_to_string(data.path().join("addresses")).unwrap();
@@ -290,12 +293,12 @@ fn a_port_that_was_taken_since_is_named() {
         .to_owned();
     let _listener = TcpListener::bind(&address).unwrap();
     let outcome = run(&data, &[], &["hosts"]).run().expect_status(125);
-    let expected = format!("the address {address} of host1 cannot be used again");
+    let expected = format!("cannot reuse the address {address} of host1");
     assert!(outcome.stderr.contains(&expected), "{}", outcome.stderr);
 }
 
 #[test]
-fn a_data_folder_that_cannot_be_used_is_named() {
+fn unusable_data_folder_is_reported() {
     let data = data();
     let file = data.path().join("a file");
     fs::write(&file, "").unwrap();
@@ -311,7 +314,7 @@ fn a_data_folder_that_cannot_be_used_is_named() {
 }
 
 #[test]
-fn the_data_of_a_host_that_cannot_be_read_is_reported_from_its_log() {
+fn unreadable_host_data_is_reported_from_the_hosts_log() {
     let data = data();
     fs::write(data.path().join("host2"), "not a folder").unwrap();
     let outcome = run(&data, &[], &["hosts"]).run().expect_status(125);
@@ -321,7 +324,7 @@ fn the_data_of_a_host_that_cannot_be_read_is_reported_from_its_log() {
 }
 
 #[test]
-fn more_hosts_than_the_data_holds_is_wrong_usage() {
+fn more_hosts_than_the_data_holds_is_a_usage_error() {
     let data = data();
     let _ = run(&data, &[], &["hosts"]).run().expect_status(0);
     let outcome = Cmsl::new(["run", LEDGER, "--hosts", "5", "--data"])
@@ -329,14 +332,14 @@ fn more_hosts_than_the_data_holds_is_wrong_usage() {
         .run()
         .expect_status(2);
     assert!(
-        outcome.stderr.contains("say `--hosts 3`"),
+        outcome.stderr.contains("pass `--hosts 3`"),
         "{}",
         outcome.stderr
     );
 }
 
 #[test]
-fn a_run_without_a_data_folder_leaves_none_unless_told_to_keep_it() {
+fn temporary_data_folder_is_removed_unless_keep_is_given() {
     let home = tempfile::tempdir().unwrap();
     let cmsl = |flags: &[&str]| {
         Cmsl::new(["run", LEDGER, "--hosts", "1"])
@@ -359,7 +362,7 @@ fn a_run_without_a_data_folder_leaves_none_unless_told_to_keep_it() {
 }
 
 #[test]
-fn too_few_hosts_is_the_programs_own_error() {
+fn too_few_hosts_is_an_error_in_the_program() {
     let outcome = Cmsl::new([
         "run", LEDGER, "--hosts", "2", "--", "create", "3", "db", "volatile",
     ])

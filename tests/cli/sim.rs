@@ -1,11 +1,11 @@
-//! `cmsl sim`: unchanged programs on virtual time, among faults.
+//! Tests of `cmsl sim`, which runs unmodified programs in simulated time with injected faults.
 
 use cmsl_tests::{Cmsl, Outcome, run};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// A replicated server calls another one, and main can tell whether a call was lost or made twice.
+/// A replicated server calls another one, and `main` detects lost or duplicated calls.
 const PAYMENTS: &str = r#"server class ledger {
   public:
     long book (long n) { total = total + n; times = times + 1; return total; }
@@ -48,7 +48,7 @@ int main (list<string> arguments) {
 "#;
 
 fn simulate(program: &Path, words: &[&str]) -> Outcome {
-    // What fails leaves a picture where it runs.
+    // A failing run writes a diagram to its working folder.
     let folder = tempfile::tempdir().unwrap();
     let sim = Cmsl::new(["sim"]).arg(program).args(words);
     sim.current_dir(folder.path()).run()
@@ -60,7 +60,7 @@ fn faults(outcome: &Outcome) -> usize {
 }
 
 #[test]
-fn a_program_outlives_what_its_tolerance_promises() {
+fn program_survives_faults_within_its_tolerance() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("payments.cmsl");
     fs::write(&program, PAYMENTS).unwrap();
@@ -72,19 +72,23 @@ fn a_program_outlives_what_its_tolerance_promises() {
         failed += faults(&outcome);
         traces.push(outcome.stdout);
     }
-    assert!(failed >= 6, "nothing failed: {traces:?}");
+    assert!(failed >= 6, "too few faults were injected: {traces:?}");
     let again = simulate(&program, &["--seed", "2"]).expect_status(0);
     assert_eq!(
         again.stdout, traces[1],
-        "the same seed shows something else"
+        "the same seed produced different output"
     );
     let different: BTreeSet<&String> = traces.iter().collect();
-    assert_eq!(different.len(), 6, "some seeds show the same");
+    assert_eq!(
+        different.len(),
+        6,
+        "different seeds produced the same output"
+    );
 
     let alone = simulate(&program, &["--faults", "none"]).expect_status(0);
     assert_eq!(faults(&alone), 0, "{}", alone.stdout);
 
-    // What failed in a run can be given instead of drawn, and the same happens.
+    // Replaying the faults of a run reproduces its output.
     let given = folder.path().join("given.faults");
     let lines = traces[2].lines().filter(|line| line.contains(" s: host"));
     fs::write(&given, lines.collect::<Vec<_>>().join("\n")).unwrap();
@@ -92,12 +96,12 @@ fn a_program_outlives_what_its_tolerance_promises() {
     let replayed = simulate(&program, &["--seed", "3", "--replay", faults_file]).expect_status(0);
     assert_eq!(replayed.stdout, traces[2]);
 
-    // An assertion that fails is found.
+    // A failed assertion is reported.
     let wrong = simulate(&program, &["--seed", "3", "--", "wrong"]).expect_status(1);
     assert!(
-        wrong
-            .stdout
-            .contains("found: main ended with status 101\n-- no fault is needed: cmsl sim "),
+        wrong.stdout.contains(
+            "found: main exited with status 101\n-- reproducible without faults: cmsl sim "
+        ),
         "{}",
         wrong.stdout
     );
@@ -109,10 +113,10 @@ fn a_program_outlives_what_its_tolerance_promises() {
         wrong.stderr
     );
 
-    // So is a main that does not come to an end in time.
+    // So is a `main` that exceeds the time limit.
     let late = simulate(&program, &["--for", "2s"]).expect_status(1);
     assert!(
-        late.stdout.contains("main has not ended after 2 s"),
+        late.stdout.contains("main has not exited after 2 s"),
         "{}",
         late.stdout
     );
@@ -127,7 +131,7 @@ fn beyond_its_tolerance_a_program_may_stop() {
     let mut stopped = 0;
     for seed in ["1", "2", "3", "4"] {
         let outcome = simulate(&program, &["--beyond", "--seed", seed]).expect_status(0);
-        let says = outcome.stdout.contains("-- stopped, as it may: ");
+        let says = outcome.stdout.contains("-- stopped, which is allowed: ");
         assert!(
             says || outcome.stdout.contains("\n900\n"),
             "{}",
@@ -136,17 +140,17 @@ fn beyond_its_tolerance_a_program_may_stop() {
         stopped += usize::from(says);
     }
     assert!(stopped > 0, "no program stopped");
-    // What it answers must hold all the same.
+    // The program's assertions must still hold beyond its tolerance.
     let wrong =
         simulate(&program, &["--beyond", "--faults", "none", "--", "wrong"]).expect_status(1);
     assert!(
-        wrong.stdout.contains("found: main ended with status 101"),
+        wrong.stdout.contains("found: main exited with status 101"),
         "{}",
         wrong.stdout
     );
 }
 
-/// Main does not expect that a call waits for another leader.
+/// A program that fails if a call is delayed by a change of leader.
 const IMPATIENT: &str = r#"server class counter {
   public:
     int next () { count++; return count; }
@@ -167,7 +171,7 @@ int main () {
 "#;
 
 #[test]
-fn a_run_that_finds_something_says_which_faults_it_takes() {
+fn failing_run_is_reduced_to_the_necessary_faults() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("impatient.cmsl"), IMPATIENT).unwrap();
     let simulate = |words: &[&str]| {
@@ -179,13 +183,13 @@ fn a_run_that_finds_something_says_which_faults_it_takes() {
     let faults = fs::read_to_string(folder.path().join("sim-4.faults")).unwrap();
     let needed = faults.lines().filter(|line| line.contains(" s: host"));
     assert_eq!(needed.count(), 1, "{faults}{}", found.stdout);
-    let again = "-- the same again: cmsl sim --replay sim-4.faults\n\
-                 -- command by command: cmsl sim --replay sim-4.faults --step\n\
-                 -- a picture of it: sim-4.svg\n";
+    let again = "-- to replay: cmsl sim --replay sim-4.faults\n\
+                 -- to step through: cmsl sim --replay sim-4.faults --step\n\
+                 -- diagram of the run: sim-4.svg\n";
     assert!(found.stdout.ends_with(again), "{}", found.stdout);
     assert!(self::faults(&found) > 1, "{}", found.stdout);
 
-    // The file says all that the run follows from, wherever it is read.
+    // The file fully determines the run, whatever the working folder.
     let elsewhere = tempfile::tempdir().unwrap();
     let file = folder.path().join("sim-4.faults");
     let replay = Cmsl::new(["sim", "--replay"]).arg(&file);
@@ -198,7 +202,7 @@ fn a_run_that_finds_something_says_which_faults_it_takes() {
     assert!(drawn("line") > 50 && drawn("title") > 50, "{picture}");
     assert!(picture.contains("class=\"violation\""), "{picture}");
     assert!(
-        picture.contains("found: main ended with status 101"),
+        picture.contains("found: main exited with status 101"),
         "{picture}"
     );
     for what in [
@@ -213,16 +217,18 @@ fn a_run_that_finds_something_says_which_faults_it_takes() {
     let fault = faults.lines().last().unwrap();
     assert!(picture.contains(fault), "{fault} is not in {picture}");
     let same = fs::read_to_string(elsewhere.path().join("sim-4.svg")).unwrap();
-    assert_eq!(picture, same, "the same run has another picture");
+    assert_eq!(picture, same, "the same run produced a different diagram");
     let alone = simulate(&["--seed", "4", "--faults", "none"]).expect_status(0);
     assert_eq!(self::faults(&alone), 0, "{}", alone.stdout);
 }
 
-/// The names of all elements, if the text is well-formed as far as it has elements, attributes and
-/// the usual entities.
+/// Returns the names of all XML elements. Panics if the tags, quotes or entities are malformed.
 fn elements(xml: &str) -> Vec<String> {
     let (mut names, mut open) = (Vec::new(), Vec::new());
-    let body = xml.split_once("?>").expect("a declaration").1;
+    let body = xml
+        .split_once("?>")
+        .expect("the XML declaration is missing")
+        .1;
     let mut pieces = body.split('<');
     assert_eq!(
         pieces.next().map(str::trim),
@@ -230,7 +236,7 @@ fn elements(xml: &str) -> Vec<String> {
         "text before the root"
     );
     for piece in pieces {
-        let (tag, text) = piece.split_once('>').expect("an end of each tag");
+        let (tag, text) = piece.split_once('>').expect("a tag is not closed");
         assert!(!text.contains(']') || !text.contains("]]>"), "{piece}");
         for entity in text.split('&').skip(1).chain(tag.split('&').skip(1)) {
             let known = ["amp;", "lt;", "gt;", "quot;"];
@@ -258,7 +264,7 @@ fn elements(xml: &str) -> Vec<String> {
     names
 }
 
-/// Several servers, of which one refers to objects.
+/// A server whose state includes an object, a map and an enum.
 const SHOP: &str = r#"enum state { OPEN, CLOSED };
 
 class item {
@@ -290,7 +296,7 @@ int main () {
 }
 "#;
 
-/// What is said to these commands when a run is walked command by command.
+/// Runs `cmsl sim --step` with these debugger commands on stdin, and returns its stdout.
 fn walk(commands: &str) -> String {
     let folder = tempfile::tempdir().unwrap();
     let [program, said] = ["shop.cmsl", "commands"].map(|name| folder.path().join(name));
@@ -302,7 +308,7 @@ fn walk(commands: &str) -> String {
     run(walked).expect_status(0).stdout
 }
 
-/// What was shown at a command, each time that the walk came by.
+/// Returns the debugger's output for each time that it stopped at `command`.
 fn views(text: &str, command: u32) -> Vec<String> {
     let begin = format!("command {command}, ");
     let views = text.split("command ").filter_map(|view| {
@@ -313,7 +319,7 @@ fn views(text: &str, command: u32) -> Vec<String> {
 }
 
 #[test]
-fn a_run_is_walked_forwards_and_backwards() {
+fn debugger_steps_forwards_and_backwards() {
     let forwards = walk("next\nnext\nto 4\nstate\n\n");
     let moments: Vec<&str> = forwards
         .lines()
@@ -339,13 +345,14 @@ fn a_run_is_walked_forwards_and_backwards() {
         moments[4].contains("shop 1 4: offer, request 3 of session"),
         "{forwards}"
     );
-    // Real values, by the names of the source; of the leader first, the others learn it later.
+    // The state is shown with the names from the source. The leader has it first, and the followers
+    // apply it later.
     let state = "{ name = \"x & y\", first = #2, sold = {1: false, 2: true}, is = CLOSED }";
     let item = "#2 item { title = \"<a \\\"b\\\">\", prices = [0.5, 1.5] }";
     assert!(forwards.contains(state), "{forwards}");
     assert!(forwards.contains(item), "{forwards}");
 
-    // What was seen on the way forwards is seen again on the way back.
+    // Stepping backwards shows the same views as stepping forwards.
     let back = walk("to 5\nback\nback 2\nto 4\nquit\nstate\n");
     let again = views(&back, 4);
     assert_eq!(again.len(), 2, "{back}");
@@ -358,20 +365,26 @@ fn a_run_is_walked_forwards_and_backwards() {
 }
 
 #[test]
-fn a_walk_ends_with_the_run() {
+fn debugger_stops_at_the_end_of_the_run() {
     let over = walk("to 1000\nnext\nback\nwhat\n");
     assert!(over.contains("\ndone\n"), "{over}");
     assert!(
-        over.contains("the run is over; nothing was found"),
+        over.contains("the run has finished; no problem was found"),
         "{over}"
     );
-    assert!(over.contains("\"what\" is none of these:"), "{over}");
+    assert!(
+        over.contains("unknown command \"what\"; the commands are:"),
+        "{over}"
+    );
     assert_eq!(views(&over, 8).len(), 1, "{over}");
-    assert!(views(&over, 9)[0].contains("the run is over"), "{over}");
+    assert!(
+        views(&over, 9)[0].contains("the run has finished"),
+        "{over}"
+    );
 }
 
 #[test]
-fn faults_that_are_none_are_refused() {
+fn invalid_faults_are_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("impatient.cmsl");
     fs::write(&program, IMPATIENT).unwrap();
@@ -404,26 +417,26 @@ fn faults_that_are_none_are_refused() {
     assert!(
         refused
             .stderr
-            .contains("line 3: \"host9 explodes for 1.000000 s\" is no fault"),
+            .contains("line 3: \"host9 explodes for 1.000000 s\" is not a valid fault"),
         "{}",
         refused.stderr
     );
 }
 
 #[test]
-fn a_time_that_is_none_is_refused() {
+fn invalid_duration_is_rejected() {
     let outcome = Cmsl::new(["sim", "a.cmsl", "--for", "soon"])
         .run()
         .expect_status(2);
     assert!(
-        outcome.stderr.contains("\"soon\" is no time"),
+        outcome.stderr.contains("\"soon\" is not a duration"),
         "{}",
         outcome.stderr
     );
 }
 
 #[test]
-fn logical_servers_that_call_each_other_pay_once_among_faults() {
+fn nested_calls_of_logical_servers_run_once_under_faults() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("payments.cmsl");
     fs::write(

@@ -1,11 +1,12 @@
-//! What an edited program would mean for stored data is said before it is deployed.
+//! Tests of `cmsl check --against`, which reports before deployment how an edit affects stored
+//! data.
 
 use cmsl_tests::{Cmsl, Outcome};
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
 
-/// What `cmsl build` writes for the program `FORMER`.
+/// The schema that `cmsl build` writes for the program `FORMER`.
 const SCHEMA: &str = r#"{
   "format": 1,
   "complete": true,
@@ -68,7 +69,7 @@ class receipt { }
 void main () { }
 ";
 
-/// Checks a text against a schema.
+/// Checks the source code `text` against `schema`, with the extra arguments `more`.
 fn check(folder: &Path, text: &str, schema: &str, more: &[&str]) -> Outcome {
     fs::write(folder.join("wallet.cmsl"), text).unwrap();
     fs::write(folder.join("schema.json"), schema).unwrap();
@@ -79,7 +80,7 @@ fn check(folder: &Path, text: &str, schema: &str, more: &[&str]) -> Outcome {
 }
 
 #[test]
-fn a_build_says_what_it_stores_and_leaves_other_files_alone() {
+fn build_writes_the_schema_but_does_not_overwrite_other_files() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     fs::write(folder.join("wallet.cmsl"), FORMER).unwrap();
@@ -93,12 +94,12 @@ fn a_build_says_what_it_stores_and_leaves_other_files_alone() {
     assert_eq!(schema(), SCHEMA);
     fs::write(folder.join("schema.json"), "{ \"type\": \"object\" }").unwrap();
     let said = build();
-    assert!(said.contains("schema.json is no schema"), "{said}");
+    assert!(said.contains("schema.json is not a schema"), "{said}");
     assert_eq!(schema(), "{ \"type\": \"object\" }");
 }
 
 #[test]
-fn what_stored_data_allows_is_checked_in_silence() {
+fn compatible_edits_pass_without_output() {
     let folder = tempfile::tempdir().unwrap();
     let edited = FORMER
         .replace("low, high", "high, none, low")
@@ -119,25 +120,25 @@ fn what_stored_data_allows_is_checked_in_silence() {
 }
 
 #[test]
-fn what_stored_data_refuses_is_an_error_at_its_place() {
+fn incompatible_edit_is_an_error_at_its_location() {
     let folder = tempfile::tempdir().unwrap();
     let cases = [
         (
             ("pence", "cents"),
-            "error[E0801]: class `wallet` was stored with `int pence`, which it has no more",
+            "error[E0801]: class `wallet` was stored with `int pence`, which it no longer has",
             "wallet.cmsl:3:14",
-            "write `attribute int cents was pence;` if `cents` has these values now, or `drop pence;`",
+            "write `attribute int cents was pence;` if it was renamed to `cents`, or `drop pence;`",
         ),
         (
             ("attribute int sizes[3];", ""),
-            "error[E0801]: class `wallet` was stored with `int[3] sizes`, which it has no more",
+            "error[E0801]: class `wallet` was stored with `int[3] sizes`, which it no longer has",
             "wallet.cmsl:3:14",
             "`drop sizes;`",
         ),
-        // Said of the class that had it, and not again of the one that derives from it.
+        // Reported once, for the class that declared the attribute and not for the derived class.
         (
             ("attribute string label;", ""),
-            "error[E0801]: class `thing` was stored with `string label`, which it has no more",
+            "error[E0801]: class `thing` was stored with `string label`, which it no longer has",
             "wallet.cmsl:2:7",
             "`drop label;`",
         ),
@@ -145,7 +146,7 @@ fn what_stored_data_refuses_is_an_error_at_its_place() {
             ("string limit", "long limit"),
             "error[E0802]: class `wallet` was stored with `string limit`, and now has `long limit`",
             "wallet.cmsl:9:20",
-            "declare it as it was",
+            "restore the old type",
         ),
         (
             ("low, high", "high"),
@@ -165,13 +166,13 @@ fn what_stored_data_refuses_is_an_error_at_its_place() {
 }
 
 #[test]
-fn a_class_with_another_name_is_an_error_where_it_stands_now() {
+fn renamed_class_is_an_error_at_its_new_name() {
     let folder = tempfile::tempdir().unwrap();
     let text = FORMER.replace("thing", "item");
     let said = check(folder.path(), &text, SCHEMA, &[]);
     let said = said.expect_status(1).stderr;
     for expected in [
-        "error[E0803]: class `thing` was stored, and this program has none of this name",
+        "error[E0803]: class `thing` was stored, but this program has no class of that name",
         "wallet.cmsl:2:7",
         "write `class item was thing`",
         "was stored with `thing first`, and now has `item first`",
@@ -181,7 +182,7 @@ fn a_class_with_another_name_is_an_error_where_it_stands_now() {
 }
 
 #[test]
-fn a_method_that_programs_still_call_is_a_warning_also_in_json() {
+fn changed_or_removed_method_is_a_warning_in_json() {
     let folder = tempfile::tempdir().unwrap();
     let text = FORMER
         .replace("pay (long amount)", "pay (int amount)")
@@ -199,7 +200,7 @@ fn a_method_that_programs_still_call_is_a_warning_also_in_json() {
     assert_eq!(
         messages,
         [
-            "class `wallet` had `int get ()`, which it has no more",
+            "class `wallet` had `int get ()`, which has been removed",
             "class `wallet` had `void pay (long)`, and now has `void pay (int)`"
         ]
     );
@@ -210,16 +211,16 @@ fn a_method_that_programs_still_call_is_a_warning_also_in_json() {
 }
 
 #[test]
-fn a_file_that_is_no_schema_is_refused_by_name() {
+fn invalid_schema_file_is_rejected_by_name() {
     let folder = tempfile::tempdir().unwrap();
     let newer = SCHEMA.replace("\"format\": 1", "\"format\": 2");
     for (schema, expected) in [
         (
             newer.as_str(),
-            "schema.json is of format 2, and this release knows formats up to 1",
+            "schema.json has format 2, but this release supports only formats up to 1",
         ),
-        ("{}", "schema.json is no schema"),
-        ("void main () { }", "schema.json is no schema"),
+        ("{}", "schema.json is not a schema"),
+        ("void main () { }", "schema.json is not a schema"),
     ] {
         let said = check(folder.path(), FORMER, schema, &[])
             .expect_status(2)
@@ -246,10 +247,10 @@ fn a_project_names_the_schema_that_is_deployed() {
     fs::write(folder.join("schema.json"), SCHEMA).unwrap();
     let said = cmsl(&["check", "."]).expect_status(1).stderr;
     assert!(said.contains("error[E0801]"), "{said}");
-    // A build is not deployed yet.
+    // A new build is not deployed yet, so it must not overwrite the deployed schema.
     let said = cmsl(&["build", "."]).expect_status(0).stderr;
     assert!(
-        said.contains("schema.json is that of the deployed program, and stays"),
+        said.contains("schema.json is the schema of the deployed program and was not overwritten"),
         "{said}"
     );
     assert_eq!(
@@ -259,7 +260,7 @@ fn a_project_names_the_schema_that_is_deployed() {
 }
 
 #[test]
-fn who_wrote_data_that_says_it_itself_is_no_question() {
+fn written_by_is_ignored_without_data_from_release_0_1() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("wallet.cmsl"), FORMER).unwrap();
     let run = Cmsl::new([
@@ -272,5 +273,5 @@ fn who_wrote_data_that_says_it_itself_is_no_question() {
     ]);
     let said = run.current_dir(&folder).run().expect_status(0).stderr;
     assert!(said.contains("`--written-by` is ignored"), "{said}");
-    assert!(said.contains("has no data of release 0.1.0"), "{said}");
+    assert!(said.contains("has no data from release 0.1.0"), "{said}");
 }

@@ -1,8 +1,10 @@
-//! `now ()` in a server never goes back, among simulated crashes, cuts and wrong clocks.
+//! Tests that `now ()` in a server never goes backwards, despite simulated crashes, partitions and
+//! wrong clocks.
 
 use cmsl_tests::Cmsl;
 
-/// Reads the time of three servers, in reads and in changes, and fails if one of them goes back.
+/// Reads the time of three servers in read-only and mutating calls, and fails if any goes
+/// backwards.
 const PROGRAM: &str = "
 server class clock {
   public:
@@ -38,7 +40,7 @@ void main () {
 ";
 
 #[test]
-fn the_time_of_a_server_never_goes_back_among_faults() {
+fn server_time_is_monotonic_under_faults() {
     let folder = tempfile::tempdir().unwrap();
     let source = folder.path().join("clocks.cmsl");
     std::fs::write(&source, PROGRAM).unwrap();

@@ -1,4 +1,4 @@
-//! Wrong words, missing files, and the help.
+//! Tests of the help, of usage errors, and of the checks that run before a build.
 
 use cmsl_tests::Cmsl;
 use std::fs;
@@ -32,7 +32,7 @@ fn every_subcommand_has_help_with_examples() {
 }
 
 #[test]
-fn wrong_words_are_wrong_usage() {
+fn invalid_arguments_are_usage_errors() {
     let cases: [&[&str]; 9] = [
         &[],
         &["chek", "a.cmsl"],
@@ -52,7 +52,7 @@ fn wrong_words_are_wrong_usage() {
 }
 
 #[test]
-fn a_misspelt_subcommand_is_answered_with_the_nearest() {
+fn misspelt_subcommand_gets_a_suggestion() {
     let outcome = Cmsl::new(["chek", "a.cmsl"]).run().expect_status(2);
     assert!(outcome.stderr.contains("'check'"), "{}", outcome.stderr);
 }
@@ -69,7 +69,7 @@ fn a_missing_file_is_named() {
 }
 
 #[test]
-fn a_file_without_its_ending_is_found_and_emit_says_both_ways() {
+fn missing_extension_and_missing_emit_target_get_suggestions() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("shop.cmsl"), "void main () { }").unwrap();
     let text = said(&["run", "shop"], folder.path(), 2);
@@ -93,7 +93,7 @@ fn a_file_of_another_kind_is_refused() {
 }
 
 #[test]
-fn mistakes_in_the_settings_name_file_line_and_key() {
+fn errors_in_the_settings_name_file_line_and_key() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(
         folder.path().join("cmsl.toml"),
@@ -138,7 +138,7 @@ fn a_plan_that_names_an_unknown_host_is_refused_before_anything_is_built() {
     );
     let outcome = run(&["--restart", "leader@1"]);
     assert!(
-        outcome.stderr.contains("nothing kills it before"),
+        outcome.stderr.contains("has no earlier kill"),
         "{}",
         outcome.stderr
     );
@@ -162,7 +162,9 @@ fn a_cache_that_cannot_be_written_is_named() {
         .run()
         .expect_status(125);
     assert!(
-        outcome.stderr.contains("set CMSL_HOME to a folder"),
+        outcome
+            .stderr
+            .contains("set CMSL_HOME to a writable folder"),
         "{}",
         outcome.stderr
     );
@@ -197,7 +199,8 @@ fn clean_leaves_a_cache_alone_that_is_in_use() {
     assert!(home.join("target").exists());
 }
 
-/// What a command says that ends with a status; nothing is built, and so it takes no time.
+/// Runs `cmsl`, checks its exit status and returns its stderr. Cargo is unavailable, so nothing is
+/// built.
 fn said(words: &[&str], folder: &std::path::Path, status: i32) -> String {
     let outcome = Cmsl::new(words)
         .current_dir(folder)
@@ -210,7 +213,7 @@ fn said(words: &[&str], folder: &std::path::Path, status: i32) -> String {
 const SERVERS: &str = "server class counter { public: long n () { return 1; } }\n";
 
 #[test]
-fn what_cannot_run_is_found_before_anything_is_built() {
+fn unrunnable_program_is_rejected_before_the_build() {
     let folder = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
     write("empty.cmsl", "");
@@ -234,12 +237,12 @@ fn what_cannot_run_is_found_before_anything_is_built() {
         (
             &["run", "five.cmsl"],
             125,
-            "five.cmsl:3:28: this `server counter` needs 5 hosts, one for each replica, and there are 4\nhelp: say `--hosts 5`",
+            "five.cmsl:3:28: this `server counter` needs 5 hosts (one for each replica), but there are 4\nhelp: pass `--hosts 5`",
         ),
         (
             &["run", "alone.cmsl", "--kill", "leader@1"],
             2,
-            "`--kill leader@1`: no server of this program is replicated",
+            "`--kill leader@1`: this program has no replicated server",
         ),
         (
             &["run", "alone.cmsl", "--data", "data"],
@@ -261,7 +264,7 @@ fn what_cannot_run_is_found_before_anything_is_built() {
         (
             &["run", "alone.cmsl", "--hosts", "many"],
             2,
-            "invalid value 'many' for '--hosts <N>': it is a number from 1 to 64",
+            "invalid value 'many' for '--hosts <N>': expected a number from 1 to 64",
         ),
         (
             &["run", "five.cmsl", "--hosts", "5"],
@@ -283,12 +286,12 @@ fn a_logical_server_needs_more_hosts_than_it_has_replicas() {
     let text = format!("{SERVERS}void main () {{ {creation} }}");
     std::fs::write(folder.path().join("m.cmsl"), text).unwrap();
     let text = said(&["run", "m.cmsl"], folder.path(), 125);
-    let expected = "needs 5 hosts, 2t + 1 for the directory, and there are 4";
+    let expected = "needs 5 hosts (2t + 1 for the directory), but there are 4";
     assert!(text.contains(expected), "{text}");
 }
 
 #[test]
-fn what_may_lack_hosts_is_warned_of_and_what_is_known_at_run_time_is_not() {
+fn conditional_lack_of_hosts_is_a_warning_unless_the_count_is_dynamic() {
     let folder = tempfile::tempdir().unwrap();
     let main = |body: &str| {
         let text = format!("{SERVERS}void main () {{ int n = 9; counter c; {body} }}");
@@ -313,7 +316,7 @@ fn what_may_lack_hosts_is_warned_of_and_what_is_known_at_run_time_is_not() {
 }
 
 #[test]
-fn the_first_build_says_what_takes_so_long() {
+fn first_build_explains_why_it_is_slow() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("a.cmsl");
     std::fs::write(&file, "void main () { }").unwrap();
@@ -323,13 +326,13 @@ fn the_first_build_says_what_takes_so_long() {
         .env("CARGO", "/no/cargo")
         .run()
         .expect_status(125);
-    let said = "building: a, with the runtime and the crates that it uses: about a minute on two cores, once; later \
-                builds take seconds\n";
+    let said = "building: a (the first build also compiles the runtime and its dependencies, \
+                which can take a few minutes)\n";
     assert!(outcome.stderr.starts_with(said), "{}", outcome.stderr);
 }
 
 #[test]
-fn a_part_of_a_program_is_not_run_alone() {
+fn imported_file_cannot_be_run_alone() {
     let folder = tempfile::tempdir().unwrap();
     let _ = Cmsl::new(["new", "p"])
         .current_dir(folder.path())
@@ -337,26 +340,26 @@ fn a_part_of_a_program_is_not_run_alone() {
         .expect_status(0);
     let text = said(&["run", "p/src/counter.cmsl"], folder.path(), 125);
     assert!(
-        text.contains("help: it is a part of the program in `p`: `cmsl run p`"),
+        text.contains("help: this file is part of the program in `p`; use `cmsl run p`"),
         "{text}"
     );
 }
 
 #[test]
-fn a_main_that_is_a_folder_is_a_mistake_in_the_settings() {
+fn main_that_is_a_folder_is_an_error_in_the_settings() {
     let folder = tempfile::tempdir().unwrap();
     let file = |name: &str| folder.path().join(name);
     std::fs::create_dir(file("src")).unwrap();
     std::fs::write(file("cmsl.toml"), "main = \"src\"").unwrap();
     let text = said(&["check", "."], folder.path(), 1);
     assert!(
-        text.contains("`main` names `src`, which is a folder"),
+        text.contains("`main` refers to `src`, which is a folder"),
         "{text}"
     );
 }
 
 #[test]
-fn a_crate_that_was_written_gives_the_rust_compiler_the_stack_that_deep_nesting_takes() {
+fn emitted_crate_raises_the_stack_size_of_rustc() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("a.cmsl"), "void main () { }\n").unwrap();
     let _ = Cmsl::new(["emit", "a.cmsl", "--out", "d"])

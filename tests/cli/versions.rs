@@ -1,5 +1,5 @@
-//! Programs of different texts work together: clients with hosts, and hosts that are started again
-//! one by one.
+//! Tests that different versions of a program work together: old clients with new hosts, and
+//! rolling upgrades.
 
 use cmsl_harness::{Hosts, until};
 use cmsl_tests::Cmsl;
@@ -12,7 +12,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-/// Builds a program of this text, called `bank`.
+/// Builds the source code `text` as a program called `bank`, and returns the executable's path.
 fn built(folder: &Path, name: &str, text: &str) -> PathBuf {
     let source = folder.join(name).join("bank.cmsl");
     fs::create_dir(source.parent().unwrap()).unwrap();
@@ -48,7 +48,7 @@ fn client(program: &Path, hosts: &[SocketAddr], arguments: &[&str]) -> Child {
         .unwrap()
 }
 
-/// A bank whose methods have these names, and change the balance by so much.
+/// Returns a bank whose methods have these names and multiply each amount by `by`.
 fn bank(methods: [&str; 2], by: &str) -> String {
     let method = |name| {
         let sign = if name == "credit" { "+" } else { "-" };
@@ -79,8 +79,8 @@ void main () {{
     )
 }
 
-/// A client runs while its host is started again with another text: its methods are found by their
-/// names, wherever they stand, and never another one is called.
+/// A client keeps running while its host restarts with an edited program. Methods are matched by
+/// name, not by position, so the wrong method is never called.
 #[test]
 fn a_running_client_finds_its_methods_by_name() {
     let folder = tempfile::tempdir().unwrap();
@@ -102,7 +102,7 @@ fn a_running_client_finds_its_methods_by_name() {
         let said = String::from_utf8(ended.stderr).unwrap();
         match expected {
             Some(expected) => assert!(rest.ends_with(expected), "{rest}\n{said}"),
-            // No line of the hosts' text is to blame.
+            // The error must not point at a line of the host's source code.
             None => assert!(
                 rest.is_empty() && said.contains("has no such method") && !said.contains(".cmsl:"),
                 "{rest}\n{said}"
@@ -111,7 +111,7 @@ fn a_running_client_finds_its_methods_by_name() {
     }
 }
 
-/// A store whose entries are objects, and a client that adds to it for a while.
+/// Returns a program with a replicated `store` server, built from these fragments.
 fn store(classes: &str, members: &str, main: &str) -> String {
     format!(
         "{classes}
@@ -130,7 +130,7 @@ void main (list<string> args) {{
     )
 }
 
-/// Who leads the store, and how many programs its hosts run.
+/// Returns the store's leader and the number of distinct programs that the hosts run.
 fn status(hosts: &[SocketAddr]) -> (serde_json::Value, usize) {
     let addresses: Vec<String> = hosts.iter().map(SocketAddr::to_string).collect();
     let status = Cmsl::new(["status", "--json", "--cluster", &addresses.join(",")]).run();
@@ -142,7 +142,8 @@ fn status(hosts: &[SocketAddr]) -> (serde_json::Value, usize) {
     (store["leader"].clone(), programs.len())
 }
 
-/// A program, and an edited one: another order everywhere, more of everything, and a wider number.
+/// Returns a program and an edited version, which reorders and adds declarations and widens a
+/// number.
 fn stores() -> [String; 2] {
     let former = store(
         "enum level { low, high }
@@ -193,15 +194,23 @@ fn hosts_get_another_program_one_by_one_while_a_client_calls() {
     assert!(adds(10).is_ok());
     for place in 0..3 {
         hosts.kill(place);
-        assert!(adds(10).is_ok(), "host{} is gone", place + 1);
+        assert!(
+            adds(10).is_ok(),
+            "calls fail while host{} is down",
+            place + 1
+        );
         start(&mut hosts, place, &latter);
-        // The replica there holds what the others hold before the next one goes.
+        // Let the restarted replica catch up before the next host is killed.
         for _ in 0..10 {
-            assert!(adds(20).is_ok(), "host{} is back", place + 1);
+            assert!(
+                adds(20).is_ok(),
+                "calls fail after host{} has restarted",
+                place + 1
+            );
         }
-        // The first host with another program leaves it to the others, and the last with the
-        // former. The lines that were read may be older than the restart.
-        until("a host with the usual program leads", || {
+        // A host whose program is in the minority does not lead: host1 after the first restart, and
+        // host3 after the second. Poll, because the lines read above may predate the restart.
+        until("a host with the majority's program leads", || {
             let (leader, programs) = status(&all);
             let may_lead = leader.is_string() && leader != ["host1", "host3", ""][place];
             (may_lead && programs == if place < 2 { 2 } else { 1 }).then_some(())
@@ -219,7 +228,8 @@ fn hosts_get_another_program_one_by_one_while_a_client_calls() {
     assert_eq!((first, note), ("high", "kept"));
 }
 
-/// Accounts, and a teller who moves money: whoever gets it gets so much of it.
+/// Returns a program in which a teller moves money between accounts. `part` is appended to the
+/// expression for the credited amount.
 fn transfers(part: &str) -> String {
     format!(
         "server class account {{
@@ -262,7 +272,8 @@ void main (list<string> args) {{
     )
 }
 
-/// What a client prints that is given this word, if it is one.
+/// Runs a client with the argument `word`, unless it is empty. Returns its stdout, or its stderr if
+/// it fails.
 fn says(program: &Path, hosts: &[SocketAddr], word: &str) -> Result<String, String> {
     let words: Vec<&str> = word.split_whitespace().collect();
     let ended = client(program, hosts, &words).wait_with_output().unwrap();
@@ -274,8 +285,8 @@ fn says(program: &Path, hosts: &[SocketAddr], word: &str) -> Result<String, Stri
     }
 }
 
-/// All hosts end while a method has made the first of two calls, and come back with another body
-/// for it: it is neither ended with that nor forgotten.
+/// All hosts crash after a method has made the first of its two calls, and restart with a different
+/// body for that method. The new body must not complete the call, and the call must not be lost.
 #[test]
 fn a_method_that_was_interrupted_is_ended_by_the_program_that_began_it() {
     let folder = tempfile::tempdir().unwrap();
@@ -306,7 +317,7 @@ fn a_method_that_was_interrupted_is_ended_by_the_program_that_began_it() {
     assert_eq!(says(&other, &all, "balances").unwrap(), "-10 10\n");
 }
 
-/// Passes on what is sent to a host, and its answers until it is told to be mute.
+/// A TCP proxy for a host. It discards the host's replies while `is_mute` is set.
 struct Relay {
     address: SocketAddr,
     is_mute: Arc<AtomicBool>,
@@ -320,7 +331,7 @@ impl Relay {
         let mute = Arc::clone(&is_mute);
         std::thread::spawn(move || {
             for client in listener.incoming() {
-                // Without a host the connection ends, and the client comes again.
+                // If the host is down, the connection is closed and the client reconnects.
                 if let Ok(host) = TcpStream::connect(host) {
                     let mute = Arc::clone(&mute);
                     std::thread::spawn(move || pass_on(client.unwrap(), host, &mute));
@@ -343,9 +354,9 @@ fn pass_on(mut client: TcpStream, mut host: TcpStream, is_mute: &AtomicBool) {
     let _ = client.shutdown(Shutdown::Both);
 }
 
-/// The reply to a call is lost, and the hosts come back with a program that has the method no more.
+/// The reply to a call is lost, and the host restarts with a program that no longer has the method.
 #[test]
-fn a_call_that_was_executed_is_answered_although_its_method_is_gone() {
+fn executed_call_is_answered_after_its_method_is_removed() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let text = |method: &str, call: &str| {

@@ -1,4 +1,4 @@
-//! An editor by script: starts the real command and speaks the protocol with it.
+//! A scripted editor, which starts `cmsl lsp` and exchanges protocol messages with it.
 
 use cmsl_tests::Cmsl;
 use serde_json::{Value, json};
@@ -9,10 +9,10 @@ use std::process::{Child, ChildStdin, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-/// Far longer than any answer takes: a test that waits so long has failed.
+/// Timeout for a message from the server, far longer than any response should take.
 const WITHIN: Duration = Duration::from_secs(60);
 
-/// A conversation.
+/// A connection to a language server process.
 pub struct Client {
     child: Child,
     input: Option<ChildStdin>,
@@ -23,7 +23,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Starts the server, without a word.
+    /// Starts the server without initialising it.
     pub fn silent() -> Self {
         let mut child = Cmsl::new(["lsp", "--stdio"])
             .into_command()
@@ -51,7 +51,7 @@ impl Client {
         }
     }
 
-    /// Starts the server and agrees on the conversation, as most editors do.
+    /// Starts and initialises the server with the capabilities of a typical editor.
     pub fn start() -> Self {
         let (client, agreed) = Self::start_as(json!({ "textDocument": {
             "codeAction": { "codeActionLiteralSupport": { "codeActionKind": { "valueSet": [] } } },
@@ -62,7 +62,8 @@ impl Client {
         client
     }
 
-    /// Starts the server as an editor with these capabilities; gives the server's.
+    /// Starts and initialises the server with these client capabilities. Also returns the server's
+    /// capabilities.
     pub fn start_as(capabilities: Value) -> (Self, Value) {
         let mut client = Self::silent();
         let params = json!({ "capabilities": capabilities });
@@ -71,7 +72,7 @@ impl Client {
         (client, agreed["capabilities"].clone())
     }
 
-    /// Bytes as they are.
+    /// Sends bytes without framing.
     pub fn raw(&mut self, bytes: &[u8]) {
         let input = self.input.as_mut().unwrap();
         input.write_all(bytes).unwrap();
@@ -83,7 +84,7 @@ impl Client {
         self.input = None;
     }
 
-    /// The exit status, once it ended.
+    /// Closes the server's input, waits for it to exit, and returns its status.
     pub fn status(mut self) -> Option<i32> {
         self.input = None;
         self.child.wait().unwrap().code()
@@ -98,7 +99,7 @@ impl Client {
         self.send(&json!({ "jsonrpc": "2.0", "method": method, "params": params }));
     }
 
-    /// Sends a request and gives its id.
+    /// Sends a request and returns its id.
     pub fn ask(&mut self, method: &str, params: Value) -> i32 {
         self.next_id += 1;
         let id = self.next_id;
@@ -106,7 +107,7 @@ impl Client {
         id
     }
 
-    /// The answer to a request: its result, or its error.
+    /// Waits for the response to a request, and returns its result or error.
     pub fn answer(&mut self, id: i32) -> Result<Value, Value> {
         loop {
             let message = self.next();
@@ -124,9 +125,11 @@ impl Client {
         self.answer(id)
     }
 
-    /// The next message, whatever it is.
+    /// Waits for the next message of any kind.
     pub fn next(&mut self) -> Value {
-        self.messages.recv_timeout(WITHIN).expect("an answer")
+        self.messages
+            .recv_timeout(WITHIN)
+            .expect("the server sent no message")
     }
 
     pub fn open(&mut self, path: &Path, text: &str) -> String {
@@ -135,7 +138,7 @@ impl Client {
         uri
     }
 
-    /// Opens a document by the editor's name for it.
+    /// Opens a document with this URI.
     pub fn open_as(&mut self, uri: &str, text: &str) {
         self.versions.insert(uri.to_owned(), 1);
         self.texts.insert(uri.to_owned(), text.to_owned());
@@ -164,7 +167,7 @@ impl Client {
         self.edit(uri, None, text);
     }
 
-    /// The codes of the diagnostics that the server says next of a document's present version.
+    /// Waits for the next diagnostics of the document's current version.
     pub fn diagnostics(&mut self, uri: &str) -> Vec<Value> {
         let version = self.versions.get(uri).copied();
         loop {
@@ -179,15 +182,15 @@ impl Client {
         }
     }
 
-    /// A request about the place of a needle in the document that was opened or replaced last under
-    /// this name.
+    /// Sends a request for the position that `needle` marks, in the text that was last opened or
+    /// replaced under this URI.
     pub fn at(&mut self, method: &str, uri: &str, needle: &str) -> Value {
         let position = position(&self.texts[uri], needle);
         let params = json!({ "textDocument": { "uri": uri }, "position": position });
         self.request(method, params).unwrap()
     }
 
-    /// The labels that are proposed at a place.
+    /// Returns the completion labels at the position that `needle` marks.
     pub fn proposals(&mut self, uri: &str, needle: &str) -> Vec<String> {
         let result = self.at("textDocument/completion", uri, needle);
         let items = result["items"].as_array().unwrap().iter();
@@ -196,7 +199,7 @@ impl Client {
             .collect()
     }
 
-    /// Ends the conversation as an editor does.
+    /// Sends `shutdown` and `exit`, and checks the exit status.
     pub fn shut_down(mut self) {
         assert_eq!(self.request("shutdown", Value::Null), Ok(Value::Null));
         self.notify("exit", Value::Null);
@@ -224,16 +227,16 @@ fn read(output: &mut impl BufRead) -> Option<Value> {
     Some(serde_json::from_slice(&bytes).unwrap())
 }
 
-/// The place of `|` in a needle that is found without it.
+/// Finds `needle`, ignoring its `|`, and returns the position that the `|` marks.
 pub fn position(text: &str, needle: &str) -> Value {
-    let mark = needle.find('|').expect("the needle has a mark");
+    let mark = needle.find('|').expect("the needle has no `|`");
     let found = text
         .find(&needle.replace('|', ""))
-        .expect("the needle is there");
+        .expect("the needle is not in the text");
     place(text, found + mark)
 }
 
-/// An offset as the protocol counts.
+/// Converts a byte offset to a protocol position, with columns in UTF-16 code units.
 pub fn place(text: &str, offset: usize) -> Value {
     let before = &text[..offset];
     let line = before.matches('\n').count();
@@ -241,7 +244,7 @@ pub fn place(text: &str, offset: usize) -> Value {
     json!({ "line": line, "character": text[start..offset].encode_utf16().count() })
 }
 
-/// A text with the edits of a document.
+/// Returns `text` with the protocol's text edits applied.
 pub fn edited(text: &str, edits: &Value) -> String {
     let offset = |position: &Value| {
         let line = position["line"].as_u64().unwrap() as usize;

@@ -1,10 +1,10 @@
-//! What may stand where one types.
+//! Tests of code completion.
 
 use super::client::Client;
 use super::{MAIN, folder, opened};
 
 #[test]
-fn completion_knows_members_while_the_statement_is_unfinished() {
+fn completion_offers_members_in_an_unfinished_statement() {
     let (_folder, path) = folder();
     let mut client = Client::start();
     let uri = opened(&mut client, &path);
@@ -22,7 +22,7 @@ fn completion_knows_members_while_the_statement_is_unfinished() {
     assert_eq!(
         client.proposals(&uri, "c->|\n"),
         ["add"],
-        "a string is no statement"
+        "a `;` in a string does not end the statement"
     );
     client.replace(&uri, &unfinished("names."));
     assert!(
@@ -40,7 +40,7 @@ fn completion_knows_members_while_the_statement_is_unfinished() {
 }
 
 #[test]
-fn completion_knows_what_is_in_scope() {
+fn completion_offers_names_in_scope() {
     let (_folder, path) = folder();
     let mut client = Client::start();
     let uri = opened(&mut client, &path);
@@ -77,7 +77,7 @@ fn completion_knows_what_is_in_scope() {
 }
 
 #[test]
-fn completion_knows_the_properties_of_servers() {
+fn completion_offers_server_properties() {
     let (_folder, path) = folder();
     let mut client = Client::start();
     let uri = opened(&mut client, &path);

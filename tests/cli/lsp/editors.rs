@@ -1,10 +1,10 @@
-//! What one editor understands another one does not: each is told what it knows.
+//! Tests that the server uses only the features that an editor lists in its capabilities.
 
 use super::client::{Client, edited, position};
 use super::{MAIN, SHAPES, folder, opened};
 use serde_json::{Value, json};
 
-/// An editor that understands all that the server could say.
+/// Returns the capabilities of an editor that supports every feature of the server.
 fn newest() -> Value {
     json!({
         "general": { "positionEncodings": ["utf-16"] },
@@ -22,7 +22,7 @@ fn newest() -> Value {
     })
 }
 
-/// The proposal of a name.
+/// Returns the completion item with this label.
 fn proposal(client: &mut Client, uri: &str, needle: &str, label: &str) -> Value {
     let found = client.at("textDocument/completion", uri, needle);
     let mut items = found["items"].as_array().unwrap().iter();
@@ -31,7 +31,7 @@ fn proposal(client: &mut Client, uri: &str, needle: &str, label: &str) -> Value 
 }
 
 #[test]
-fn only_an_editor_that_fills_in_snippets_is_sent_some() {
+fn snippets_are_sent_only_if_supported() {
     let text = MAIN.replace("new counter (1);", "server counter (1) ");
     for (capabilities, has_snippets) in [(json!({}), false), (newest(), true)] {
         let (_folder, path) = folder();
@@ -59,7 +59,7 @@ fn only_an_editor_that_fills_in_snippets_is_sent_some() {
 }
 
 #[test]
-fn only_an_editor_that_shows_markdown_is_sent_some() {
+fn markdown_is_sent_only_if_supported() {
     for (capabilities, is_markdown) in [(json!({}), false), (newest(), true)] {
         let (_folder, path) = folder();
         let (mut client, _) = Client::start_as(capabilities);
@@ -82,7 +82,7 @@ fn only_an_editor_that_shows_markdown_is_sent_some() {
 }
 
 #[test]
-fn an_editor_that_knows_the_first_kinds_of_completions_is_sent_no_others() {
+fn newer_completion_kinds_are_sent_only_if_supported() {
     let text = "enum colour { red }\nconst int most = 3;\nvoid main () { }\n";
     for (capabilities, kinds) in [(json!({}), [13, 6]), (newest(), [20, 21])] {
         let (mut client, _) = Client::start_as(capabilities);
@@ -98,7 +98,7 @@ fn an_editor_that_knows_the_first_kinds_of_completions_is_sent_no_others() {
 }
 
 #[test]
-fn an_editor_that_compares_versions_is_told_for_which_texts_an_edit_is() {
+fn edits_carry_document_versions_if_supported() {
     let (_folder, path) = folder();
     let (mut client, _) = Client::start_as(newest());
     let uri = opened(&mut client, &path);
@@ -130,7 +130,7 @@ fn an_editor_that_compares_versions_is_told_for_which_texts_an_edit_is() {
 }
 
 #[test]
-fn what_an_editor_could_not_use_is_not_offered() {
+fn unsupported_features_are_not_offered() {
     let (client, offered) = Client::start_as(newest());
     assert_eq!(
         offered["renameProvider"],
@@ -146,7 +146,7 @@ fn what_an_editor_could_not_use_is_not_offered() {
 }
 
 #[test]
-fn other_places_of_a_mistake_are_in_its_message_where_they_have_no_place_of_their_own() {
+fn related_locations_go_in_the_message_if_unsupported() {
     let text = "int f (int a) { return a; }\nvoid main () { println (\"{}\", f ()); }\n";
     for (capabilities, is_known) in [(json!({}), false), (newest(), true)] {
         let (_folder, path) = folder();
@@ -163,7 +163,7 @@ fn other_places_of_a_mistake_are_in_its_message_where_they_have_no_place_of_thei
 }
 
 #[test]
-fn columns_count_what_the_editor_likes_best() {
+fn columns_use_the_editors_preferred_encoding() {
     for (encodings, agreed, width) in [
         (json!(["utf-8", "utf-16"]), "utf-8", 4),
         (json!(["utf-32", "utf-8", "utf-16"]), "utf-32", 1),
@@ -186,7 +186,7 @@ fn columns_count_what_the_editor_likes_best() {
             "end": { "line": line, "character": end },
         });
         assert_eq!(hover["range"], range, "{agreed}");
-        // What is typed is counted in the same way: another name for the function, behind the face.
+        // Edits use the same encoding: rename the function, which follows the emoji on its line.
         client.edit(&uri, Some(range), "thrice");
         let wrong = client.diagnostics(&uri);
         assert_eq!(wrong.len(), 1, "{agreed}: {wrong:?}");

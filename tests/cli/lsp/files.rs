@@ -1,4 +1,4 @@
-//! Files that are not open: they are read, and they change.
+//! Tests with files that are not open in the editor, and that change on disk.
 
 use super::client::{Client, edited, position};
 use super::{MAIN, SHAPES, codes, folder, opened};
@@ -8,7 +8,7 @@ use std::path::Path;
 
 const PROJECT: &str = "name = \"a\"\nmain = \"main.cmsl\"\n";
 
-/// Gives a file another text at once, so that nobody reads half of it.
+/// Replaces a file atomically, so that the server never reads a partial write.
 fn replace(path: &Path, text: &str) {
     let beside = path.with_extension("new");
     fs::write(&beside, text).unwrap();
@@ -16,7 +16,7 @@ fn replace(path: &Path, text: &str) {
 }
 
 #[test]
-fn a_file_that_changes_outside_an_editor_that_watches_none_is_seen() {
+fn changes_on_disk_are_detected_without_a_file_watcher() {
     let (_folder, path) = folder();
     let mut client = Client::start();
     let uri = opened(&mut client, &path);
@@ -31,12 +31,12 @@ fn a_file_that_changes_outside_an_editor_that_watches_none_is_seen() {
 }
 
 #[test]
-fn a_project_that_begins_elsewhere_is_seen() {
+fn new_project_file_is_detected() {
     let (_folder, path) = folder();
     let mut client = Client::start();
     let uri = client.open(&path.join("shapes.cmsl"), SHAPES);
     assert_eq!(client.diagnostics(&uri), [Value::Null; 0]);
-    // Now there is a main that uses what the file does not have.
+    // Add a project whose main file uses an attribute that the open file does not declare.
     replace(&path.join("main.cmsl"), &MAIN.replace("label", "title"));
     replace(&path.join("cmsl.toml"), PROJECT);
     let main = uri.replace("shapes.cmsl", "main.cmsl");
@@ -45,7 +45,7 @@ fn a_project_that_begins_elsewhere_is_seen() {
 }
 
 #[test]
-fn an_editor_that_watches_files_is_asked_to() {
+fn file_watchers_are_registered_if_supported() {
     let (_folder, path) = folder();
     let (mut client, _) = Client::start_as(json!({
         "workspace": { "didChangeWatchedFiles": { "dynamicRegistration": true } },
@@ -68,7 +68,7 @@ fn an_editor_that_watches_files_is_asked_to() {
 }
 
 #[test]
-fn a_name_is_changed_in_the_main_source_though_that_is_not_open() {
+fn rename_reaches_a_main_file_that_is_not_open() {
     let (_folder, path) = folder();
     replace(&path.join("cmsl.toml"), PROJECT);
     let mut client = Client::start();
@@ -86,7 +86,7 @@ fn a_name_is_changed_in_the_main_source_though_that_is_not_open() {
 }
 
 #[test]
-fn what_deployed_data_refuses_is_said_while_one_types() {
+fn conflicts_with_the_deployed_schema_are_reported_while_editing() {
     let (_folder, path) = folder();
     let schema = r#"{ "format": 1, "complete": true, "classes": [{ "name": "counter", "stored": true,
         "attributes": [{ "name": "TOTAL", "type": "int" }], "methods": [] }] }"#;

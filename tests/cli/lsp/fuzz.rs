@@ -1,8 +1,7 @@
-//! Conversations that no editor would have: random edits, requests and nonsense, the same in each
-//! run.
+//! Sends the server random edits, requests and malformed messages, from fixed seeds.
 //!
-//! The server answers each request once, whatever comes between, and in the end it knows of the
-//! texts what a server knows that was given them at once.
+//! The server must answer each request exactly once. Its final diagnostics must equal those of a
+//! fresh server that opens the final documents.
 
 use super::client::Client;
 use super::{MAIN, SHAPES, folder};
@@ -11,11 +10,11 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// How many conversations, and how many messages in each.
+/// The number of sessions, each with `MESSAGES` messages.
 const CONVERSATIONS: u64 = 40;
 const MESSAGES: usize = 120;
 
-/// The last line and column that the protocol knows.
+/// The largest line or column number that the protocol can express.
 const LAST: u64 = 4_294_967_295;
 
 const METHODS: [&str; 9] = [
@@ -30,7 +29,7 @@ const METHODS: [&str; 9] = [
     "textDocument/bake",
 ];
 
-/// What is typed.
+/// Fragments that edits insert.
 const TYPED: [&str; 22] = [
     "",
     "x",
@@ -56,7 +55,7 @@ const TYPED: [&str; 22] = [
     "c->add (1)",
 ];
 
-/// A place in a text of so many lines, or beyond it, or between the halves of a character.
+/// Returns a random position, which may be outside the text or inside a surrogate pair.
 fn place(dice: &mut Dice, text: &str) -> (u64, u64) {
     let beyond = [1 << 31, LAST];
     let lines = text.matches('\n').count() + 3;
@@ -75,8 +74,8 @@ fn position((line, character): (u64, u64)) -> Value {
     json!({ "line": line, "character": character })
 }
 
-/// Where a place is in a text: one behind the end of a line is its end, one inside of a character
-/// is behind that.
+/// Converts a position to a byte offset. A position past the end of a line maps to that end, and a
+/// position inside a character maps to the end of that character.
 fn offset(text: &str, (line, column): (u64, u64)) -> usize {
     let mut start = 0;
     for (number, whole) in (0..).zip(text.split_inclusive('\n')) {
@@ -96,16 +95,16 @@ fn offset(text: &str, (line, column): (u64, u64)) -> usize {
     text.len()
 }
 
-/// A conversation, and what came of it.
+/// A session with a server, and the responses received so far.
 struct Talk {
     client: Client,
     dice: Dice,
     /// The open documents.
     texts: BTreeMap<String, String>,
     asked: Vec<i32>,
-    /// How much that is no message has not been answered as such.
+    /// The number of malformed messages that still await a parse error.
     nonsense: i32,
-    /// How often each request was answered, and what was said last of each file.
+    /// The number of responses to each request. `said` holds the latest diagnostics of each file.
     answers: BTreeMap<i64, usize>,
     said: BTreeMap<String, Value>,
 }
@@ -213,7 +212,8 @@ impl Talk {
         }
     }
 
-    /// Waits until the server knows of the present texts: a new name is found from these alone.
+    /// Waits until the server has analysed the current documents, by sending a rename request,
+    /// which is never answered from an older analysis.
     fn wait(&mut self, uri: &str) {
         let params = json!({
             "textDocument": { "uri": uri },
@@ -225,7 +225,7 @@ impl Talk {
         self.hear(id);
     }
 
-    /// Listens until a request is answered.
+    /// Processes messages until the request `last` is answered.
     fn hear(&mut self, last: i32) {
         while !self.answers.contains_key(&last.into()) {
             let message = self.client.next();
@@ -242,7 +242,8 @@ impl Talk {
         }
     }
 
-    /// Ends the conversation: what the server said last of each file, once it has seen everything.
+    /// Shuts the server down once it has processed everything, and returns the final diagnostics of
+    /// each file.
     fn end(mut self, uri: &str) -> BTreeMap<String, Value> {
         self.wait(uri);
         let bye = self.client.ask("shutdown", Value::Null);
@@ -250,7 +251,7 @@ impl Talk {
         self.hear(bye);
         let expected: BTreeMap<i64, usize> = self.asked.iter().map(|&id| (id.into(), 1)).collect();
         assert_eq!(self.answers, expected, "each request has one answer");
-        assert_eq!(self.nonsense, 0, "each nonsense has one answer");
+        assert_eq!(self.nonsense, 0, "each malformed message has one answer");
         self.client.notify("exit", Value::Null);
         assert_eq!(self.client.status(), Some(0));
         self.said.retain(|_, said| *said != json!([]));
@@ -288,7 +289,7 @@ fn converse(seed: u64, path: &Path) {
 }
 
 #[test]
-fn whatever_an_editor_sends_each_request_is_answered_once_and_the_end_is_that_of_a_fresh_server() {
+fn random_sessions_answer_each_request_once_and_match_a_fresh_server() {
     let workers = 2;
     std::thread::scope(|scope| {
         for worker in 0..workers {

@@ -1,10 +1,10 @@
-//! What is no protocol, and what comes at the wrong time.
+//! Tests with malformed and out-of-order messages.
 
 use super::client::Client;
 use serde_json::{Value, json};
 
 #[test]
-fn what_is_no_message_is_answered_and_passed_over() {
+fn malformed_message_gets_an_error_and_is_skipped() {
     let mut client = Client::start();
     for text in [
         "{]",
@@ -28,7 +28,7 @@ fn what_is_no_message_is_answered_and_passed_over() {
 }
 
 #[test]
-fn requests_that_make_no_sense_are_refused() {
+fn invalid_requests_are_rejected() {
     let mut client = Client::silent();
     let early = client.request("textDocument/hover", json!({}));
     assert_eq!(early.unwrap_err()["code"], -32002);
@@ -55,7 +55,7 @@ fn requests_that_make_no_sense_are_refused() {
 }
 
 #[test]
-fn places_outside_a_document_are_its_ends() {
+fn positions_outside_a_document_are_clamped() {
     let mut client = Client::start();
     let folder = tempfile::tempdir().unwrap();
     let uri = client.open(&folder.path().join("a.cmsl"), "void main () {}");
@@ -78,7 +78,7 @@ fn places_outside_a_document_are_its_ends() {
 }
 
 #[test]
-fn broken_headers_end_the_conversation() {
+fn malformed_headers_stop_the_server() {
     for bytes in [
         &b"GET / HTTP/1.1\r\n\r\n"[..],
         b"Content-Length: -1\r\n\r\n",
@@ -91,7 +91,7 @@ fn broken_headers_end_the_conversation() {
 }
 
 #[test]
-fn a_message_that_is_too_large_is_answered_and_passed_over() {
+fn oversized_message_gets_an_error_and_is_skipped() {
     let mut client = Client::start();
     let length = (128 << 20) + 1;
     client.raw(format!("Content-Length: {length}\r\n\r\n").as_bytes());
@@ -99,12 +99,12 @@ fn a_message_that_is_too_large_is_answered_and_passed_over() {
     let answer = client.next();
     assert_eq!(answer["error"]["code"], -32700);
     let why = answer["error"]["message"].as_str().unwrap();
-    assert!(why.contains("too large"), "{why}");
+    assert!(why.contains("exceeds the limit"), "{why}");
     client.shut_down();
 }
 
 #[test]
-fn an_end_without_goodbye_is_a_failure() {
+fn end_of_input_without_shutdown_is_a_failure() {
     let mut client = Client::start();
     client.hang_up();
     assert_eq!(client.status(), Some(1));

@@ -1,11 +1,11 @@
-//! Definitions, references and other names, wherever a name is used.
+//! Tests of go to definition, find references and rename.
 
 use super::client::{Client, edited, position};
 use super::{MAIN, SHAPES, folder, opened};
 use serde_json::{Value, json};
 
 #[test]
-fn modules_have_definitions_references_and_other_names() {
+fn modules_support_definition_references_and_rename() {
     const TEXT: &str = "\
 module radar { class track { } module far { int seen () { return 1; } } }
 module radar { using far; track latest () { return null; } int more () { return seen (); } }
@@ -46,13 +46,13 @@ void main () {
     );
     assert!(
         rename("fa|r;", "track").is_err(),
-        "the name of a class there"
+        "the module already has a class of that name"
     );
     client.shut_down();
 }
 
 #[test]
-fn definitions_are_found_in_other_files_and_bodies_at_declarations() {
+fn definition_crosses_files_and_leads_from_declaration_to_body() {
     let (_folder, path) = folder();
     let mut client = Client::start();
     let uri = opened(&mut client, &path);
@@ -72,7 +72,7 @@ fn definitions_are_found_in_other_files_and_bodies_at_declarations() {
 }
 
 #[test]
-fn references_are_those_of_the_name_that_is_meant() {
+fn references_are_resolved_by_scope() {
     let (_folder, path) = folder();
     let mut client = Client::start();
     let uri = opened(&mut client, &path);
@@ -122,7 +122,7 @@ fn rename_changes_every_use_in_every_file_and_nothing_else() {
     assert_eq!(
         edited(&renamed, &changes["changes"][&shapes]),
         renamed.replace("square", "box"),
-        "the constructor goes by the name of its class"
+        "the constructor is renamed with its class"
     );
     for (needle, name) in [
         ("s->si|ze", "while"),
@@ -139,7 +139,7 @@ fn rename_changes_every_use_in_every_file_and_nothing_else() {
 }
 
 #[test]
-fn a_name_that_would_mean_something_else_is_refused() {
+fn conflicting_rename_is_rejected() {
     let (_folder, path) = folder();
     let mut client = Client::start();
     let uri = opened(&mut client, &path);
@@ -160,9 +160,9 @@ fn a_name_that_would_mean_something_else_is_refused() {
     );
     assert!(
         refused("class coun|ter", "shape").contains("shape"),
-        "it is imported"
+        "`shape` is imported"
     );
-    // The parameter would hide the attribute that the body means.
+    // The parameter would shadow the attribute that the body uses.
     assert!(refused("int b|y", "count").contains("count"));
     let params = json!({
         "textDocument": { "uri": uri }, "position": position(MAIN, "int inn|er"), "newName": "outer",

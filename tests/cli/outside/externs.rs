@@ -1,4 +1,5 @@
-//! What `main.cmsl` declares: nothing here asks the operating system itself.
+//! The extern functions that `main.cmsl` declares. They reach the operating system only through
+//! `Outside`.
 
 use cmsl_runtime::Outside;
 use cmsl_runtime::outside::FileWriter;
@@ -34,7 +35,7 @@ pub fn lines(outside: &mut Outside, path: &str) -> Result<String, Error> {
 }
 
 pub fn forget(outside: &mut Outside, path: &str) {
-    // It may be another machine's.
+    // The file may be on another machine.
     let _ = outside.remove(path);
 }
 
@@ -73,7 +74,7 @@ pub fn ask(outside: &mut Outside, address: &str, question: &str) -> Result<Strin
     Ok(format!("{answer} at {}", outside.now()))
 }
 
-/// What is heard, and in how many pieces.
+/// Reads from `address` until the end of the stream, and reports the number of bytes and reads.
 pub fn fetch(outside: &mut Outside, address: &str) -> Result<String, Error> {
     let mut connection = outside.connect(address, TIMEOUT)?;
     let (mut bytes, mut pieces, mut piece) = (0, 0, [0; 1024]);
