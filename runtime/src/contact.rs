@@ -192,8 +192,8 @@ mod tests {
         std::fs::write(&file, pasted).unwrap();
         assert_eq!(Contact::named(file.to_str().unwrap()), Ok(contact));
         for (text, expected) in [
-            (facts.clone(), "is no file that"),
-            (format!("format 2\n{facts}"), "is cut off"),
+            (facts.clone(), "was not written by"),
+            (format!("format 2\n{facts}"), "is truncated"),
             (
                 Facts::text(format!("format 4\n{facts}")),
                 "has format 4, but this program supports formats up to 3",

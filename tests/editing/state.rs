@@ -340,16 +340,16 @@ fn refused(was: &Program, is: &Program, class: usize) -> Vec<String> {
         match now {
             Some(now) if fits(&stored.ty, &now.ty) => {}
             Some(now) => refusals.push(format!(
-                "{} `{ty} {1}`, and now has `{2} {1}`, which is another type",
+                "{} `{ty} {1}`, and now has `{2} {1}`, which is an incompatible type",
                 begin(is, now.id),
                 now.name,
                 typed(is, &now.ty)
             )),
             None if line.iter().any(is_dropped) => {}
             None if let Some((base, _)) = was.find(stored.id) && !line.contains(&base) => refusals.push(format!(
-"class `c{class}` was stored with `{ty} {}` of class `c{base}`, which is its base no more", stored.name)),
+"class `c{class}` was stored with `{ty} {}` of class `c{base}`, which is no longer its base", stored.name)),
 None => refusals.push(format!(
-                "{} `{ty} {}`, which it has no more",
+                "{} `{ty} {}`, which it no longer has",
                 begin(was, stored.id),
                 stored.name
             )),

@@ -240,7 +240,7 @@ mod tests {
                 "/p/cmsl.toml:3: `hosts` must be a number from 1 to 64",
             ),
             ("main = 3", "/p/cmsl.toml:1: `main` must be a string"),
-            ("`extern` must be a string", "`extern` must be a text"),
+            ("main = 'm'\nextern = ['a.rs']", "`extern` must be a string"),
             (
                 "main = 'm'\n[dependencies]\nx = 3",
                 "/p/cmsl.toml:3: dependency `x` must be",
