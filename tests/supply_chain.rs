@@ -1,4 +1,4 @@
-//! The supply-chain example tells its story the same way, whether or not the leader dies in it.
+//! The supply-chain example prints the same output whether or not its leader is killed.
 
 use cmsl_tests::{Cmsl, Outcome, build, repository};
 
@@ -20,12 +20,12 @@ fn expected() -> String {
 }
 
 #[test]
-fn the_story_is_the_expected_one() {
+fn output_matches_the_expected_file() {
     assert_eq!(run(&[], &[]).stdout, expected());
 }
 
 #[test]
-fn the_load_balances_when_the_leader_dies_in_it() {
+fn output_is_unchanged_when_the_leader_dies_under_load() {
     let outcome = run(&["--kill", "leader@0.5"], &["--requests", "5000"]);
     let expected = expected().replace("300 requests", "5000 requests");
     assert_eq!(outcome.stdout, expected, "{}", outcome.stderr);

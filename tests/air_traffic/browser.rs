@@ -1,4 +1,4 @@
-//! Chromium, through WebDriver.
+//! A minimal WebDriver client for Chromium.
 
 use cmsl_harness::{Process, until};
 use serde_json::{Value, json};
@@ -6,7 +6,8 @@ use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
-/// Status and body of an answer; `head` is the first line without its version.
+/// Sends an HTTP request and returns the status and body of the response. `head` is the request
+/// line without the HTTP version.
 pub fn http(address: &str, head: &str, fields: &str, body: &str) -> io::Result<(u16, String)> {
     let mut stream = TcpStream::connect(address)?;
     let length = body.len();
@@ -28,7 +29,8 @@ pub fn http(address: &str, head: &str, fields: &str, body: &str) -> io::Result<(
     Ok((head[0][9..12].parse().unwrap(), body))
 }
 
-/// What follows a text in the output of a process. The rest is read, so that the process goes on.
+/// Waits for a line of `output` that contains `text`, and returns the rest of that line. A thread
+/// drains the remaining output, so that the process never blocks on the pipe.
 pub fn announced(output: impl io::Read + Send + 'static, text: &str) -> String {
     let mut lines = BufReader::new(output)
         .lines()
@@ -36,7 +38,7 @@ pub fn announced(output: impl io::Read + Send + 'static, text: &str) -> String {
         .inspect(|line| eprintln!("{line}"));
     let found = lines.find_map(|line| Some(line.split_once(text)?.1.to_owned()));
     std::thread::spawn(move || lines.for_each(drop));
-    found.unwrap_or_else(|| panic!("no `{text}`"))
+    found.unwrap_or_else(|| panic!("the output never contained `{text}`"))
 }
 
 pub struct Browser {
@@ -105,7 +107,7 @@ impl Browser {
         self.devtools("Emulation.setDeviceMetricsOverride", &screen);
     }
 
-    /// The value of an expression, or of its promise.
+    /// Evaluates a JavaScript expression. If it yields a promise, waits for the promise.
     pub fn value(&self, expression: &str) -> Value {
         self.post(
             "/execute/sync",
@@ -118,14 +120,14 @@ impl Browser {
         text.as_str().unwrap_or_default().to_owned()
     }
 
-    /// Waits until an element has this in its text.
+    /// Waits until the text of the element contains `text`.
     pub fn sees(&self, selector: &str, text: &str) {
         until(&format!("`{text}` in {selector}"), || {
             self.text(selector).contains(text).then_some(())
         });
     }
 
-    /// Types with the focus on an element, once that is there.
+    /// Waits until the element exists, then sends `keys` to it.
     pub fn press(&self, selector: &str, keys: &str) {
         let is_there = format!("document.querySelector({}) !== null", json!(selector));
         until(selector, || (self.value(&is_there) == true).then_some(()));
@@ -144,7 +146,7 @@ impl Browser {
         self.post(&format!("/element/{id}/value"), &json!({"text": keys}));
     }
 
-    /// Leaves a picture beside the tests' executables, to be looked at.
+    /// Saves a screenshot in the build folder, for manual inspection.
     pub fn screenshot(&self, name: &str) {
         let picture = self.devtools("Page.captureScreenshot", &json!({}));
         let file =

@@ -1,4 +1,4 @@
-//! A feed has one time line, whatever clocks are in it.
+//! The frames of a feed are mapped to one timeline, whichever clocks their timestamps come from.
 
 use crate::harness::{alone, program, turn};
 use crate::scene::{Seen, TICKS, frames, hear, lines, play, recording, sbs};
@@ -16,7 +16,7 @@ fn stamped(clock: impl Fn(i64) -> i64) -> Seen {
 }
 
 #[test]
-fn other_clocks_in_a_recording_are_told_apart() {
+fn different_clocks_in_a_recording_are_distinguished() {
     let clean = play(recording("base.beast"), &[]);
     assert_eq!(clean.has_both(191).says("").fixes(), 238);
     for name in ["heartbeats", "receiver-ids"] {
@@ -92,7 +92,7 @@ fn restarts_wraps_stray_times_and_midnight_break_no_track() {
 }
 
 #[test]
-fn a_silence_is_no_other_clock() {
+fn silence_is_not_mistaken_for_a_clock_change() {
     let seen = stamped(|ticks| {
         if ticks < 40 * TICKS {
             ticks
@@ -114,12 +114,12 @@ fn a_recording_is_paced_from_its_first_frame() {
             play(recording(name), &["--speed", "20", "--seconds", "20"]).fixes(),
             fixes
         );
-        // A lower bound, which a slow machine cannot break.
+        // This is a lower bound, so a slow machine cannot fail it.
         assert!(start.elapsed().as_secs_f64() > 2.9);
     }
 }
 
-/// Sends the bytes to three sensors at the same time.
+/// Starts a fake receiver that sends `bytes` to three sensors, and returns its URL.
 fn receiver(bytes: Vec<u8>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let feed = format!("tcp://{}", listener.local_addr().unwrap());
@@ -138,8 +138,8 @@ fn unix_seconds() -> f64 {
 
 #[test]
 fn a_live_feed_has_real_time_and_two_sensors_count_each_message_once() {
-    // The time in the picture is the real time, and not that of the recording. Messages of one
-    // burst may be dated a little before their arrival.
+    // aircraft.json reports the current time, not the time of the recording. Messages that arrive
+    // in one burst may be dated slightly before their arrival.
     let earliest = unix_seconds() - 30.0;
     let assert_present = |seen: &Seen| {
         let now = seen.json["now"].as_f64().unwrap();
@@ -178,7 +178,7 @@ fn a_live_feed_has_real_time_and_two_sensors_count_each_message_once() {
 }
 
 #[test]
-fn a_replay_has_the_last_line_and_does_not_wait_for_the_first() {
+fn replay_starts_at_once_and_includes_the_last_line() {
     for name in [
         "avr-without-last-newline.avr",
         "beast-uptime-3-days-default-speed.beast",
@@ -207,7 +207,8 @@ fn bursts_of_merged_receivers_and_a_silence_after_a_restart_keep_their_lengths()
     play(merged.iter().map(line).collect::<String>(), &[])
         .has_both(191)
         .says("several clocks");
-    // By the clock from before the restart the silence would be too short to end a track.
+    // Measured with the clock from before the restart, the silence would be too short to end a
+    // track.
     let restarted = stamped(|ticks| match ticks / TICKS {
         ..20 => ticks + 30 * TICKS,
         20..40 => ticks,
@@ -218,7 +219,7 @@ fn bursts_of_merged_receivers_and_a_silence_after_a_restart_keep_their_lengths()
 
 #[test]
 #[ignore = "takes long"]
-fn a_receiver_gets_its_second_sensor_back() {
+fn sensor_of_a_live_feed_is_restarted_after_its_host_dies() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let feed = format!("tcp://{}", silent.local_addr().unwrap());
     let (_turn, data) = (turn(), tempfile::tempdir().unwrap());
@@ -246,7 +247,7 @@ fn a_receiver_gets_its_second_sensor_back() {
 }
 
 #[test]
-fn only_copies_of_one_message_count_as_one_when_times_are_equal() {
+fn messages_with_equal_times_are_merged_only_if_identical() {
     let _turn = turn();
     let program = build_by(Cmsl::new(["build"]), "tests/air_traffic/moments.cmsl");
     assert_eq!(

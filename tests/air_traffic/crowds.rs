@@ -1,11 +1,13 @@
-//! 500 aircraft: no call changes more than a command holds, whichever sensor is behind.
+//! Feeds with 500 aircraft. No call may produce a delta that exceeds the size limit of a command,
+//! even when a sensor lags behind.
 
 use crate::harness::{cluster, turn};
 use crate::scene::play;
 use cmsl_tests::{Cmsl, build_by};
 use std::fmt::Write as _;
 
-/// 500 aircraft that say each second where they are; the first has an emergency.
+/// Returns an SBS feed of 500 aircraft that report their position every second. The first aircraft
+/// has an emergency.
 pub fn crowd(seconds: i32) -> String {
     let mut text = String::new();
     for (second, number) in
@@ -30,7 +32,7 @@ pub fn crowd(seconds: i32) -> String {
 
 #[test]
 #[ignore = "takes long"]
-fn a_crowd_has_the_same_tracks_without_replicas_without_its_radar_for_a_while_and_beside_a_twin() {
+fn crowd_is_tracked_correctly_with_a_killed_host_or_a_twin() {
     let feed = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&feed, crowd(90)).unwrap();
     let feed = ["--feed", feed.path().to_str().unwrap()];
@@ -54,7 +56,7 @@ fn a_crowd_has_the_same_tracks_without_replicas_without_its_radar_for_a_while_an
 
 #[test]
 #[ignore = "takes long"]
-fn work_that_has_piled_up_is_done_in_calls_that_fit_a_command() {
+fn backlog_is_processed_in_calls_that_fit_a_command() {
     let _turn = turn();
     let command = Cmsl::new(["build"]).env("CARGO_PROFILE_DEV_OPT_LEVEL", "1");
     let program = build_by(command, "tests/air_traffic/crowds.cmsl");

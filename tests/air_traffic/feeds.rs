@@ -1,4 +1,4 @@
-//! The feed formats, byte by byte: what receivers write, in pieces of any size, and garbage.
+//! Parsing of the feed formats: valid receiver output, split into chunks of any size, and garbage.
 
 use crate::frame::{Format, Frame, Item, Message, Splitter, Stamp};
 
@@ -6,7 +6,7 @@ fn beast(time: i64, payload: &[u8]) -> Vec<u8> {
     crate::beast::write(time, &Message::ModeS(payload.to_vec())).unwrap()
 }
 
-/// Everything that a splitter finds when the bytes come in pieces of `size`.
+/// Returns all items that a splitter yields when `bytes` arrive in chunks of `size` bytes.
 fn split(format: &str, bytes: &[u8], size: usize) -> Vec<Result<Frame, String>> {
     let mut splitter = Splitter::new(Format::named(format).unwrap());
     let mut found = Vec::new();
@@ -47,7 +47,7 @@ fn avr_lines_with_and_without_times() {
 }
 
 #[test]
-fn lines_that_are_no_frames_are_counted_one_by_one() {
+fn each_invalid_line_is_counted() {
     let text = b"*02C6;x\n*02C60B9ED4497;\nhello\n*02C60B9ED4497C;\n";
     let found = split("avr", text, 5);
     assert_eq!(found.iter().filter(|item| item.is_err()).count(), 3);
@@ -67,7 +67,7 @@ fn an_endless_line_takes_no_memory_and_counts_once() {
 }
 
 #[test]
-fn beast_frames_survive_escapes_and_any_cut() {
+fn beast_frames_with_escapes_parse_at_any_chunk_size() {
     let payload = [0x1a, 0x1a, 0x0b, 0x1a, 0xd4, 0x49, 0x1a];
     let mut bytes = beast(0x1a1a, &payload);
     bytes.extend(beast(7, &[0x5d; 14]));
@@ -78,7 +78,7 @@ fn beast_frames_survive_escapes_and_any_cut() {
 }
 
 #[test]
-fn beast_goes_on_after_a_lost_piece() {
+fn beast_parser_resynchronises_after_lost_bytes() {
     let whole = beast(7, &[0x5d; 14]);
     let mut bytes = b"noise".to_vec();
     bytes.extend(&whole[..9]);
@@ -120,7 +120,7 @@ fn sbs_lines_out_of_range_are_corrupt() {
 }
 
 #[test]
-fn random_bytes_give_the_same_in_pieces_of_any_size() {
+fn chunk_size_does_not_affect_parsing_of_random_bytes() {
     let mut state = 88_172_645_463_325_252_u64;
     for format in ["auto", "avr", "beast", "sbs"] {
         let bytes: Vec<u8> = (0..50_000)
@@ -128,7 +128,7 @@ fn random_bytes_give_the_same_in_pieces_of_any_size() {
                 state ^= state << 13;
                 state ^= state >> 7;
                 state ^= state << 17;
-                // Many of the bytes that mean something.
+                // Favour the bytes that are delimiters in one of the formats.
                 match state % 8 {
                     0 => 0x1a,
                     1 => b'*',

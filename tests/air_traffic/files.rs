@@ -1,4 +1,5 @@
-//! Recordings as people have them.
+//! Recordings in the forms that users have: other encodings, spreadsheet exports, archives and
+//! truncated files.
 
 use crate::harness::{Account, program, turn};
 use crate::scene::{TICKS, lines, play, recording, sbs};
@@ -62,7 +63,7 @@ fn separators_and_dates_of_spreadsheets_change_nothing() {
 }
 
 #[test]
-fn all_ways_to_write_a_frame_give_the_same() {
+fn all_frame_notations_give_the_same_tracks() {
     let clean = play(recording("base.beast"), &[]).hash();
     let seconds = |ticks: i64| format!("{}.{:06}", ticks / TICKS, ticks % TICKS / 12);
     for text in [
@@ -96,7 +97,7 @@ fn all_ways_to_write_a_frame_give_the_same() {
 
 #[test]
 #[ignore = "needs xz-utils, zstd and zip"]
-fn compression_is_recognised_and_a_cut_file_is_named() {
+fn compression_is_detected_and_truncation_is_reported() {
     let (folder, clean) = (tempfile::tempdir().unwrap(), play(sbs(), &[]).hash());
     std::fs::write(folder.path().join("feed"), sbs()).unwrap();
     let halves = |tool| format!("head -c 20000 feed | {tool}; tail -c +20001 feed | {tool}");
@@ -125,7 +126,7 @@ fn compression_is_recognised_and_a_cut_file_is_named() {
 }
 
 #[test]
-fn what_is_cut_is_counted_and_never_read_as_something_else() {
+fn truncated_frames_are_counted_and_never_misread() {
     let beast = recording("base.beast");
     assert_eq!(
         play(&beast[5..beast.len() - 5], &[])
@@ -148,7 +149,7 @@ fn what_is_cut_is_counted_and_never_read_as_something_else() {
 }
 
 #[test]
-fn nothing_readable_is_status_1_with_cause_and_remedy() {
+fn unreadable_feed_exits_with_status_1_and_a_hint() {
     for (bytes, format, said) in [
         (Vec::new(), "auto", "it has no frames"),
         (
@@ -168,7 +169,7 @@ fn nothing_readable_is_status_1_with_cause_and_remedy() {
 }
 
 #[test]
-fn a_recording_from_elsewhere_finds_its_place_unless_the_antenna_is_given() {
+fn antenna_position_is_detected_unless_given() {
     let east = sbs().replace("-118.", "135.");
     assert_eq!(play(&east, &[]).says("taken for --antenna").fixes(), 240);
     assert_eq!(

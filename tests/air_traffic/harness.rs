@@ -1,4 +1,4 @@
-//! Runs of the example: built once, started on a cluster or alone, its account read back.
+//! Builds the example once, runs it with or without a cluster, and parses its final audit.
 
 use cmsl_tests::{Cmsl, Outcome, build_by, repository};
 use serde_json::Value;
@@ -6,14 +6,14 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
-/// One run at a time: on a small machine several would measure each other's load.
+/// Locks out other runs. On a small machine, concurrent runs would distort each other's timing.
 pub fn turn() -> MutexGuard<'static, ()> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The executable of the example, optimised as users have it: otherwise its hosts are late on a
-/// busy machine, and the leader changes.
+/// Returns the executable of the example. It is optimised as in a user's build, because unoptimised
+/// hosts miss heartbeats on a busy machine, which causes leader changes.
 pub fn program() -> PathBuf {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
     let build = || {
@@ -23,12 +23,12 @@ pub fn program() -> PathBuf {
     PROGRAM.get_or_init(build).clone()
 }
 
-/// The recording that comes with the example.
+/// Returns the path of the example's sample recording.
 pub fn sample() -> PathBuf {
     repository().join("examples/air-traffic-control/data/los-angeles-120s.avr.gz")
 }
 
-/// The program without a cluster, for what needs none.
+/// Runs the program without a cluster.
 pub fn alone<S: AsRef<std::ffi::OsStr>>(words: impl IntoIterator<Item = S>) -> Outcome {
     let _turn = turn();
     let mut command = Command::new(program());
@@ -58,13 +58,13 @@ pub fn cluster(flags: &[&str], words: &[&str]) -> Account {
     account
 }
 
-/// The account that an undisturbed run of the sample gives.
+/// Returns the audit of a fault-free run of the sample.
 pub fn undisturbed() -> &'static Account {
     static ACCOUNT: OnceLock<Account> = OnceLock::new();
     ACCOUNT.get_or_init(|| cluster(&[], &["--speed", "max"]))
 }
 
-/// The object at the end of a run.
+/// The audit that the program prints as a JSON object at the end of a run.
 #[derive(Debug, Clone)]
 pub struct Account {
     object: Value,
@@ -72,7 +72,7 @@ pub struct Account {
 }
 
 impl Account {
-    /// Reads the last line of the output.
+    /// Parses the last line of standard output.
     pub fn of(outcome: &Outcome) -> Self {
         let last = outcome.stdout.lines().last().unwrap_or_default();
         let object = serde_json::from_str(last)
@@ -81,32 +81,30 @@ impl Account {
         Self { object, all }
     }
 
-    /// A number.
     pub fn number(&self, key: &str) -> i64 {
         self.object[key]
             .as_i64()
-            .unwrap_or_else(|| panic!("no number {key}: {}", self.all))
+            .unwrap_or_else(|| panic!("{key} is not a number: {}", self.all))
     }
 
-    /// The longest gap.
+    /// Returns the longest service gap, in seconds.
     pub fn gap_s(&self) -> f64 {
         self.object["longest_gap_s"].as_f64().unwrap()
     }
 
-    /// A text.
     pub fn text(&self, key: &str) -> &str {
         self.object[key]
             .as_str()
-            .unwrap_or_else(|| panic!("no text {key}: {}", self.all))
+            .unwrap_or_else(|| panic!("{key} is not a string: {}", self.all))
     }
 
-    /// Output and error output, to show.
+    /// Returns standard output and standard error, for failure messages.
     pub fn all(&self) -> &str {
         &self.all
     }
 
-    /// The feed is decoded exactly, nothing acknowledged is lost, nothing counts twice, the
-    /// replicas agree.
+    /// Asserts that the feed was decoded exactly, that no acknowledged report was lost or counted
+    /// twice, and that the replicas agree.
     pub fn assert_sound(&self) {
         let expected = repository().join("examples/air-traffic-control/expected.json");
         let expected: Value =
@@ -134,7 +132,7 @@ impl Account {
         assert!(self.gap_s() > 0.0, "{}", self.all);
     }
 
-    /// Asserts that the run is sound and has the tracks of the undisturbed run.
+    /// Asserts that the run is sound and has the same tracks as the fault-free run.
     pub fn assert_undisturbed_tracks(&self) {
         self.assert_sound();
         assert_eq!(

@@ -1,4 +1,4 @@
-//! Hosts are killed, one and all, and started again: the tracks stay those of the undisturbed run.
+//! Kills and restarts one host or all hosts. The tracks must equal those of the fault-free run.
 
 use crate::harness::cluster;
 
@@ -11,7 +11,7 @@ fn the_leader_dies_at_any_moment() {
         let kill = format!("leader@{}.{}", tenths / 10, tenths % 10);
         let account = cluster(&["--kill", &kill], &SPEED);
         account.assert_undisturbed_tracks();
-        // One, or more where a busy machine makes hosts suspect each other.
+        // There may be more than one failover if a busy machine makes hosts suspect each other.
         assert!(
             account.number("failovers") >= 1,
             "{kill}: {}",

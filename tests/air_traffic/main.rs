@@ -1,5 +1,5 @@
-//! The air-traffic-control example, whole: what it decodes, what its tracks are, and that they are
-//! the same whichever host is killed.
+//! End-to-end tests of the air-traffic-control example: decoding, tracking, and identical tracks
+//! whichever host is killed.
 
 mod browser;
 mod clocks;
@@ -17,7 +17,7 @@ mod simulated;
 mod squitters;
 mod takeover;
 
-// What of the example needs nothing but bytes.
+// The example's decoders do no I/O, so they are included and tested directly.
 #[path = "../../examples/air-traffic-control/src/externs/avr.rs"]
 mod avr;
 #[path = "../../examples/air-traffic-control/src/externs/beast.rs"]

@@ -1,4 +1,4 @@
-//! The page: in a real browser, and who may press its buttons.
+//! Tests the web page in a real browser, and the access control of its kill and restart buttons.
 
 use crate::browser::{Browser, announced, http};
 use crate::crowds::crowd;
@@ -11,7 +11,7 @@ use std::process::Stdio;
 
 const ENTER: &str = "\u{e007}";
 
-/// A run, and the address that it prints.
+/// Starts the example and returns its process and the URL of its page.
 fn serve(data: &Path, words: &[&str]) -> (Process, String) {
     let mut command = Cmsl::new(["run"])
         .arg(program())
@@ -39,7 +39,8 @@ fn the_leader_is_killed_by_keyboard_and_only_the_twin_loses_anything() {
     browser.press("#scope", "n+");
     browser.sees("#selected", " kt");
 
-    // The twin is where the first leader was; on a busy machine another may lead by now.
+    // The twin runs on the host of the first leader. On a busy machine, the leader may have changed
+    // since.
     let twin = browser.text("#twin-state")[3..8].to_owned();
     let leader = until("leader", || {
         Some(browser.text("#hosts .good td")).filter(|host| !host.is_empty())
@@ -74,7 +75,7 @@ fn the_leader_is_killed_by_keyboard_and_only_the_twin_loses_anything() {
 
 #[test]
 #[ignore = "needs chromium-driver"]
-fn five_hundred_aircraft_are_drawn_and_their_text_stays_text() {
+fn five_hundred_aircraft_are_drawn_and_markup_is_escaped() {
     let (_turn, data, browser) = (turn(), tempfile::tempdir().unwrap(), Browser::start());
     let feed = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&feed, crowd(100)).unwrap();

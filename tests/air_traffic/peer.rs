@@ -1,4 +1,5 @@
-//! Receivers as peers: our own replay as a stand-in, and Debian's `dump1090-mutability`.
+//! Live feeds from other processes: the example's own `--replay`, and Debian's
+//! `dump1090-mutability`.
 
 use crate::harness::{Account, program, sample};
 use cmsl_harness::{Process, free_addresses, until};
@@ -6,7 +7,8 @@ use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// What the program makes of a live feed that ends when the connection does, or after a time.
+/// Runs the unreplicated program on a live feed and returns its audit. `words` must make the run
+/// stop, with `--once` or `--seconds`.
 fn heard(words: &[&str]) -> Account {
     let mut command = Command::new(program());
     command.args(["--", "--unreplicated", "--json"]).args(words);
@@ -15,7 +17,7 @@ fn heard(words: &[&str]) -> Account {
 }
 
 #[test]
-fn a_beast_stream_gives_what_the_file_gives() {
+fn beast_stream_gives_the_same_totals_as_the_file() {
     let _turn = crate::harness::turn();
     let mut command = Command::new(program());
     command
@@ -36,7 +38,7 @@ fn a_beast_stream_gives_what_the_file_gives() {
 
 #[test]
 #[ignore = "needs dump1090-mutability"]
-fn dump1090_serves_our_sensor_and_takes_our_replay() {
+fn dump1090_accepts_our_replay_and_feeds_our_sensors() {
     let _turn = crate::harness::turn();
     let free = free_addresses(4);
     let [input, beast, sbs, avr] = std::array::from_fn(|place| free[place].port());
@@ -54,7 +56,7 @@ fn dump1090_serves_our_sensor_and_takes_our_replay() {
     until("dump1090 to listen", || {
         TcpStream::connect(("127.0.0.1", beast)).ok()
     });
-    // Our sensors listen first, then the sample is played into the decoder.
+    // Connect the sensors first, then replay the sample into dump1090.
     let sensors = [(beast, "beast"), (sbs, "sbs")].map(|(port, format)| {
         std::thread::spawn(move || {
             let feed = format!("tcp://127.0.0.1:{port}");
@@ -75,8 +77,8 @@ fn dump1090_serves_our_sensor_and_takes_our_replay() {
     );
     for sensor in sensors {
         let account = sensor.join().unwrap();
-        // The decoder has an opinion of its own on weak frames and positions: of 10,925 squitters
-        // it passes 8,437 on, the same each time. The bulk must be there.
+        // dump1090 drops frames and positions that it considers weak: it forwards 8,437 of the
+        // 10,925 squitters in every run. Most of the data must arrive.
         assert!(account.number("squitters") > 8_000, "{}", account.all());
         assert!(account.number("aircraft") > 40, "{}", account.all());
         assert!(account.number("fixes") > 1_000, "{}", account.all());

@@ -1,10 +1,10 @@
-//! Runs in which no host fails, and wrong input.
+//! Runs without host failures, and invalid input.
 
 use crate::harness::{Account, alone, cluster, sample, undisturbed};
 use flate2::read::GzDecoder;
 use std::io::{Read, Write};
 
-/// The sample as text.
+/// Returns the lines of the sample.
 fn lines() -> Vec<String> {
     let mut text = String::new();
     GzDecoder::new(std::fs::File::open(sample()).unwrap())
@@ -60,9 +60,9 @@ fn the_speed_changes_no_track() {
 }
 
 #[test]
-fn a_corrupted_line_is_counted_skipped_and_told_once() {
+fn corrupt_lines_are_counted_skipped_and_reported_once() {
     let mut lines = lines();
-    // No extended squitters, so that nothing is missing from the facts.
+    // Corrupt only short frames, not extended squitters, so that the decoded totals do not change.
     let short: Vec<usize> = (0..lines.len())
         .filter(|at| lines[*at].len() == 16)
         .take(3)

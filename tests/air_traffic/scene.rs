@@ -1,4 +1,5 @@
-//! Two invented aircraft that fly for a minute, and what the program makes of a feed.
+//! A synthetic scene in which two aircraft fly for a minute, and helpers that run the program on a
+//! feed.
 
 use crate::frame::{Format, Frame, Item, Message, Splitter, Stamp};
 use crate::harness::{Account, alone};
@@ -7,12 +8,13 @@ use serde_json::Value;
 
 pub const TICKS: i64 = 12_000_000;
 
-/// A file in `recordings`; its first line says what is right.
+/// Reads a file in `recordings`. Its first line describes the expected result.
 pub fn recording(name: &str) -> Vec<u8> {
     std::fs::read(repository().join("tests/air_traffic/recordings").join(name)).unwrap()
 }
 
-/// The frames of the two, with their ticks, from the tenth second on.
+/// Returns the frames of the scene in hexadecimal, with their timestamps in ticks. The scene starts
+/// at second 10.
 pub fn frames() -> Vec<(i64, String)> {
     let mut splitter = Splitter::new(Format::Beast);
     splitter.push(&recording("base.beast"));
@@ -30,7 +32,7 @@ pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02X}")).collect()
 }
 
-/// The same as lines.
+/// Formats each frame of the scene with `line`.
 pub fn lines(line: impl Fn(i64, &str) -> String) -> String {
     frames()
         .iter()
@@ -38,7 +40,7 @@ pub fn lines(line: impl Fn(i64, &str) -> String) -> String {
         .collect()
 }
 
-/// The same as SBS, over midnight.
+/// Returns the scene in SBS format. Its timestamps cross midnight.
 pub fn sbs() -> String {
     let text = String::from_utf8(recording("sbs-recording-default-speed.sbs")).unwrap();
     text.lines()
@@ -47,14 +49,14 @@ pub fn sbs() -> String {
         .collect()
 }
 
-/// A run without a cluster, and its last aircraft.json.
+/// The outcome of a run, and the last aircraft.json that it wrote.
 #[derive(Debug)]
 pub struct Seen {
     pub outcome: Outcome,
     pub json: Value,
 }
 
-/// Plays a file at full speed.
+/// Runs the unreplicated program at full speed on a file that contains `bytes`.
 pub fn play(bytes: impl AsRef<[u8]>, words: &[&str]) -> Seen {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, bytes).unwrap();
@@ -74,7 +76,7 @@ pub fn hear(words: &[&str]) -> Seen {
 }
 
 impl Seen {
-    /// Of a run that writes its files to the folder that it is given.
+    /// Calls `run` with a temporary folder for `--write-json`, and collects the results.
     pub fn of(run: impl FnOnce(&str) -> Outcome) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let outcome = run(folder.path().to_str().unwrap());
@@ -97,7 +99,8 @@ impl Seen {
             .unwrap_or_else(|| panic!("no {hex}: {self:?}"))
     }
 
-    /// It says this once; for an empty text, nothing at all.
+    /// Asserts that standard error contains `text` exactly once. If `text` is empty, asserts that
+    /// standard error is empty.
     #[track_caller]
     pub fn says(&self, text: &str) -> &Self {
         assert_eq!(
@@ -108,7 +111,7 @@ impl Seen {
         self
     }
 
-    /// Both aircraft have one track from their first message to their last.
+    /// Asserts that each of the two aircraft has one unbroken track of `messages` messages.
     #[track_caller]
     pub fn has_both(&self, messages: i64) -> &Self {
         assert_eq!(self.outcome.status, Some(0), "{self:?}");

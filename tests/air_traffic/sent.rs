@@ -1,4 +1,4 @@
-//! What is sent, and what it becomes in aircraft.json.
+//! How the fields of received messages appear in aircraft.json.
 
 use crate::scene::{hex, lines, play, recording};
 use crate::squitter::{Origin, squitter};
@@ -47,10 +47,11 @@ fn assert_has(aircraft: &Value, expected: &Value) {
 }
 
 #[test]
-fn a_geometric_height_is_no_barometric_one() {
+fn geometric_and_barometric_altitudes_are_kept_apart() {
     let feed = lines(|ticks, frame| {
         let body = frame[..22].replace("AB123458", "AB1234A0");
-        // The other one says with its velocity that it is 100 feet higher by satellites.
+        // The velocity message of the second aircraft reports a GNSS altitude 100 feet above the
+        // barometric one.
         let body = if body.starts_with("8DAB567899") {
             format!("{}05", &body[..20])
         } else {

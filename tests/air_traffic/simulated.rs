@@ -1,4 +1,4 @@
-//! The example in the simulator: its Rust code takes everything from the simulated hosts.
+//! Runs the example in the simulator. Its Rust code must do all I/O through the simulated hosts.
 
 use crate::harness::{Account, alone, sample};
 use cmsl_tests::{Cmsl, Outcome, repository};
@@ -16,7 +16,7 @@ fn simulate(words: &[&str]) -> Outcome {
     outcome
 }
 
-/// The account is not the last line there.
+/// Parses the audit, skipping the lines that the simulator prints.
 fn account(outcome: &Outcome) -> Account {
     let lines: Vec<&str> = outcome.stdout.lines().collect();
     let of_program = lines.into_iter().filter(|line| !line.starts_with("-- "));
@@ -40,10 +40,10 @@ fn the_same_seed_gives_the_same_run_and_each_run_the_same_tracks() {
     let unreplicated = Account::of(&alone([&words[..], &["--speed", "max"]].concat()));
     let one = simulate(&["--seed", "1"]);
     assert_eq!(one.stdout, simulate(&["--seed", "1"]).stdout);
-    // With seven hosts there are some that may fail.
+    // With seven hosts, the simulator can fail some without exceeding a tolerance.
     let other = simulate(&["--seed", "5", "--hosts", "7"]);
     assert!(
-        other.stdout.contains("-- faults that met something: "),
+        other.stdout.contains("-- faults that had an effect: "),
         "{}",
         other.stdout
     );
@@ -55,7 +55,8 @@ fn the_same_seed_gives_the_same_run_and_each_run_the_same_tracks() {
     }
 }
 
-/// On a real machine that has too much to do, a leader may be late and be replaced.
+/// This runs in the simulator because an overloaded real machine can delay the leader and cause a
+/// failover.
 #[test]
 #[ignore = "takes long"]
 fn without_a_fault_every_report_is_answered_at_once() {
@@ -67,7 +68,7 @@ fn without_a_fault_every_report_is_answered_at_once() {
 
 #[test]
 #[ignore = "takes long"]
-fn a_receiver_is_heard_from_a_recording() {
+fn recording_can_stand_in_for_a_receiver() {
     let folder = tempfile::tempdir().unwrap();
     let plain = folder.path().join("sample.avr");
     let mut compressed = GzDecoder::new(std::fs::File::open(sample()).unwrap());

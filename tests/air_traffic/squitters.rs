@@ -1,5 +1,5 @@
-//! The decoder of extended squitters: messages that the literature decodes, too, and every place on
-//! earth.
+//! Tests the extended squitter decoder with published example messages, and with positions all over
+//! the globe.
 
 use crate::position::{Half, Parity, place};
 use crate::pulses;
@@ -25,8 +25,8 @@ fn half_of(digits: &str) -> (Half, Option<i32>) {
 }
 
 #[test]
-fn a_callsign_and_whose_it_is() {
-    // From a transponder, and from a sender without one.
+fn callsign_and_address_are_decoded() {
+    // One message is from a transponder (DF 17), the other from a non-transponder device (DF 18).
     for digits in [
         "8D4840D6202CC371C32CE0576098",
         "924840D6202CC371C32CE09A8E9D",
@@ -40,7 +40,7 @@ fn a_callsign_and_whose_it_is() {
 }
 
 #[test]
-fn what_is_damaged_or_no_squitter_is_none() {
+fn corrupt_frames_and_other_frame_types_are_rejected() {
     let whole = bytes("8D4840D6202CC371C32CE0576098");
     for bit in 0..112 {
         let mut damaged = whole.clone();
@@ -51,18 +51,18 @@ fn what_is_damaged_or_no_squitter_is_none() {
     assert_eq!(squitter(&[0; 14]), None);
 }
 
-/// A squitter with these 56 bits of message and the checksum that belongs to it.
+/// Returns a squitter with this 56-bit message and a valid checksum.
 fn sealed(message: u64) -> Vec<u8> {
     with_checksum(bytes(&format!("8D4840D6{message:014X}")))
 }
 
-/// The first eleven bytes of a squitter, and the three that belong to them.
+/// Appends the three checksum bytes to the first eleven bytes of a squitter.
 pub fn with_checksum(body: Vec<u8>) -> Vec<u8> {
     let frame = body
         .into_iter()
         .fold(0, |sum, byte| sum << 8 | u128::from(byte))
         << 24;
-    // Long division by the 25 bits of the divisor.
+    // Polynomial long division by the 25-bit generator.
     let rest = (24..112).rev().fold(frame, |rest, bit| {
         if rest >> bit & 1 == 1 {
             rest ^ (0x1ff_f409 << (bit - 24))
@@ -74,7 +74,7 @@ pub fn with_checksum(body: Vec<u8>) -> Vec<u8> {
 }
 
 #[test]
-fn whatever_a_whole_message_holds_is_read() {
+fn any_message_with_a_valid_checksum_is_decoded() {
     assert_eq!(
         sealed(0x20_2cc3_71c3_2ce0),
         bytes("8D4840D6202CC371C32CE0576098")
@@ -135,22 +135,22 @@ fn supersonic_velocities_are_in_steps_of_four_knots() {
 }
 
 #[test]
-fn a_velocity_through_the_air_or_without_a_component_is_none_over_ground() {
+fn airspeed_and_incomplete_velocities_are_ignored() {
     assert_eq!(said("8DA05F219B06B6AF189400CBC33F"), Message::Other);
     assert_eq!(said("8D4840D69900009C400800DEEB14"), Message::Other);
 }
 
 #[test]
-fn the_code_in_an_emergency_message() {
+fn emergency_message_carries_the_squawk() {
     assert_eq!(said("8DA2C1B6E112B600000000760759"), Message::Squawk(6513));
 }
 
 #[test]
-fn the_newer_half_decides_where_an_aircraft_is() {
+fn newer_half_determines_the_position() {
     let (even, altitude) = half_of("8D40621D58C382D690C8AC2863A7");
     let (odd, _) = half_of("8D40621D58C386435CC412692AD6");
     assert_eq!(altitude, Some(38_000));
-    // To the last bit: replicas and machines must agree.
+    // The comparison is exact, because all replicas and machines must compute the same bits.
     let now_even = Some((52.257_202_148_437_5, 3.919_372_558_593_75));
     assert_eq!(place(odd, even), now_even);
     let now_odd = Some((52.265_780_174_126_06, 3.938_912_527_901_786));
@@ -158,7 +158,7 @@ fn the_newer_half_decides_where_an_aircraft_is() {
     assert_eq!(place(even, even), None);
 }
 
-/// The number of zones of longitude, by the formula of the standard.
+/// Returns the number of longitude zones, using the formula in the standard.
 fn zones_at(latitude: f64) -> f64 {
     match latitude.abs() {
         0.0 => 59.0,
@@ -171,7 +171,7 @@ fn zones_at(latitude: f64) -> f64 {
     }
 }
 
-/// What an aircraft sends that is there.
+/// Encodes a position as an aircraft would send it.
 fn sent(parity: Parity, latitude: f64, longitude: f64) -> Half {
     let fewer = f64::from(u8::from(parity == Parity::Odd));
     let step = |degrees: f64, zone: f64| (degrees.rem_euclid(zone) / zone * 131_072.0).round();
@@ -187,7 +187,7 @@ fn sent(parity: Parity, latitude: f64, longitude: f64) -> Half {
 }
 
 #[test]
-fn every_place_on_earth_is_found_again() {
+fn positions_round_trip_all_over_the_globe() {
     for north in -180..=180 {
         for east in -72..=72 {
             let (latitude, longitude) = (f64::from(north) / 2.0, f64::from(east) * 2.5);
@@ -198,7 +198,7 @@ fn every_place_on_earth_is_found_again() {
                 let around = (found.1 - longitude).rem_euclid(360.0);
                 let east = around.min(360.0 - around) * latitude.to_radians().cos();
                 let close = (found.0 - latitude).abs() < 1e-4 && east < 1e-4;
-                assert!(close, "{latitude} {longitude} is found at {found:?}");
+                assert!(close, "{latitude} {longitude} was decoded as {found:?}");
                 assert!((-180.0..180.0).contains(&found.1), "{found:?}");
             }
         }
@@ -206,7 +206,7 @@ fn every_place_on_earth_is_found_again() {
 }
 
 #[test]
-fn halves_on_two_sides_of_an_edge_fit_no_place() {
+fn halves_across_a_zone_boundary_give_no_position() {
     let even = sent(Parity::Even, 10.470, 20.0);
     let odd = sent(Parity::Odd, 10.471, 20.0);
     assert_eq!(place(even, odd), None);
@@ -215,7 +215,7 @@ fn halves_on_two_sides_of_an_edge_fit_no_place() {
 }
 
 #[test]
-fn halves_that_fit_only_beyond_a_pole_fit_no_place() {
+fn halves_that_decode_beyond_a_pole_give_no_position() {
     let half = |parity, latitude| Half {
         parity,
         latitude,
@@ -225,8 +225,8 @@ fn halves_that_fit_only_beyond_a_pole_fit_no_place() {
     assert_eq!(place(even, odd), None);
 }
 
-/// Twelve bits with these pulses: D2 D4 A1 A2 A4 B1 B2 B4 C1 C2 C4, as tables of altitudes write
-/// them.
+/// Builds a 12-bit altitude code from pulses in the order of published tables: D2 D4 A1 A2 A4 B1 B2
+/// B4 C1 C2 C4.
 fn with_pulses(table: &str) -> i32 {
     let places = [2, 0, 10, 8, 6, 5, 3, 1, 11, 9, 7];
     let pulses = table.bytes().zip(places);
@@ -252,7 +252,7 @@ fn altitudes_in_steps_of_a_hundred_feet() {
 }
 
 #[test]
-fn each_hundred_feet_differ_in_one_pulse_from_the_next() {
+fn adjacent_altitude_codes_differ_in_one_pulse() {
     let coded = |feet| {
         let codes = (0..4096).filter(|bits| bits & 0x10 == 0);
         let codes: Vec<i32> = codes

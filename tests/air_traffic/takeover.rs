@@ -1,4 +1,5 @@
-//! A `main` is lost, and its sensors go on hearing a live feed beside those of the next one.
+//! A `main` dies, and its orphaned sensors keep reading a live feed alongside the sensors of the
+//! next `main`.
 
 use crate::harness::{Account, alone, program, sample, turn};
 use cmsl_harness::{Process, until};
@@ -12,7 +13,7 @@ use std::process::{Command, Stdio};
 
 const SENSORS: usize = 3;
 
-/// The beginning of the sample, as lines with times.
+/// Returns the first lines of the sample, with timestamps added.
 fn timed_lines() -> Vec<String> {
     let lines = BufReader::new(GzDecoder::new(File::open(sample()).unwrap())).lines();
     let timed = (1..=6_000_u64).zip(lines).map(|(number, line)| {
@@ -28,7 +29,7 @@ fn sensors_at(receiver: &TcpListener) -> [TcpStream; SENSORS] {
 
 fn play(sensors: [TcpStream; SENSORS], lines: &[String]) {
     for mut sensor in sensors {
-        // One that was replaced hangs up.
+        // A sensor that has been replaced closes its connection.
         let _ = sensor.write_all(lines.concat().as_bytes());
     }
 }
@@ -40,7 +41,7 @@ fn have_ended(journals: &Path) -> bool {
 }
 
 #[test]
-fn sensors_of_a_lost_main_do_not_use_up_the_numbers_of_their_successors() {
+fn orphaned_sensors_do_not_consume_their_successors_sequence_numbers() {
     let lines = timed_lines();
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("feed");
@@ -68,7 +69,7 @@ fn sensors_of_a_lost_main_do_not_use_up_the_numbers_of_their_successors() {
     let successors = sensors_at(&receiver);
 
     play(left, &lines[lines.len() / 2..]);
-    until("end of the sensors that were left", || {
+    until("exit of the orphaned sensors", || {
         have_ended(&folder.path().join("lost")).then_some(())
     });
     play(successors, &lines);

@@ -1,5 +1,5 @@
-//! Programs run in each way: interpreted, compiled on a local object, compiled as a replicated
-//! server.
+//! Runs each program in three ways and compares the results: interpreted, compiled with a local
+//! object, and compiled with a replicated server.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -10,37 +10,37 @@ use super::interpreter::{self, End, Run};
 use crate::programs::{self, Bundle, Case, compile};
 use crate::{Outcome, run};
 
-/// What main is told: to make its calls of a local object, or of a replicated server.
+/// The arguments for `main`, which select a local object or a replicated server.
 const WAYS: [&str; 2] = ["new", "server"];
 
-/// Programs in one executable.
+/// Maximum number of programs in one executable.
 const PER_EXECUTABLE: usize = 80;
 
-/// A program, compiled, with what it prints in each of the ways to run it.
+/// A compiled program, with the interpreter's result for each of `WAYS`.
 pub struct Subject {
-    /// A name for it.
+    /// The name used in reports and module names.
     pub name: String,
-    /// Its text.
+    /// The source code.
     pub text: String,
     case: Case,
     expected: Vec<Run>,
 }
 
-/// A program that does something else than the interpreter says.
+/// A program whose compiled form behaves differently from the interpreter.
 pub struct Difference {
-    /// Which program.
+    /// The name of the program.
     pub name: String,
-    /// Its text.
+    /// The source code.
     pub text: String,
-    /// In which way it ran, and what it did.
+    /// The modes in which it differed, and how.
     pub report: String,
 }
 
 impl Subject {
-    /// A program by its text.
+    /// Compiles and interprets a program.
     ///
     /// # Errors
-    /// What the compiler says against it, or why the interpreter does not run it.
+    /// Returns the compiler's diagnostics, or the reason why the interpreter abandoned the program.
     pub fn of_text(name: String, text: String) -> Result<Subject, String> {
         let path = format!("{name}.cmsl");
         let (rust, servers) = compile(Path::new(&path), &text)?;
@@ -49,7 +49,7 @@ impl Subject {
         for way in WAYS {
             let ran = interpreter::run(&loaded.sources, &loaded.files, &[way.to_owned()]);
             if let End::Abandoned(why) = ran.end {
-                return Err(format!("not interpreted: {why}"));
+                return Err(format!("the interpreter abandoned the program: {why}"));
             }
             expected.push(ran);
         }
@@ -62,24 +62,24 @@ impl Subject {
         })
     }
 
-    /// The program of a seed.
+    /// Generates the program for `seed`.
     ///
     /// # Errors
-    /// As for any text.
+    /// Fails like `of_text`.
     pub fn of_seed(seed: u64) -> Result<Subject, String> {
         Subject::of_text(format!("seed_{seed}"), generator::program(seed))
     }
 }
 
-/// The syntax tree of a program that imports nothing.
+/// Parses a program that has no imports.
 pub(super) fn load(path: &str, text: &str) -> cmsl_codegen::Loaded {
     cmsl_codegen::load(Path::new(path), text.into(), &mut |_| {
         Err(std::io::ErrorKind::NotFound.into())
     })
 }
 
-/// Builds the programs and runs them; tells which do something else than they should, or become
-/// Rust that is wrong.
+/// Builds and runs the programs. Returns those that differ from the interpreter, and those whose
+/// generated Rust does not compile.
 #[must_use]
 pub fn differences(krate: &str, mut subjects: Vec<Subject>) -> Vec<Difference> {
     let mut found = Vec::new();
@@ -134,7 +134,7 @@ pub fn differences(krate: &str, mut subjects: Vec<Subject>) -> Vec<Difference> {
     found
 }
 
-/// The first error that rustc has against a program.
+/// Returns the first error in rustc's output that concerns the program `name`.
 fn of_rustc(said: &str, name: &str) -> Option<String> {
     let file = format!("/case_{name}.rs:");
     let errors = said.split("\n\n").filter(|part| part.starts_with("error"));
@@ -147,7 +147,7 @@ fn of_rustc(said: &str, name: &str) -> Option<String> {
     own.next().map(|error| format!("rustc: {error}\n"))
 }
 
-/// What differs in one way to run; empty if nothing does.
+/// Describes how one run differs from the expected result. Returns an empty string if it matches.
 fn report(way: &str, outcome: &Outcome, expected: &Run) -> String {
     let mut report = String::new();
     let status = match &expected.end {
@@ -155,7 +155,11 @@ fn report(way: &str, outcome: &Outcome, expected: &Run) -> String {
         _ => 101,
     };
     if outcome.status != Some(status) {
-        let _ = writeln!(report, "{way}: status {:?}, not {status}", outcome.status);
+        let _ = writeln!(
+            report,
+            "{way}: status {:?}, expected {status}",
+            outcome.status
+        );
     }
     if outcome.stdout != expected.output {
         let lines = outcome.stdout.lines().zip(expected.output.lines());
@@ -169,14 +173,14 @@ fn report(way: &str, outcome: &Outcome, expected: &Run) -> String {
             }
             None => {
                 let (printed, said) = (outcome.stdout.len(), expected.output.len());
-                let _ = writeln!(report, "{way}: {printed} bytes are printed, not {said}");
+                let _ = writeln!(report, "{way}: printed {printed} bytes, expected {said}");
             }
         }
     }
     if let End::Uncaught { class, line } = &expected.end {
         let is_said = outcome.stderr.contains(&format!("uncaught {class}:"));
         if !is_said || !outcome.stderr.contains(&format!(".cmsl:{line}:")) {
-            let _ = writeln!(report, "{way}: no {class} of line {line}");
+            let _ = writeln!(report, "{way}: expected an uncaught {class} at line {line}");
         }
     }
     if !report.is_empty() && !outcome.stderr.is_empty() {

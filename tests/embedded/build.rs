@@ -1,4 +1,4 @@
-//! Compiles the server classes to modules: of the program, and of its tests.
+//! Compiles the CMSL server classes of the program and its tests to Rust modules.
 
 fn main() {
     cmsl_codegen::build::compile("src/store.cmsl");

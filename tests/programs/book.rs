@@ -1,23 +1,23 @@
-//! The programs, fragments and Rust in `docs/book`.
+//! Checks the code blocks in `docs/book`.
 //!
-//! A block marked `cmsl` that a block marked `text` follows is a program and its output; any other
-//! block marked `cmsl` compiles by itself. A block marked `rust` shows a part of what the last
-//! `cmsl` block before it becomes; blanks aside, it must occur there, and so must each part of it
-//! between lines that hold only `// …`.
+//! A `cmsl` block followed by a `text` block is a program and its output. Any other `cmsl` block
+//! must compile on its own. A `rust` block is an excerpt of the code generated for the preceding
+//! `cmsl` block, and must occur in that code, ignoring whitespace. A line that contains only `// …`
+//! splits an excerpt into parts that are matched separately.
 
 use cmsl_tests::programs::{Case, compile};
 use cmsl_tests::repository;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-/// A fenced block of a page.
+/// A fenced code block.
 struct Block {
     kind: String,
     line: usize,
     text: String,
 }
 
-/// The programs of all pages.
+/// Returns the programs on all pages.
 pub fn programs() -> Vec<Case> {
     let mut programs = Vec::new();
     for page in pages() {
@@ -39,7 +39,7 @@ pub fn programs() -> Vec<Case> {
     programs
 }
 
-/// What the compiler says of the blocks that are no programs.
+/// Compiles every `cmsl` block and returns the errors.
 pub fn mistakes_in_fragments() -> String {
     let mut report = String::new();
     for page in pages() {
@@ -52,7 +52,7 @@ pub fn mistakes_in_fragments() -> String {
     report
 }
 
-/// The parts of `rust` blocks that are not printed for the block before them.
+/// Reports the excerpts in `rust` blocks that do not occur in the generated code.
 pub fn outdated_rust() -> String {
     let mut report = String::new();
     for page in pages() {
@@ -79,7 +79,7 @@ pub fn outdated_rust() -> String {
     report
 }
 
-/// Pages that the summary does not name, and names in it that are no pages.
+/// Reports pages that are missing from `SUMMARY.md`, and entries in it that have no page.
 pub fn pages_out_of_the_summary() -> String {
     let folder = folder();
     let summary = std::fs::read_to_string(folder.join("SUMMARY.md")).unwrap();
@@ -91,7 +91,7 @@ pub fn pages_out_of_the_summary() -> String {
     let mut report = String::new();
     for name in &named {
         if !folder.join(name).is_file() {
-            let _ = writeln!(report, "{name} is no page");
+            let _ = writeln!(report, "the page {name} does not exist");
         }
     }
     for page in pages() {
@@ -149,7 +149,11 @@ fn blocks(page: &Path) -> Vec<Block> {
             (None, None) => {}
         }
     }
-    assert!(open.is_none(), "{}: an open block", page.display());
+    assert!(
+        open.is_none(),
+        "{}: unterminated code block",
+        page.display()
+    );
     blocks
 }
 

@@ -1,8 +1,8 @@
 //! `cargo run -p cmsl-tests --bin programs -- values/shifts` runs one program of this folder as the
 //! tests do.
 //!
-//! What keeps a program from running is another status than what it prints wrong: who looks for a
-//! fault of the compiler must not take the one for the other.
+//! A program that cannot be built and a program with wrong output give different exit statuses, so
+//! that a search for compiler bugs can distinguish them.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,16 +12,16 @@ use cmsl_tests::programs::{self, Bundle, Case};
 use cmsl_tests::{repository, same_command};
 
 const USAGE: &str = "\
-Runs programs of tests/programs and compares what they print with what is written beside them.
+Runs programs of tests/programs and compares their output with the .out files.
 
 Usage: cargo run -p cmsl-tests --bin programs -- [FOLDER/NAME]...
 
-Example: `values/shifts` is tests/programs/values/shifts.cmsl, and what it prints is in shifts.out.
-Without names all programs run, each on one host and, if it has server classes, on the four of a cluster:
-as it is written, and with `protocol logical`.
-With UPDATE_EXPECT=1 in the environment, what they print is written: read it before you keep it.
+Example: `values/shifts` is tests/programs/values/shifts.cmsl, and its expected output is in shifts.out.
+Without names all programs run, each on one host and, if it has server classes, on a cluster of four,
+both as written and with `protocol logical`.
+With UPDATE_EXPECT=1 in the environment, the .out files are rewritten; review them before you commit.
 
-Status: 0 if all print what they should, 1 if one does not, 2 if one is not there or cannot be built.";
+Status: 0 if all outputs match, 1 if one differs, 2 if a program does not exist or cannot be built.";
 
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
@@ -42,11 +42,11 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs the programs with these names, or all; tells what differs.
+/// Runs the named programs, or all if `names` is empty, and returns the differences.
 fn run(names: &[String]) -> Result<String, String> {
     let bundles = chosen(names)?;
     let count: usize = bundles.iter().map(|bundle| bundle.cases.len()).sum();
-    eprintln!("building, which takes a minute the first time");
+    eprintln!("building; the first build takes about a minute");
     same_command();
     programs::try_build("programs-chosen", &bundles)?;
     let report: String = bundles
@@ -55,13 +55,13 @@ fn run(names: &[String]) -> Result<String, String> {
         .collect();
     match (report.is_empty(), count) {
         (false, _) => {}
-        (true, 1) => println!("1 program prints what it should"),
-        (true, _) => println!("{count} programs print what they should"),
+        (true, 1) => println!("1 program passed"),
+        (true, _) => println!("{count} programs passed"),
     }
     Ok(report)
 }
 
-/// The programs, each folder in one executable.
+/// Returns the selected programs, in one bundle per folder.
 fn chosen(names: &[String]) -> Result<Vec<Bundle>, String> {
     let root = repository().join("tests/programs");
     let named = |path: PathBuf| {
@@ -72,7 +72,7 @@ fn chosen(names: &[String]) -> Result<Vec<Bundle>, String> {
     let sources = folders.iter().flat_map(|folder| programs::sources(folder));
     let all: BTreeMap<String, PathBuf> = sources.map(named).collect();
     if let Some(unknown) = names.iter().find(|name| !all.contains_key(*name)) {
-        let example = "a name is FOLDER/NAME in tests/programs, as `values/shifts`";
+        let example = "a name is FOLDER/NAME in tests/programs, such as `values/shifts`";
         return Err(format!("there is no program `{unknown}`: {example}"));
     }
     let mut bundles: BTreeMap<String, Vec<Case>> = BTreeMap::new();

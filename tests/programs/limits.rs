@@ -1,24 +1,23 @@
-//! What is accepted compiles as Rust: whatever a name is, wherever a name may stand, and however
-//! deep something nests.
+//! Every program that the compiler accepts must also compile as Rust, with any identifier in any
+//! position and with deep nesting.
 //!
-//! These programs are built and one of each kind is run; what they compute matters less than that
-//! Rust takes them.
+//! The generated programs are built and run, but the main check is that rustc accepts them.
 
 use cmsl_tests::programs::{self, Bundle, Case};
 use std::fmt::Write as _;
 use std::path::Path;
 
-/// Words of Rust and of printed code, and words that CMSL itself knows in their places.
+/// Rust keywords, names used in generated code, and CMSL's contextual keywords.
 const WORDS: &str = "abstract as async await become box crate dyn final fn gen impl in let loop macro match mod move mut \
     override priv pub ref self Self static struct super trait type typeof union unsafe unsized use virtual where yield \
     find model protocol replicas tolerance tolerate hosts disjoint priority name durable every timeout pre post inverse \
     result println print format now host date time timestamp interval error ok std core alloc Some None Ok Err Box Vec \
     String Option Result main args Context cx object index entry value raised whole external client kernel";
 
-/// Words that are types or functions already: here they are variables and members only.
+/// Names of built-in types and functions. They are used only for variables and members.
 const TYPES: &str = "list set bag map future exception length";
 
-/// Names of what is no type.
+/// Template that uses `W` as the name of variables, members, constants and enum values.
 const VALUES: &str = r#"
     module in_method { class c { public: int W (int W) { return W; } } int use_it () { c x = new c; return x->W (1); } }
     module in_attribute { class c { public: attribute int W = 2; } int use_it () { c x = new c; x->W += 1; return x->W; } }
@@ -59,7 +58,7 @@ const VALUES: &str = r#"
     }
 "#;
 
-/// Names of types, modules and functions.
+/// Template that uses `W` as the name of types, modules and functions.
 const ITEMS: &str = r#"
     module in_class {
         class W { public: attribute int a; W () { a = 1; } }
@@ -82,8 +81,7 @@ const ITEMS: &str = r#"
     }
 "#;
 
-/// A part that nests: what is before it, what is repeated, the middle, what is repeated behind, and
-/// how often.
+/// Constructs that nest, as (prefix, opening, innermost part, closing, depth).
 const NESTED: &[(&str, &str, &str, &str, usize)] = &[
     ("int f (int x) { return ", "(", "x", " + 1)", 250),
     ("int f (list<int> x) { return ", "x[", "1", "]", 250),
@@ -183,17 +181,17 @@ const NESTED: &[(&str, &str, &str, &str, usize)] = &[
 ];
 
 #[test]
-fn some_words_of_rust_are_names_and_what_nests_compiles() {
+fn some_rust_keywords_as_names_and_deep_nesting_compile() {
     compiles("limits", 8);
 }
 
 #[test]
 #[ignore = "takes long"]
-fn all_words_of_rust_are_names() {
+fn all_rust_keywords_compile_as_names() {
     compiles("all-limits", 1);
 }
 
-/// Takes one of so many words.
+/// Builds and runs the programs, using one in every `one_of` words.
 fn compiles(name: &str, one_of: usize) {
     let cases = move || {
         let of = |name: &str, text: String, output: &str| {
@@ -205,7 +203,7 @@ fn compiles(name: &str, one_of: usize) {
             of("nested", nested(), "1\n"),
         ]
     };
-    // As the command compiles: what nests deeply is walked by recursion.
+    // Use a large stack as `cmsl` does, because the compiler recurses into nested constructs.
     let thread = std::thread::Builder::new().stack_size(256 << 20);
     let cases = thread.spawn(cases).unwrap().join().unwrap();
     let bundle = Bundle::new(name.to_owned(), cases);

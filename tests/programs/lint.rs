@@ -1,10 +1,10 @@
-//! Clippy has nothing against what is printed: for all programs here, those of the book, and the
+//! Runs clippy on the Rust generated for the test programs, the programs in the book, and the
 //! examples.
 //!
-//! What it may not say is written in the manifest of each printed crate with its reason. The
-//! programs are looked at without that: it says exactly what is allowed, so each allowance is
-//! needed, and no other. A module for a crate of the user's has no manifest of ours: nothing is
-//! said of it however strict that crate is.
+//! The manifest of a generated crate allows a few lints, each with a reason. The test removes these
+//! allowances and checks that exactly the allowed lints fire, so that none is missing or
+//! unnecessary. A module included in a user's crate cannot rely on our manifest, so it must be free
+//! of warnings however strict that crate is.
 
 use crate::book;
 use cmsl_tests::programs::{self as bundle, Bundle, Case};
@@ -15,7 +15,7 @@ use std::path::Path;
 
 #[test]
 #[ignore = "takes long"]
-fn clippy_has_nothing_against_a_program_with_its_rust_code() {
+fn program_with_extern_code_passes_clippy() {
     let folder = beside_tests("linted-with-its-rust");
     let _ = Cmsl::new(["emit", "--out"])
         .arg(&folder)
@@ -26,8 +26,7 @@ fn clippy_has_nothing_against_a_program_with_its_rust_code() {
     assert!(complaints.is_empty(), "{}", shown(&complaints));
 }
 
-/// What a declaration names, and where it asks the operating system or goes through a map in its
-/// own order.
+/// Extern code that calls the operating system directly and iterates over a `HashMap`.
 const DIRECT: &str = "//! Three things that no simulation can give.
 
 use std::collections::HashMap;
@@ -43,7 +42,7 @@ pub fn total() -> i64 {
 }
 ";
 
-/// The same by what it is handed.
+/// Extern code that goes through `Outside` instead.
 const HANDED: &str = "//! What a simulation can give.
 
 use cmsl_runtime::Outside;
@@ -57,7 +56,7 @@ pub fn total(outside: &mut Outside) -> i64 {
 
 #[test]
 #[ignore = "takes long"]
-fn clippy_denies_rust_code_what_no_simulation_can_give() {
+fn clippy_rejects_extern_code_that_cannot_be_simulated() {
     let folder = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
     write(
@@ -94,7 +93,7 @@ fn clippy_denies_rust_code_what_no_simulation_can_give() {
 
 #[test]
 #[ignore = "takes long"]
-fn clippy_has_nothing_against_printed_rust_but_what_is_allowed() {
+fn generated_rust_triggers_exactly_the_allowed_lints() {
     let folder = bundle::write("linted-bare", &bundles());
     let manifest = folder.join("Cargo.toml");
     let text = std::fs::read_to_string(&manifest).unwrap();
@@ -105,7 +104,7 @@ fn clippy_has_nothing_against_printed_rust_but_what_is_allowed() {
     assert_eq!(allowed, needed, "{}", shown(&complaints));
 }
 
-/// As strict as a crate can be without refusing the language.
+/// A crate root with the strictest lints that ordinary Rust code can satisfy.
 const STRICT: &str = "//! A crate that is strict with itself.
 #![deny(
     warnings,
@@ -136,11 +135,11 @@ const STRICT: &str = "//! A crate that is strict with itself.
 
 #[test]
 #[ignore = "takes long"]
-fn clippy_has_nothing_against_included_modules_in_a_strict_crate() {
+fn included_modules_pass_clippy_in_a_strict_crate() {
     let folder = bundle::write("linted-included", &[]);
     let manifest = folder.join("Cargo.toml");
     let text = std::fs::read_to_string(&manifest).unwrap();
-    // The user's crate has settings of its own.
+    // Remove our lint settings, which a user's crate does not have.
     let (head, rest) = text.split_once("[lints.rust]").unwrap();
     let (_, profiles) = rest.split_once("[profile.dev]").unwrap();
     std::fs::write(&manifest, format!("{head}[profile.dev]{profiles}")).unwrap();
@@ -169,7 +168,7 @@ fn clippy_has_nothing_against_included_modules_in_a_strict_crate() {
     assert!(complaints.is_empty(), "{}", shown(&complaints));
 }
 
-/// All programs but those that need crates of their own.
+/// Returns all programs except those that need their own crate.
 fn bundles() -> Vec<Bundle> {
     let mut bundles = Bundle::of_all_folders();
     bundles.push(Bundle::new("book".to_owned(), book::programs()));
@@ -178,7 +177,7 @@ fn bundles() -> Vec<Bundle> {
     bundles
 }
 
-/// What clippy says of a crate: lint and text.
+/// Runs clippy on a crate and returns the lint name and message of each diagnostic.
 fn complaints(folder: &Path) -> Vec<(String, String)> {
     let mut cargo = bundle::cargo("clippy", folder);
     cargo.args(["--message-format=json", "--no-deps", "--"]);
@@ -206,7 +205,7 @@ fn shown(complaints: &[(String, String)]) -> String {
     lines.collect()
 }
 
-/// A manifest without its allowances, and their lints.
+/// Returns the manifest without its `allow` entries, and the lints that they allowed.
 fn without_allowances(manifest: &str) -> (String, BTreeSet<String>) {
     let (mut bare, mut lints) = (String::new(), BTreeSet::new());
     let mut group = "";

@@ -1,19 +1,19 @@
-//! Programs and what they print.
+//! Runs CMSL programs and compares their output with the expected output.
 //!
-//! Each `FOLDER/NAME.cmsl` here has its output in `NAME.out`, byte for byte, and perhaps the Rust
-//! code behind its `extern` declarations in `NAME.rs`. Comments in its first lines say more:
+//! Each `FOLDER/NAME.cmsl` has its exact output in `NAME.out`. The Rust code for its `extern`
+//! declarations, if any, is in `NAME.rs`. Comments at the top of a program set options:
 //!
-//! - `// args: …` and `// status: …` (0 if absent);
-//! - `// stderr: …`, a text that must occur there;
-//! - `// hosts: 1` or `// hosts: 4`, what it needs.
+//! - `// args: …` gives the arguments, and `// status: …` the exit status (default 0);
+//! - `// stderr: …` gives a string that must occur on standard error;
+//! - `// hosts: 1` or `// hosts: 4` restricts the program to that number of hosts.
 //!
-//! A program runs on one host and, if it has server classes, on the four of a cluster, with equal
-//! output; what says `hosts` runs there only. `UPDATE_EXPECT=1` writes the outputs; read them
-//! against the language's page before you keep them. What runs on four hosts runs there once more,
-//! with `protocol logical` and two or three replicas for each server that uses no Rust code.
+//! A program runs on one host and, if it has server classes, on a cluster of four, with the same
+//! output. A program that runs on four hosts runs there a second time, with `protocol logical` and
+//! two or three replicas for each server that uses no Rust code. `UPDATE_EXPECT=1` rewrites the
+//! `.out` files; check them against the language reference before you commit them.
 //!
-//! The programs of the book are run too, its other examples are checked, and the Rust that it shows
-//! is compared.
+//! The programs in the book are run too, its other examples are compiled, and its Rust excerpts are
+//! compared with the generated code.
 
 mod book;
 mod limits;
@@ -30,7 +30,7 @@ static BUILT: LazyLock<Vec<Bundle>> = LazyLock::new(|| {
 });
 
 #[test]
-fn each_program_prints_what_is_written_beside_it() {
+fn each_program_prints_its_expected_output() {
     let report: String = BUILT.iter().map(Bundle::differences).collect();
     assert!(report.is_empty(), "{report}");
 }
@@ -45,11 +45,11 @@ fn each_program_prints_the_same_under_protocol_logical() {
 }
 
 #[test]
-fn a_bundle_does_change_the_protocol() {
+fn logical_mode_of_a_bundle_takes_effect() {
     let mut cases = BUILT
         .iter()
         .flat_map(|bundle| bundle.cases.iter().map(move |case| (bundle, case)));
-    // A method of it creates a server with a name, which stays.
+    // A method of this program creates a named server, which outlives the program.
     let (bundle, case) = cases
         .find(|(_, case)| case.name == "replicated_calls_servers")
         .unwrap();
@@ -70,7 +70,7 @@ fn a_bundle_does_change_the_protocol() {
 }
 
 #[test]
-fn each_program_of_the_book_prints_what_stands_below_it() {
+fn each_program_of_the_book_prints_its_documented_output() {
     let bundle = Bundle::new("book".to_owned(), book::programs());
     programs::build("book-in-one", std::slice::from_ref(&bundle));
     let report = bundle.differences();
@@ -84,7 +84,7 @@ fn each_fragment_of_the_book_compiles() {
 }
 
 #[test]
-fn the_rust_in_the_book_is_what_is_printed_today() {
+fn rust_in_the_book_matches_the_generated_code() {
     let report = book::outdated_rust();
     assert!(report.is_empty(), "{report}");
 }

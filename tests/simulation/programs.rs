@@ -1,11 +1,11 @@
-//! A whole program in the simulator: disks that are damaged or lost, and more than tolerances
-//! promise to survive.
+//! Runs a whole program in the simulator, with damaged or lost disks and with more faults than its
+//! servers tolerate.
 
 use cmsl_tests::run;
 use std::collections::BTreeMap;
 use std::process::Command;
 
-/// What a run of the ledger showed.
+/// The output and exit status of a simulated run of the ledger program.
 struct Showed {
     stdout: String,
     stderr: String,
@@ -13,7 +13,7 @@ struct Showed {
 }
 
 impl Showed {
-    /// What was found, if something was.
+    /// Returns the violation that the simulator reported, if any.
     fn found(&self) -> Option<&str> {
         let line = self
             .stdout
@@ -23,7 +23,7 @@ impl Showed {
         line
     }
 
-    /// Nothing was found.
+    /// Asserts that the simulator reported no violation.
     fn holds(&self, of: &str) {
         assert_eq!(self.found(), None, "{of}: {}{}", self.stdout, self.stderr);
     }
@@ -32,12 +32,12 @@ impl Showed {
         self.stdout.contains(what)
     }
 
-    /// How many faults of each kind met something.
+    /// Returns the number of faults of each kind that had an effect.
     fn effects(&self) -> BTreeMap<String, u64> {
         let counts = self
             .stdout
             .lines()
-            .find_map(|line| line.strip_prefix("-- faults that met something: "));
+            .find_map(|line| line.strip_prefix("-- faults that had an effect: "));
         let kinds = counts.into_iter().flat_map(|counts| counts.split(", "));
         kinds
             .map(|kind| {
@@ -49,8 +49,8 @@ impl Showed {
     }
 }
 
-/// Books 3200 numbers, eight at a time; main fails if one that was acknowledged is missing or there
-/// twice.
+/// Books 3200 numbers, eight at a time. `main` fails if an acknowledged number is missing or
+/// duplicated.
 fn book(seed: u64, words: &[&str]) -> Showed {
     book_under("executive", seed, words)
 }
@@ -67,7 +67,7 @@ fn book_under(protocol: &str, seed: u64, words: &[&str]) -> Showed {
     }
 }
 
-/// Runs with these faults given.
+/// Runs with the given fault schedule instead of random faults.
 fn with_faults(seed: u64, faults: &str, words: &[&str]) -> Showed {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("given.faults");
@@ -78,7 +78,8 @@ fn with_faults(seed: u64, faults: &str, words: &[&str]) -> Showed {
     )
 }
 
-/// Faults after which a host may be lost for good.
+/// Faults that can cause the permanent loss of a host, as (name in the report, wording in a
+/// schedule).
 const LOSING_DISKS: [(&str, &str); 5] = [
     (
         "flipped bit",
@@ -101,7 +102,7 @@ const LOSING_DISKS: [(&str, &str); 5] = [
 
 #[test]
 #[ignore = "takes long"]
-fn a_program_outlives_a_disk_that_is_damaged_or_lost() {
+fn program_survives_a_damaged_or_lost_disk() {
     for (kind, words) in LOSING_DISKS {
         let mut met = 0;
         for seed in 0..4 {
@@ -109,13 +110,14 @@ fn a_program_outlives_a_disk_that_is_damaged_or_lost() {
             let showed = with_faults(seed, &fault, &[]);
             showed.holds(&fault);
             assert!(showed.says("\nbooked\n"), "{fault}: {}", showed.stdout);
-            // Damage was met where the kernel said so and stopped; a bad mark does not matter.
-            let refused = showed.says(" is given up: simulated/");
+            // Damage counts as effective only if the kernel detected it and stopped. A corrupt mark
+            // is harmless.
+            let refused = showed.says(" is permanently lost: simulated/");
             let effects = showed.effects()[kind];
             assert_eq!(effects, u64::from(refused || kind == "lost disk"));
             met += effects;
         }
-        assert!(met > 0, "no {kind} met anything");
+        assert!(met > 0, "no {kind} had an effect");
     }
 }
 
@@ -128,7 +130,7 @@ fn comes_to_its_end(seeds: std::ops::Range<u64>) {
 }
 
 #[test]
-fn a_ledger_of_two_logical_replicas_comes_to_its_end_among_faults() {
+fn ledger_with_two_logical_replicas_completes_under_faults() {
     for seed in 0..3 {
         let showed = book_under("logical", seed, &[]);
         showed.holds(&format!("seed {seed}"));
@@ -138,13 +140,13 @@ fn a_ledger_of_two_logical_replicas_comes_to_its_end_among_faults() {
 }
 
 #[test]
-fn among_faults_within_its_tolerance_a_program_comes_to_its_end() {
+fn program_completes_under_tolerated_faults() {
     comes_to_its_end(0..2);
 }
 
 #[test]
 #[ignore = "takes long"]
-fn among_more_faults_within_its_tolerance_a_program_comes_to_its_end() {
+fn program_completes_under_tolerated_faults_with_more_seeds() {
     comes_to_its_end(2..12);
 }
 
@@ -155,7 +157,7 @@ fn beyond_its_tolerance_a_program_stops_and_is_never_wrong() {
     for seed in 0..30 {
         let showed = book(seed, &["--beyond", "yes"]);
         showed.holds(&format!("seed {seed}"));
-        let stops = showed.says("\nstopped: ") || showed.says("-- stopped, as it may: ");
+        let stops = showed.says("\nstopped: ") || showed.says("-- stopped, which is allowed: ");
         assert_ne!(
             stops,
             showed.says("\nbooked\n"),
@@ -177,10 +179,10 @@ fn beyond_its_tolerance_a_program_stops_and_is_never_wrong() {
     );
 }
 
-/// Two of four hosts without a disk: nobody can tell what was acknowledged, so nothing is answered
-/// any more.
+/// Once two of the four hosts have lost their disks, the acknowledged state cannot be determined,
+/// so the servers stop responding.
 #[test]
-fn a_program_whose_servers_are_lost_for_good_is_said_to_have_stopped() {
+fn permanent_loss_of_servers_is_reported_as_a_stop() {
     let lost = |host: u64| {
         format!("{host}.000000 s: host{host} loses its disk, and is given up after 1.000000 s")
     };
@@ -201,7 +203,7 @@ fn a_program_whose_servers_are_lost_for_good_is_said_to_have_stopped() {
 }
 
 #[test]
-fn what_failed_beyond_tolerance_can_be_given_instead_of_drawn() {
+fn faults_beyond_tolerance_can_be_replayed_from_a_schedule() {
     let drawn = book(1, &["--beyond", "yes"]);
     assert!(
         drawn.effects().values().sum::<u64>() > 1,

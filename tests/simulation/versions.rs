@@ -1,5 +1,5 @@
-//! Hosts that fail one after another come back with a later text of the program, whose state the
-//! former one cannot read: nothing is lost, and the servers go on.
+//! Hosts fail one after another and restart with a newer version of the program, whose state the
+//! old version cannot read. No data may be lost, and the servers must stay available.
 
 use cmsl_tests::run;
 use std::process::Command;
@@ -26,12 +26,12 @@ fn hosts_change(seeds: std::ops::Range<u64>) {
 }
 
 #[test]
-fn hosts_change_to_a_later_program_among_faults() {
+fn hosts_upgrade_under_faults() {
     hosts_change(0..3);
 }
 
 #[test]
 #[ignore = "takes long"]
-fn hosts_change_to_a_later_program_among_more_faults() {
+fn hosts_upgrade_under_faults_with_more_seeds() {
     hosts_change(3..12);
 }

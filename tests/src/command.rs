@@ -1,7 +1,7 @@
 //! The `cmsl` command under test.
 //!
-//! All tests share one cache beside the build products, so that the runtime is built once; nothing
-//! of the developer's own cache or settings is used.
+//! All tests share one cache in the build folder, so that the runtime is built only once. The
+//! developer's own cache and settings are never used.
 
 use std::ffi::OsStr;
 use std::io::Read;
@@ -10,14 +10,14 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Once;
 use std::time::{Duration, Instant};
 
-/// The longest that a command may take, a first build of the runtime on a slow machine included.
+/// Timeout for a command. It allows for a first build of the runtime on a slow machine.
 const WITHIN: Duration = Duration::from_secs(600);
 
-/// How cargo builds the programs of the tests and the runtime under them: it takes a fifth of the
-/// time that users' programs take, and few tests compute much.
+/// Cargo settings for the test programs and their runtime. An unoptimised build takes a fifth of
+/// the time, and few tests are CPU-bound.
 const CARGO_SETTINGS: &str = "[profile.dev]\nopt-level = 0\n";
 
-/// The folder of the workspace.
+/// Returns the root folder of the workspace.
 #[must_use]
 pub fn repository() -> PathBuf {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -27,29 +27,29 @@ pub fn repository() -> PathBuf {
         .to_path_buf()
 }
 
-/// A `cmsl` command in the making.
+/// A builder for a `cmsl` command.
 #[derive(Debug)]
 pub struct Cmsl {
     command: Command,
 }
 
-/// How a command ended and what it wrote.
+/// The exit status and output of a command.
 #[derive(Debug)]
 pub struct Outcome {
-    /// The exit status; none if a signal ended it.
+    /// The exit status, or `None` if a signal killed the process.
     pub status: Option<i32>,
-    /// What went to stdout.
+    /// Standard output.
     pub stdout: String,
-    /// What went to stderr.
+    /// Standard error.
     pub stderr: String,
 }
 
 impl Cmsl {
-    /// A command with these words, the cache of the tests, and nothing on stdin.
+    /// Creates a command with these arguments, the shared test cache, and empty standard input.
     pub fn new<S: AsRef<OsStr>>(words: impl IntoIterator<Item = S>) -> Self {
         static SETTINGS: Once = Once::new();
         SETTINGS.call_once(|| {
-            // Cargo looks for its settings in all folders above.
+            // Cargo searches all parent folders for its configuration.
             write_if_changed(&beside_tests(".cargo/config.toml"), CARGO_SETTINGS);
         });
         let mut command = Command::new(beside_tests("cmsl-under-test"));
@@ -61,41 +61,41 @@ impl Cmsl {
         Self { command }
     }
 
-    /// Adds a word.
+    /// Adds an argument.
     #[must_use]
     pub fn arg(mut self, word: impl AsRef<OsStr>) -> Self {
         self.command.arg(word);
         self
     }
 
-    /// Adds words.
+    /// Adds arguments.
     #[must_use]
     pub fn args<S: AsRef<OsStr>>(mut self, words: impl IntoIterator<Item = S>) -> Self {
         self.command.args(words);
         self
     }
 
-    /// Sets a variable of the environment.
+    /// Sets an environment variable.
     #[must_use]
     pub fn env(mut self, name: &str, value: impl AsRef<OsStr>) -> Self {
         self.command.env(name, value);
         self
     }
 
-    /// Runs in this folder.
+    /// Sets the working directory.
     #[must_use]
     pub fn current_dir(mut self, folder: impl AsRef<Path>) -> Self {
         self.command.current_dir(folder);
         self
     }
 
-    /// The command itself, for tests that do more than to wait for it.
+    /// Returns the underlying `Command`, for tests that interact with the process.
     #[must_use]
     pub fn into_command(self) -> Command {
         self.command
     }
 
-    /// Runs to the end.
+    /// Runs the command and waits for it to exit.
     #[must_use]
     pub fn run(self) -> Outcome {
         run(self.command)
@@ -103,7 +103,7 @@ impl Cmsl {
 }
 
 impl Outcome {
-    /// The same outcome, if the status is this one; otherwise the test fails and shows everything.
+    /// Asserts the exit status, showing both outputs on failure, and returns the outcome.
     #[must_use]
     pub fn expect_status(self, status: i32) -> Self {
         assert_eq!(
@@ -117,14 +117,14 @@ impl Outcome {
     }
 }
 
-/// Runs any command to its end, within the time that a test may take.
+/// Runs a command and waits for it to exit. Panics if it exceeds the timeout.
 #[must_use]
 pub fn run(mut command: Command) -> Outcome {
     let mut child = command
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .unwrap_or_else(|why| panic!("{command:?} does not start: {why}"));
+        .unwrap_or_else(|why| panic!("cannot start {command:?}: {why}"));
     let stdout = reader(child.stdout.take());
     let stderr = reader(child.stderr.take());
     let deadline = Instant::now() + WITHIN;
@@ -134,7 +134,7 @@ pub fn run(mut command: Command) -> Outcome {
         }
         if Instant::now() > deadline {
             let _ = child.kill();
-            panic!("{command:?} did not end within {} s", WITHIN.as_secs());
+            panic!("{command:?} did not exit within {} s", WITHIN.as_secs());
         }
         std::thread::sleep(Duration::from_millis(5));
     };
@@ -145,13 +145,13 @@ pub fn run(mut command: Command) -> Outcome {
     }
 }
 
-/// Builds a program of the repository (a path relative to its root) and gives its executable.
+/// Builds a program, given by its path relative to the repository root, and returns its executable.
 #[must_use]
 pub fn build(program: &str) -> PathBuf {
     build_by(Cmsl::new(["build"]), program)
 }
 
-/// The same by a `cmsl build` of the caller's.
+/// Like `build`, but with a `cmsl build` command that the caller has configured.
 #[must_use]
 pub fn build_by(command: Cmsl, program: &str) -> PathBuf {
     let name: String = program
@@ -170,7 +170,7 @@ pub fn build_by(command: Cmsl, program: &str) -> PathBuf {
     executable
 }
 
-/// Copies a folder with all that is in it.
+/// Copies a folder recursively.
 pub fn copy_folder(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap() {
@@ -184,7 +184,8 @@ pub fn copy_folder(from: &Path, to: &Path) {
     }
 }
 
-/// Writes a file, unless it holds that text already: cargo looks at the time of the last change.
+/// Writes a file unless it already contains `text`. This preserves its modification time, so cargo
+/// does not rebuild.
 pub fn write_if_changed(path: &Path, text: &str) {
     if std::fs::read_to_string(path).is_ok_and(|there| there == text) {
         return;
@@ -202,19 +203,19 @@ fn reader(pipe: Option<impl Read + Send + 'static>) -> std::thread::JoinHandle<S
     })
 }
 
-/// Builds the `cmsl` command of this same code: cargo does it for tests, and not for the other
-/// executables.
+/// Builds `cmsl-under-test` from the current source. Cargo does this automatically for tests, but
+/// not for the other executables of this package.
 ///
 /// # Panics
-/// If cargo does not build it.
+/// Panics if the build fails.
 pub fn same_command() {
     same_executable("cmsl-under-test");
 }
 
-/// Builds an executable of this same code, as this one was built.
+/// Builds an executable of this package, with the same profile as the running executable.
 ///
 /// # Panics
-/// If cargo does not build it.
+/// Panics if the build fails.
 pub fn same_executable(name: &str) {
     let mut command = Command::new(env!("CARGO"));
     command.args(["build", "-q", "-p", "cmsl-tests", "--bin", name]);
@@ -222,15 +223,18 @@ pub fn same_executable(name: &str) {
         command.arg("--release");
     }
     let built = command.status();
-    assert!(built.is_ok_and(|status| status.success()), "no `{name}`");
+    assert!(
+        built.is_ok_and(|status| status.success()),
+        "cannot build `{name}`"
+    );
 }
 
-/// A path in the folder of the build products: that of this command's executable, or one up from
-/// that of a test's, `deps`.
+/// Returns a path in the build folder, such as `target/debug`. That is the folder of the running
+/// executable, or its parent if the executable is a test in `deps`.
 #[must_use]
 pub fn beside_tests(name: &str) -> PathBuf {
-    let test = std::env::current_exe().expect("a process knows its executable");
-    let folder = test.parent().expect("an executable stands in a folder");
+    let test = std::env::current_exe().expect("the path of the executable is available");
+    let folder = test.parent().expect("the executable has a parent folder");
     match folder.parent() {
         Some(above) if folder.ends_with("deps") => above.join(name),
         _ => folder.join(name),

@@ -1,4 +1,4 @@
-//! Programs: many in one executable, what each is expected to print, and four hosts to run them on.
+//! Builds many test programs into one executable, runs them and checks their output.
 
 mod bundle;
 mod case;
@@ -13,7 +13,8 @@ pub use case::{Case, Place, compile};
 
 use crate::repository;
 
-/// Programs at a time: most of them wait for messages more than they compute.
+/// Number of programs that run concurrently. Most spend more time waiting for messages than
+/// computing.
 const AT_A_TIME: usize = 4;
 
 /// Starts four hosts of `executable` with these environment variables, and waits until they listen.
@@ -22,13 +23,13 @@ pub fn start_hosts(executable: &Path, variables: &[(&'static str, &str)]) -> Hos
     Hosts::running(4, executable, variables)
 }
 
-/// The folders of `tests/programs`.
+/// Returns the subfolders of `tests/programs`.
 #[must_use]
 pub fn folders() -> Vec<PathBuf> {
     entries(&repository().join("tests/programs"), Path::is_dir)
 }
 
-/// The programs of a folder.
+/// Returns the `.cmsl` files in a folder.
 #[must_use]
 pub fn sources(folder: &Path) -> Vec<PathBuf> {
     entries(folder, |path| {
@@ -44,7 +45,8 @@ fn entries(folder: &Path, is_wanted: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
     wanted
 }
 
-/// What `run` tells of the items, in their order, some at a time.
+/// Applies `run` to the items on several threads, and returns the results in the order of the
+/// items.
 pub fn each<'a, I: Sync + 'a, T: Send>(
     items: impl IntoIterator<Item = &'a I>,
     run: impl Fn(&'a I) -> T + Sync,

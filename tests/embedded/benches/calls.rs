@@ -1,5 +1,5 @@
-//! A replicated call from a tokio task against the same call from CMSL, in turns in one run; and
-//! how long calls wait when the host of their leader stops.
+//! Compares a replicated call from a tokio task with the same call from CMSL, in alternating
+//! rounds. Also measures how long calls wait when the leader's host stops.
 
 use bank::AccountClient;
 use cmsl_runtime::embed::Node;

@@ -1,9 +1,9 @@
 //! A web server whose state lives in a CMSL server class: `build.rs` compiles `src/store.cmsl` to
 //! the module `store`.
 //!
-//! `GET /` lists all numbers, `GET /apples` gives one, `POST /apples` adds the number in the body
-//! to it, `PUT /apples` freezes it. The state is replicated: it survives what the properties in
-//! [`connect`] say, and a request either changes it or fails and changes nothing.
+//! `GET /` lists all numbers, `GET /apples` returns one, `POST /apples` adds the number in the
+//! request body to it, and `PUT /apples` freezes it. The state is replicated with the tolerance set
+//! in [`connect`]. A request either succeeds, or fails and changes nothing.
 
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
@@ -17,13 +17,13 @@ use tokio::net::TcpListener;
 
 include!(concat!(env!("OUT_DIR"), "/store.rs"));
 
-/// The hosts that are started if `CMSL_CLUSTER` names none.
+/// Number of hosts to start if `CMSL_CLUSTER` is not set.
 const HOSTS: usize = 3;
-/// The longest body that is read.
+/// Maximum size of a request body.
 const BODY_BYTES_MAX: usize = 64;
 
 fn main() -> Result<(), Box<dyn Error>> {
-    // The same executable is the hosts of the cluster.
+    // The hosts of the cluster run this same executable.
     store::client::host_if_asked();
     let address = std::env::args().nth(1);
     let address = address.as_deref().unwrap_or("127.0.0.1:8080");
@@ -43,7 +43,7 @@ async fn run(address: &str) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// The store of the cluster: the one that runs, or a new one that survives the loss of a host.
+/// Returns the cluster's existing store, or creates one that survives the loss of a host.
 async fn connect() -> Result<StoreClient, Failure> {
     let cluster = store::client::cluster().hosts(HOSTS).await?;
     match StoreClient::find(&cluster, "store").await? {
@@ -59,7 +59,7 @@ async fn connect() -> Result<StoreClient, Failure> {
 }
 
 async fn serve(listener: TcpListener, store: StoreClient) {
-    // An error concerns one connection; the next may do better.
+    // An accept error affects only one connection, so keep accepting.
     loop {
         let Ok((stream, _)) = listener.accept().await else {
             continue;
@@ -68,7 +68,7 @@ async fn serve(listener: TcpListener, store: StoreClient) {
         tokio::spawn(async move {
             let answer = service_fn(|request| answer(&store, request));
             let http = hyper::server::conn::http1::Builder::new();
-            // A client that breaks off concerns nobody else.
+            // A client that disconnects early does not affect the others.
             let _ = http.serve_connection(TokioIo::new(stream), answer).await;
         });
     }

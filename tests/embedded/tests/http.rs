@@ -1,4 +1,4 @@
-//! The example as its users meet it: the process, over HTTP, with the hosts that it starts.
+//! Tests the web server from the outside: as a process, over HTTP, with the hosts that it starts.
 #![expect(clippy::unwrap_used, reason = "it is a test")]
 
 use cmsl_harness::{Process, Signal};
@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// The web server, ended with SIGKILL when it is dropped; its hosts notice and end too.
+/// The web server process. Dropping it sends SIGKILL, and its hosts then exit too.
 struct Web {
     child: Process,
     address: String,
@@ -30,7 +30,7 @@ impl Web {
         }
     }
 
-    /// The status and the body of the answer to a request.
+    /// Sends a request and returns the status and body of the response.
     fn ask(&self, method: &str, path: &str, body: &str) -> (u16, String) {
         let mut stream = TcpStream::connect(&self.address).unwrap();
         let length = body.len();
@@ -46,7 +46,7 @@ impl Web {
         (status, body.to_owned())
     }
 
-    /// The process of the host of this name: a child of the server, which was told it.
+    /// Returns the pid of a host: the child of the web server that has `name` on its command line.
     fn host(&self, name: &str) -> String {
         let parent = format!("PPid:\t{}", self.child.id());
         let is_host = |process: &PathBuf| {
@@ -61,7 +61,7 @@ impl Web {
     }
 }
 
-/// Whether a signal reached a process; every shell has a `kill`.
+/// Sends a signal with the shell's built-in `kill`, and returns whether that succeeded.
 fn kill(signal: &str, process: &str) -> bool {
     let mut shell = Command::new("sh");
     shell.args(["-c", "kill \"$0\" \"$1\" 2> /dev/null", signal, process]);
@@ -84,7 +84,7 @@ fn the_state_of_the_web_server_is_in_the_server_class() {
 }
 
 #[test]
-fn an_exception_is_an_answer_with_its_class_and_place_and_changes_nothing() {
+fn exception_reports_class_and_position_and_changes_nothing() {
     let web = Web::start();
     let most = i64::MAX.to_string();
     assert_eq!(web.ask("POST", "/apples", &most), (200, most.clone()));
@@ -100,7 +100,7 @@ fn an_exception_is_an_answer_with_its_class_and_place_and_changes_nothing() {
     assert_eq!(web.ask("GET", "/apples", ""), (200, known));
 }
 
-/// Each host in turn, so that one of them led the store.
+/// Kills each host in turn, so that the store's leader is among the victims.
 #[test]
 fn nothing_is_lost_and_nothing_counted_twice_when_a_host_dies() {
     const CLIENTS: usize = 8;
@@ -133,7 +133,7 @@ fn nothing_is_lost_and_nothing_counted_twice_when_a_host_dies() {
 }
 
 #[test]
-fn ctrl_c_ends_the_web_server_and_its_hosts_in_order() {
+fn ctrl_c_shuts_down_the_web_server_and_its_hosts_cleanly() {
     let mut web = Web::start();
     let host = web.host("host2");
     let data = std::env::temp_dir();
@@ -146,11 +146,11 @@ fn ctrl_c_ends_the_web_server_and_its_hosts_in_order() {
         })
     };
     assert!(is_there());
-    // It answers only when it also waits for the signal.
+    // Once the server responds, it has also installed its signal handler.
     assert_eq!(web.ask("GET", "/", "").0, 200);
     web.child.signal(Signal::INT);
     let status = web.child.wait_for_exit();
     assert!(status.success(), "{status}");
-    assert!(!kill("-0", &host), "it still runs");
+    assert!(!kill("-0", &host), "the host is still running");
     assert!(!is_there());
 }

@@ -1,5 +1,5 @@
-//! A host does not own its process. A target of its own, for it changes the working directory and
-//! sets the global subscriber.
+//! A host must tolerate changes to process-wide state. This is a separate test target because it
+//! changes the working directory and sets the global subscriber.
 #![expect(clippy::unwrap_used, reason = "it is a test")]
 
 use bank::AccountClient;
@@ -54,7 +54,7 @@ async fn a_host_outlasts_a_blocked_subscriber_and_a_new_working_directory() {
     assert_eq!(account.add(3).await.unwrap(), 3);
     assert!(folder.path().join("data/server-1").is_dir());
 
-    // A failure is an error, so that a filter for errors shows it.
+    // A host failure is logged at level ERROR, so that it passes a filter for errors.
     drop::<Sender<()>>(release);
     std::fs::write(folder.path().join("data/server-2"), "no folder").unwrap();
     let creation = AccountClient::find_or_create(&node, "b").into_future();

@@ -1,4 +1,5 @@
-//! Hosts leave nothing behind in their process. A target of its own, for it counts all threads.
+//! Stopped hosts leak no threads or file descriptors. This is a separate test target because it
+//! counts all threads of the process.
 #![expect(clippy::unwrap_used, reason = "it is a test")]
 
 use bank::{AccountClient, Cluster, TellerClient};
@@ -10,7 +11,7 @@ fn threads_and_files() -> [usize; 2] {
     ["/proc/self/task", "/proc/self/fd"].map(|folder| std::fs::read_dir(folder).unwrap().count())
 }
 
-/// Leaves a method behind that waits for another server.
+/// Starts a method that is still running when this function returns.
 async fn work(cluster: &Cluster) {
     let account = AccountClient::find_or_create(cluster, "account")
         .await
@@ -23,9 +24,10 @@ async fn work(cluster: &Cluster) {
 }
 
 #[test]
-fn real_and_simulated_hosts_give_back_their_threads_and_files() {
+fn real_and_simulated_hosts_release_their_threads_and_files() {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
-    // A cluster ends on a blocking thread of this runtime, which would stay for ten seconds.
+    // A cluster shuts down on a blocking thread of this runtime, which tokio would keep alive for
+    // ten seconds.
     runtime.enable_all().thread_keep_alive(Duration::ZERO);
     runtime.build().unwrap().block_on(start_and_stop_hosts());
 }

@@ -1,5 +1,5 @@
-//! Values of each type through a client, and the properties of servers: a program of its own, for
-//! it is its own hosts.
+//! Passes values of every type through a client, and tests the properties of servers. This test has
+//! its own `main` because its hosts run the same executable.
 #![expect(clippy::unwrap_used, reason = "it is a test")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -136,7 +136,7 @@ async fn failures(cluster: &Cluster, echo: &EchoClient) {
     assert_eq!(wrong.class, "server_failed");
 }
 
-/// More than there are sessions: all are answered, and dropping a future takes nothing back.
+/// Makes more concurrent calls than there are sessions. All of them must be answered.
 async fn several_calls_run_at_once(cluster: &Cluster) {
     let echo = EchoClient::create_2(cluster).await.unwrap();
     let calls: Vec<_> = (0..100)

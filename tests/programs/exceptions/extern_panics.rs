@@ -1,4 +1,4 @@
-//! What `extern_panics.cmsl` declares.
+//! The Rust code for `extern_panics.cmsl`.
 
 pub struct Counter {
     next: i32,

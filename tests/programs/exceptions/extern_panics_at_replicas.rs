@@ -1,4 +1,4 @@
-//! What `extern_panics_at_replicas.cmsl` declares.
+//! The Rust code for `extern_panics_at_replicas.cmsl`.
 
 pub fn divide(a: i32, b: i32) -> i32 {
     a / b

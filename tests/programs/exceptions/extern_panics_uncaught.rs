@@ -1,4 +1,4 @@
-//! What `extern_panics_uncaught.cmsl` declares.
+//! The Rust code for `extern_panics_uncaught.cmsl`.
 
 pub fn divide(a: i32, b: i32) -> i32 {
     a / b

@@ -1,4 +1,4 @@
-//! What `extern_threads_panic.cmsl` declares.
+//! The Rust code for `extern_threads_panic.cmsl`.
 
 use std::thread::spawn;
 
@@ -8,7 +8,7 @@ pub fn divide(a: i32, b: i32) -> i32 {
     divided.expect("the other thread panicked")
 }
 
-/// Starts a thread that panics, and waits until it has ended without asking how.
+/// Starts a thread that panics, and waits for it to finish without joining it.
 pub fn leave() {
     let other = spawn(|| panic!("nobody asks"));
     while !other.is_finished() {
@@ -16,7 +16,7 @@ pub fn leave() {
     }
 }
 
-/// Asks for more memory than there are addresses.
+/// Requests more memory than the address space holds.
 pub fn reserve() -> i64 {
     Vec::<i64>::with_capacity(usize::MAX).len() as i64
 }

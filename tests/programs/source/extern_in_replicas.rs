@@ -1,11 +1,11 @@
-//! What `extern_in_replicas.cmsl` declares.
+//! The Rust code for `extern_in_replicas.cmsl`.
 
 use crate::data::Sample;
 use std::sync::atomic::{AtomicI32, Ordering};
 
 static CALLS: AtomicI32 = AtomicI32::new(0);
 
-/// Another number each time, as a device would give.
+/// Returns a different number on each call, like a hardware sensor.
 pub fn counted() -> i32 {
     CALLS.fetch_add(1, Ordering::Relaxed)
 }

@@ -1,4 +1,4 @@
-//! What `extern_rust.cmsl` declares.
+//! The Rust code for `extern_rust.cmsl`.
 
 use crate::data::Reading;
 

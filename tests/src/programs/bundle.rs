@@ -1,12 +1,12 @@
-//! Many programs in one executable, so that they are linked once.
+//! Combines many programs into one executable, so that they are linked only once.
 //!
-//! Each program is a module, as it was printed; the variable `CMSL_TEST_PROGRAM` says which main
-//! runs. The kernels of the executable know the server classes of all of them, so that one cluster
-//! serves all. Files are written only when they change: cargo then builds only the bundles of what
-//! was changed.
+//! The generated Rust of each program becomes a module, and the environment variable
+//! `CMSL_TEST_PROGRAM` selects the `main` to run. The executable registers the server classes of
+//! all programs, so one cluster serves them all. Files are written only when they change, so cargo
+//! rebuilds only the affected bundles.
 //!
-//! Creations of servers go through a function of the bundle, which makes them `protocol logical` if
-//! `CMSL_TEST_LOGICAL` is set: so one build serves both protocols.
+//! Servers are created through a wrapper that selects `protocol logical` if `CMSL_TEST_LOGICAL` is
+//! set. One build therefore tests both protocols.
 
 use super::{Case, Place, each, folders, sources, start_hosts};
 use crate::{Cmsl, beside_tests, repository, run, write_if_changed};
@@ -15,13 +15,13 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Says which main runs.
+/// The environment variable that selects the `main` to run.
 const PROGRAM: &str = "CMSL_TEST_PROGRAM";
 
 /// The environment in which a bundle creates its servers with `protocol logical`.
 pub const LOGICAL: [(&str, &str); 1] = [("CMSL_TEST_LOGICAL", "1")];
 
-/// The root of a bundle, after its modules.
+/// The part of a bundle's crate root that follows the module declarations.
 const ROOT: &str = r#"
 use cmsl_runtime::program::{Program, ServerClass, Start, run};
 
@@ -46,7 +46,7 @@ fn main() {
 }
 "#;
 
-/// Stands between the programs and the runtime's function of this name.
+/// The wrapper around the runtime's `start_server`.
 const START_SERVER: &str = r#"
 use cmsl_runtime::embed::Replication;
 use cmsl_runtime::object::{Arguments, Class, Context, Outcome, Ref, ServerOptions};
@@ -77,7 +77,7 @@ fn make_logical(class: &str, options: &mut ServerOptions) {
 }
 "#;
 
-/// The same for a main of the caller's.
+/// Replaces `ROOT` when the caller supplies its own `main`.
 const OWN: &str = "
 mod own;
 use cmsl_runtime::program::Program;
@@ -87,18 +87,19 @@ fn main() {
 }
 ";
 
-/// Programs that become one executable.
+/// A set of programs that are built into one executable.
 #[derive(Debug)]
 pub struct Bundle {
     name: String,
-    /// What runs in place of one of the mains: a module whose `main` takes the programs.
+    /// Source code of a module whose `main` receives the programs, and runs instead of their `main`
+    /// functions.
     main: Option<&'static str>,
     /// The programs.
     pub cases: Vec<Case>,
 }
 
 impl Bundle {
-    /// All of `tests/programs`, each folder in one.
+    /// Returns one bundle for each folder of `tests/programs`.
     #[must_use]
     pub fn of_all_folders() -> Vec<Bundle> {
         let of_folder = |folder: PathBuf| {
@@ -110,7 +111,8 @@ impl Bundle {
         folders().into_iter().map(of_folder).collect()
     }
 
-    /// These programs.
+    /// Creates a bundle. The names of its server classes must be unique, because the programs share
+    /// a cluster.
     #[must_use]
     pub fn new(name: String, cases: Vec<Case>) -> Bundle {
         let mut owners: BTreeMap<&str, &str> = BTreeMap::new();
@@ -131,7 +133,7 @@ impl Bundle {
         }
     }
 
-    /// These programs, whose server classes may have the same names, for a main of the caller's.
+    /// Creates a bundle with a custom `main`. Its server classes may have duplicate names.
     #[must_use]
     pub fn with_main(name: String, cases: Vec<Case>, main: &'static str) -> Bundle {
         Bundle {
@@ -145,13 +147,13 @@ impl Bundle {
         format!("bundle-{}", self.name)
     }
 
-    /// The executable, once it is built.
+    /// Returns the path of the executable, which exists after `build`.
     #[must_use]
     pub fn executable(&self) -> PathBuf {
         target_folder().join("debug").join(self.target())
     }
 
-    /// Runs the main of a program.
+    /// Returns a command that runs the `main` of `case`.
     #[must_use]
     pub fn command(&self, case: &Case) -> Command {
         let mut command = Command::new(self.executable());
@@ -159,14 +161,14 @@ impl Bundle {
         command
     }
 
-    /// Runs all programs, once they are built, and tells what differs from what is expected; empty
-    /// if nothing does.
+    /// Runs all programs and describes how they differ from the expected results. Returns an empty
+    /// string if all match. The bundle must have been built.
     #[must_use]
     pub fn differences(&self) -> String {
         self.differences_alone() + &self.differences_in_cluster(Place::Four, &[])
     }
 
-    /// The same for the programs with servers, under `protocol logical`.
+    /// Like `differences`, for the programs with servers, under `protocol logical`.
     #[must_use]
     pub fn differences_under_logical(&self) -> String {
         self.differences_in_cluster(Place::Logical, &LOGICAL)
@@ -184,11 +186,12 @@ impl Bundle {
             command.envs(variables.iter().copied());
             case.differences(place, command)
         });
-        // A program does not notice that replicas disagree, because the majority answers it.
+        // A program does not notice diverging replicas, because it gets the majority's reply. Check
+        // the logs for them.
         let logs = hosts.logs();
         let disagreements = logs
             .split_inclusive('\n')
-            .filter(|line| line.contains("had another result"));
+            .filter(|line| line.contains("returned a different result"));
         let report = reports.concat() + &disagreements.collect::<String>();
         if report.is_empty() {
             return report;
@@ -196,7 +199,7 @@ impl Bundle {
         report + &logs
     }
 
-    /// The same for all programs, each without a cluster.
+    /// Like `differences`, but only for the runs without a cluster.
     #[must_use]
     pub fn differences_alone(&self) -> String {
         each(self.on(Place::One), |case| {
@@ -209,11 +212,11 @@ impl Bundle {
         self.cases.iter().filter(move |case| case.runs_on(place))
     }
 
-    /// Its Rust files below `src/bin`.
+    /// Returns the bundle's Rust files, with paths relative to `src/bin`.
     fn files(&self) -> BTreeMap<PathBuf, String> {
         let folder = PathBuf::from(self.target());
         let mut files = BTreeMap::new();
-        // As in the roots of programs whose types nest deeply.
+        // The compiler sets the same limit for programs with deeply nested types.
         let mut root = String::from("#![recursion_limit = \"4096\"]\n");
         let mut programs = String::new();
         let mut creates = false;
@@ -258,22 +261,22 @@ impl Bundle {
     }
 }
 
-/// Where the tests' programs are built.
+/// Returns cargo's target folder for the test programs.
 fn target_folder() -> PathBuf {
     beside_tests("cmsl-home").join("target")
 }
 
-/// Prints bundles as the executables of one crate, and builds it.
+/// Writes the bundles as the executables of one crate, and builds it.
 pub fn build(name: &str, bundles: &[Bundle]) {
     if let Err(why) = try_build(name, bundles) {
         panic!("{why}");
     }
 }
 
-/// The same, for programs that may become Rust that is wrong.
+/// Like `build`, for programs whose generated Rust may not compile.
 ///
 /// # Errors
-/// What cargo says.
+/// Returns cargo's error output.
 pub fn try_build(name: &str, bundles: &[Bundle]) -> Result<(), String> {
     let outcome = run(cargo("build", &write(name, bundles)));
     if outcome.status == Some(0) {
@@ -283,10 +286,10 @@ pub fn try_build(name: &str, bundles: &[Bundle]) -> Result<(), String> {
     }
 }
 
-/// Prints bundles as the executables of one crate; gives its folder.
+/// Writes the bundles as the executables of one crate, and returns its folder.
 ///
 /// # Panics
-/// If the compiler refuses one.
+/// Panics if `cmsl emit` fails.
 #[must_use]
 pub fn write(name: &str, bundles: &[Bundle]) -> PathBuf {
     let folder = beside_tests(name);
@@ -296,8 +299,8 @@ pub fn write(name: &str, bundles: &[Bundle]) -> PathBuf {
         .arg(repository().join("tests/programs/source/hello.cmsl"))
         .run()
         .expect_status(0);
-    // They are compiled once for each run; what they are linked with stays as users get it, and is
-    // built once for all tests.
+    // The bundles are recompiled often, so they use the fastest settings. Their dependencies keep
+    // the usual settings and are built once for all tests.
     let manifest = std::fs::read_to_string(printed.join("Cargo.toml"))
         .unwrap()
         .replace("name = \"hello\"", &format!("name = {name:?}"))
@@ -317,11 +320,11 @@ pub fn write(name: &str, bundles: &[Bundle]) -> PathBuf {
     folder
 }
 
-/// A command of cargo for a crate of bundles.
+/// Returns a cargo command for a crate of bundles.
 #[must_use]
 pub fn cargo(command: &str, folder: &Path) -> Command {
     let mut cargo = Command::new(env!("CARGO"));
-    // As the command has it.
+    // `cmsl` gives rustc the same stack size.
     cargo.env("RUST_MIN_STACK", "268435456");
     cargo
         .args([command, "--offline", "--keep-going", "--target-dir"])

@@ -1,4 +1,4 @@
-//! One program and what is expected of it.
+//! A test program and its expected results.
 
 use crate::{Outcome, repository, run};
 use cmsl_parser::Sources;
@@ -10,29 +10,30 @@ use std::process::{Command, Stdio};
 /// Where a program runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// Without a cluster: one that creates servers gets a host by itself.
+    /// Without a cluster. A program that creates servers starts its own host.
     One,
     /// In a cluster of four hosts.
     Four,
-    /// The same, with `protocol logical` and several replicas for each server that may have them.
+    /// In a cluster of four hosts, with `protocol logical` and several replicas for each server
+    /// that can be replicated.
     Logical,
 }
 
-/// What the output is compared with.
+/// The source of the expected output.
 #[derive(Clone, Debug)]
 enum Expected {
     File(PathBuf),
     Text(String),
 }
 
-/// One program.
+/// A compiled test program.
 #[derive(Clone, Debug)]
 pub struct Case {
     /// Unique among the programs of its folder.
     pub name: String,
-    /// The Rust that it is printed as.
+    /// The generated Rust.
     pub rust: cmsl_codegen::emit::Emitted,
-    /// The code behind its extern declarations.
+    /// The Rust code for its `extern` declarations.
     pub externs: Option<String>,
     /// The names of its server classes.
     pub servers: Vec<String>,
@@ -44,18 +45,19 @@ pub struct Case {
 }
 
 impl Case {
-    /// The program in a file below the repository, with its output in the file beside it.
+    /// Loads a program from a file in the repository. Its expected output is in the `.out` file of
+    /// the same name.
     ///
     /// # Panics
-    /// If the compiler refuses it.
+    /// Panics if the program does not compile.
     pub fn of_file(path: &Path) -> Case {
         Case::try_of_file(path).unwrap_or_else(|why| panic!("{why}"))
     }
 
-    /// The same, for a program that may have mistakes.
+    /// Like `of_file`, for a program that may not compile.
     ///
     /// # Errors
-    /// What the compiler says.
+    /// Returns the compiler's diagnostics.
     pub fn try_of_file(path: &Path) -> Result<Case, String> {
         let text = std::fs::read_to_string(path).unwrap();
         let name = path.file_stem().unwrap().to_string_lossy().into_owned();
@@ -65,13 +67,13 @@ impl Case {
         Case::new(name, shown, &text, externs, expected)
     }
 
-    /// A program that stands in a page, with its output below it.
+    /// Compiles a program from source code. `page` is the path shown in diagnostics.
     pub fn of_text(name: String, page: &Path, text: &str, output: String) -> Case {
         let expected = Expected::Text(output);
         Case::new(name, page, text, None, expected).unwrap_or_else(|why| panic!("{why}"))
     }
 
-    /// A program whose output somebody else judges.
+    /// Creates a case without expected output, for callers that check the output themselves.
     #[must_use]
     pub fn unjudged(name: String, rust: cmsl_codegen::emit::Emitted, servers: Vec<String>) -> Case {
         Case {
@@ -120,7 +122,7 @@ impl Case {
         })
     }
 
-    /// Whether it is to run there.
+    /// Returns whether the program should run in `place`.
     pub fn runs_on(&self, place: Place) -> bool {
         match self.only {
             Some(Place::Four) => place != Place::One,
@@ -129,7 +131,8 @@ impl Case {
         }
     }
 
-    /// Runs the command and tells what differs from what is expected; empty if nothing does.
+    /// Runs the command and describes how it differs from the expected results. Returns an empty
+    /// string if it matches.
     pub fn differences(&self, place: Place, mut command: Command) -> String {
         command
             .args(&self.args)
@@ -158,7 +161,11 @@ impl Case {
             Expected::Text(text) => text.clone(),
         };
         if outcome.status != Some(self.status) {
-            let _ = writeln!(report, "status {:?}, not {}", outcome.status, self.status);
+            let _ = writeln!(
+                report,
+                "status {:?}, expected {}",
+                outcome.status, self.status
+            );
         }
         if outcome.stdout != expected {
             let _ = writeln!(report, "printed\n{}instead of\n{expected}", outcome.stdout);
@@ -166,17 +173,17 @@ impl Case {
         if let Some(stderr) = &self.stderr
             && !outcome.stderr.contains(stderr)
         {
-            let _ = writeln!(report, "no \"{stderr}\" on stderr");
+            let _ = writeln!(report, "stderr does not contain \"{stderr}\"");
         }
         report
     }
 }
 
-/// Compiles a text as if it stood in that file below the repository; gives the Rust and the names
-/// of the server classes.
+/// Compiles `text` as if it were the file `path` in the repository. Returns the generated Rust and
+/// the names of the server classes.
 ///
 /// # Errors
-/// What the compiler says of a program that has mistakes.
+/// Returns the compiler's diagnostics if there is an error among them.
 pub fn compile(
     path: &Path,
     text: &str,
@@ -184,7 +191,7 @@ pub fn compile(
     compile_with(path, text, None)
 }
 
-/// The same with the Rust code behind its extern declarations.
+/// Like `compile`, and also checks the Rust code for the `extern` declarations.
 fn compile_with(
     path: &Path,
     text: &str,

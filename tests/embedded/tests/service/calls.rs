@@ -5,7 +5,7 @@ use crate::{SECOND, account};
 use std::time::Duration;
 
 #[tokio::test]
-async fn a_timeout_says_whether_the_call_may_have_been_executed() {
+async fn timeout_error_shows_whether_the_call_may_have_been_executed() {
     let cluster = testing::cluster(3).await;
     let account = account(&cluster).await;
     let start = cluster.now();
@@ -51,7 +51,7 @@ async fn a_long_timeout_outlasts_a_cluster_that_is_down() {
     let account = account(&cluster).await;
     account.add(1).await.unwrap();
     cluster.hosts().iter().for_each(|host| cluster.kill(host));
-    // One has a session, and one must open it.
+    // One call reuses the existing session, and the other must open a new one.
     let calls = [(); 2].map(|()| tokio::spawn(account.add(1).timeout(60 * SECOND)));
     cluster.advance(30 * SECOND).await;
     cluster
@@ -65,12 +65,12 @@ async fn a_long_timeout_outlasts_a_cluster_that_is_down() {
 }
 
 #[tokio::test]
-async fn a_dropped_call_goes_on_if_it_was_sent_and_only_then() {
+async fn dropped_call_completes_only_if_it_was_sent() {
     let cluster = testing::cluster(3).await;
     let account = account(&cluster).await;
     account.add(1).await.unwrap();
     drop(account.add(100));
-    // It gets nowhere unless somebody sends it again.
+    // With the leader dead, the next call succeeds only if it is retried after being dropped.
     cluster.kill(&cluster.leader("account").await);
     tokio::select! {
         _ = account.add(10) => panic!("there is no leader yet"),
@@ -81,7 +81,7 @@ async fn a_dropped_call_goes_on_if_it_was_sent_and_only_then() {
 }
 
 #[tokio::test]
-async fn a_request_id_is_for_one_call() {
+async fn request_id_identifies_exactly_one_call() {
     let cluster = testing::cluster(3).await;
     let account = account(&cluster).await;
     let twice = tokio::join!(
@@ -98,7 +98,7 @@ async fn a_request_id_is_for_one_call() {
 }
 
 #[tokio::test]
-async fn impatient_repetitions_run_once_among_faults_also_through_another_server() {
+async fn retries_with_nested_calls_run_once_under_faults() {
     let mut repeated = 0;
     for seed in 1..=20 {
         let cluster = testing::cluster(3).seed(seed).random_faults().await;
@@ -131,7 +131,7 @@ async fn impatient_repetitions_run_once_among_faults_also_through_another_server
 }
 
 #[tokio::test]
-async fn calls_with_short_timeouts_leave_a_silent_leader() {
+async fn calls_with_short_timeouts_fail_over_from_an_unreachable_leader() {
     let cluster = testing::cluster(3).await;
     let account = account(&cluster).await;
     account.add(1).await.unwrap();
@@ -144,7 +144,7 @@ async fn calls_with_short_timeouts_leave_a_silent_leader() {
 }
 
 #[tokio::test]
-async fn a_call_whose_time_is_over_is_not_sent() {
+async fn expired_call_is_not_sent() {
     let cluster = testing::cluster(3).await;
     let account = account(&cluster).await;
     account.add(1).await.unwrap();

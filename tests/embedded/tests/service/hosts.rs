@@ -97,7 +97,7 @@ async fn hosts_with_keys_are_bootstrapped_joined_and_started_again() {
         ready(node).await;
     }
     nodes[0].stop().await.unwrap();
-    // Its host was alone when it began.
+    // This client was created while its host, now stopped, was the only one in the cluster.
     assert_eq!(early.add(1).await, Ok(2));
     nodes[0] = host("a").spawn().await.unwrap();
     assert_eq!(account(&nodes[0]).await.add(1).await, Ok(3));
@@ -107,7 +107,7 @@ async fn hosts_with_keys_are_bootstrapped_joined_and_started_again() {
 }
 
 #[tokio::test]
-async fn what_keeps_a_host_from_starting_is_named() {
+async fn startup_errors_name_their_cause() {
     let (at, data) = (addresses(), tempfile::tempdir().unwrap());
     let (used, empty) = (data.path().join("0"), data.path().join("empty"));
     let host = || bank::host("h0").listen(at[0]).log("warnings");
@@ -138,7 +138,7 @@ async fn what_keeps_a_host_from_starting_is_named() {
 }
 
 #[tokio::test]
-async fn a_host_whose_disk_fails_ends_and_the_process_goes_on() {
+async fn disk_failure_stops_the_host_but_not_the_process() {
     let (at, data) = (addresses(), tempfile::tempdir().unwrap());
     let mut nodes = Vec::new();
     for number in 0..3 {
@@ -156,7 +156,7 @@ async fn a_host_whose_disk_fails_ends_and_the_process_goes_on() {
 }
 
 #[test]
-fn a_client_carries_large_values_on_one_runtime_after_the_other() {
+fn client_passes_large_values_on_successive_runtimes() {
     let (at, data) = (addresses(), tempfile::tempdir().unwrap());
     let runtime = || tokio::runtime::Runtime::new().unwrap();
     let host = bank::host("a")
@@ -179,7 +179,7 @@ fn a_client_carries_large_values_on_one_runtime_after_the_other() {
 }
 
 #[tokio::test]
-async fn a_host_that_stops_answers_the_call_that_it_has_begun() {
+async fn stopping_host_finishes_the_running_call() {
     let (at, data) = (addresses(), tempfile::tempdir().unwrap());
     let host = bank::host("a")
         .listen(at[0])
@@ -202,7 +202,8 @@ async fn a_host_that_stops_answers_the_call_that_it_has_begun() {
 #[tokio::test]
 #[ignore = "takes long"]
 async fn a_server_without_a_name_stays_with_its_idle_creator_when_hosts_restart() {
-    // The usual minute can be shortened only for a whole process.
+    // The default timeout of one minute can be shortened only for a whole process, so the test runs
+    // itself again in a child process.
     const ORPHAN_SECONDS: &str = "CMSL_ORPHAN_SECONDS";
     if std::env::var_os(ORPHAN_SECONDS).is_none() {
         let mut again = std::process::Command::new(std::env::current_exe().unwrap());

@@ -1,4 +1,4 @@
-//! Spans and figures of calls.
+//! Tracing spans and metrics of calls.
 
 use crate::bank::testing;
 use crate::{SECOND, account};
@@ -9,7 +9,7 @@ use std::thread::{self, ThreadId};
 use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
 
-/// Writes down what it is told on one thread.
+/// Records the span fields and metrics that one thread reports.
 #[derive(Clone)]
 struct Notes(Arc<Mutex<Vec<String>>>, ThreadId);
 

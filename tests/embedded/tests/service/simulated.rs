@@ -1,4 +1,4 @@
-//! What a test can do to simulated hosts.
+//! The API with which tests control simulated hosts.
 
 use crate::bank::{AccountClient, AccountError, Replication, testing};
 use crate::{SECOND, account};
@@ -44,10 +44,10 @@ async fn a_leader_that_is_cut_off_is_replaced_and_catches_up() {
 }
 
 #[tokio::test]
-async fn a_logical_server_goes_on_with_one_of_two_replicas() {
+async fn logical_server_continues_with_one_of_two_replicas() {
     for lost in ["host1", "host2"] {
         let cluster = testing::cluster(3).await;
-        // Under `executive`, one of two is no majority.
+        // Under `executive`, one of two replicas would not be a majority.
         let creation = AccountClient::find_or_create(&cluster, "account")
             .replicas(2)
             .hosts(["host1", "host2"]);
@@ -74,7 +74,7 @@ async fn a_creation_that_waited_for_the_directory_still_waits_for_the_last_host(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn methods_see_the_time_that_the_test_lets_pass() {
+async fn methods_see_simulated_time() {
     let cluster = testing::cluster(1).await;
     let account = AccountClient::create(&cluster).await.unwrap();
     let start = cluster.now();
@@ -101,7 +101,7 @@ async fn instances_that_start_together_get_one_server_which_is_durable() {
 }
 
 #[tokio::test]
-async fn a_test_that_fails_leaves_its_picture() {
+async fn failing_test_writes_its_picture() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("run.svg");
     let cluster = testing::cluster(3).picture(&file).await;
@@ -111,7 +111,7 @@ async fn a_test_that_fails_leaves_its_picture() {
         cluster.kill("host4");
     });
     let why = failing.await.unwrap_err().to_string();
-    assert!(why.contains("only host1, host2, host3"), "{why}");
+    assert!(why.contains("the hosts are host1, host2, host3"), "{why}");
     assert!(
         std::fs::read_to_string(file)
             .unwrap()

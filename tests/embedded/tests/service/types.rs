@@ -1,4 +1,4 @@
-//! Values and exceptions, there and back.
+//! Conversion of values and exceptions between Rust and CMSL.
 
 use crate::bank::{self, AccountError, Grade, Node, TellerClient, TellerError};
 use crate::values::{self, Colour, EchoClient, Item};
@@ -6,7 +6,7 @@ use crate::{SECOND, account};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, UNIX_EPOCH};
 
-/// The match is complete: what the method catches has no variant.
+/// The match is exhaustive, which shows that exceptions caught inside the method get no variant.
 fn shown(error: AccountError) -> String {
     match error {
         AccountError::Overdrawn(overdrawn) => format!("by {}", overdrawn.by),
@@ -44,7 +44,7 @@ async fn exceptions_are_variants_with_their_attributes() {
 }
 
 #[tokio::test]
-async fn times_are_those_of_rust_or_an_exception() {
+async fn times_convert_to_rust_types_or_raise_an_exception() {
     let cluster = bank::testing::cluster(3).await;
     let account = account(&cluster).await;
     let (before, after) = (UNIX_EPOCH - SECOND, UNIX_EPOCH + Duration::from_nanos(1));
@@ -59,7 +59,7 @@ async fn times_are_those_of_rust_or_an_exception() {
     let endless = account.add_slowly(1, Duration::MAX).await.unwrap_err();
     assert_eq!(
         endless.to_string(),
-        "arithmetic_error: an interval has at most 292 years"
+        "arithmetic_error: an interval must not exceed 292 years"
     );
     let node = Node {
         level: Grade::Gold,
@@ -72,7 +72,7 @@ async fn times_are_those_of_rust_or_an_exception() {
 }
 
 #[tokio::test]
-async fn collections_objects_and_servers_come_back_as_they_went() {
+async fn collections_objects_and_servers_round_trip() {
     let cluster = values::testing::cluster(1).await;
     let echo = EchoClient::create(&cluster, "hello").await.unwrap();
     assert_eq!(echo.char_of('ß').await, Ok('ß'));
@@ -94,7 +94,7 @@ async fn collections_objects_and_servers_come_back_as_they_went() {
         counts: vec![1, 1],
         ..Item::default()
     };
-    // More than a heap has before it collects.
+    // Large enough to trigger a garbage collection.
     let whole = Item {
         next: Some(Box::new(part.clone())),
         parts: vec![part.clone(); 10_000],
@@ -109,7 +109,7 @@ async fn collections_objects_and_servers_come_back_as_they_went() {
             .await
             .unwrap_err()
             .to_string()
-            .contains("no server")
+            .contains("is not a server")
     );
     passed.delete().await.unwrap();
     assert!(matches!(
