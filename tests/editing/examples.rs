@@ -52,7 +52,7 @@ fn supply_chain_keeps_its_data_after_an_edit() {
                 "    attribute long shipped;\n    attribute long received;\n    relation map<string, warehouse> stock;\n",
             ),
             (
-                "    /// How much all hold.\n",
+                "    /// Returns the total stock of all warehouses.\n",
                 "    int visit (string name) {\n        warehouse w = stock.get (name);\n        w->visits++;\n        return w->visits;\n    }\n",
             ),
         ],
@@ -100,7 +100,7 @@ fn store_keeps_its_data_after_an_edit() {
             ("attribute int changes;", "attribute long changes;"),
             ("int changes = 1;", "long changes = 1;"),
             (
-                "    /// All numbers by their names.\n",
+                "    /// Returns all numbers, keyed by name.\n",
                 "    long asked () { questions++; return questions; }\n",
             ),
         ],

@@ -2,7 +2,7 @@
 
 use cmsl_parser::Span;
 
-use super::expr::{BinaryOp, Expr, ExprKind, Literal, Place};
+use super::expr::{BinaryOp, Expr, Literal, Place};
 use super::types::{ClassId, LocalId};
 
 /// A sequence of statements. A block is a scope, but every local has a unique id, so scopes only
@@ -202,17 +202,4 @@ pub enum StmtKind {
     },
     /// Deletes a server. Has no effect on a local object.
     Delete(Expr),
-}
-
-impl Stmt {
-    /// Whether this is an expression statement that discards a value. `++` and `--` do not count.
-    #[must_use]
-    pub fn drops_value(&self) -> bool {
-        match &self.kind {
-            StmtKind::Expr(expr) => {
-                expr.ty != super::types::Type::Void && !matches!(expr.kind, ExprKind::Step { .. })
-            }
-            _ => false,
-        }
-    }
 }

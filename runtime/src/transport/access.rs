@@ -14,7 +14,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Start of the refusal for an invalid invitation. The joining host matches on this text, so it is
 /// part of the protocol.
-pub(crate) const NOT_INVITED: &str = "this invitation does not count";
+pub(crate) const NOT_INVITED: &str = "this invitation is not valid";
 
 /// The requests that the peer of a connection may make.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]

@@ -167,7 +167,7 @@ impl<'a> Builder<'a> {
             }
         };
         kind.unwrap_or_else(|| {
-            let message = format!("`{name}` does not take {count} arguments");
+            let message = format!("wrong number of arguments for `{name}`: found {count}");
             self.error(PROPERTY_FORM, span, message, &format!("write `{form}`"));
             PropertyKind::Error
         })

@@ -77,7 +77,7 @@ impl<'a> Builder<'a> {
             ("future", Some(reply), None) => TypeKind::Future(Some(reply)),
             ("map", Some(key), Some(value)) if count == 2 => TypeKind::Map(key, value),
             _ => {
-                let message = format!("`{word}` does not take {count} type arguments");
+                let message = format!("wrong number of type arguments for `{word}`: found {count}");
                 let help = format!("write {}", form(word));
                 self.error(TYPE_ARGUMENTS, span, message, &help);
                 TypeKind::Error

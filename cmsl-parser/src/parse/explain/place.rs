@@ -51,7 +51,8 @@ pub(crate) fn skip_blank(text: &str, mut at: usize) -> usize {
         let comment = if trimmed.starts_with("//") {
             trimmed.find('\n').unwrap_or(trimmed.len())
         } else if trimmed.starts_with("/*") {
-            trimmed.find("*/").map_or(trimmed.len(), |end| end + 2)
+            // The search starts after the opening `/*`, whose star cannot also close the comment.
+            trimmed[2..].find("*/").map_or(trimmed.len(), |end| end + 4)
         } else {
             return at;
         };
@@ -114,4 +115,13 @@ fn literal_length(rest: &str, quote: char) -> usize {
         escaped = character == '\\' && !escaped;
     }
     rest.len()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn one_star_does_not_both_open_and_close_a_comment() {
+        assert_eq!(super::skip_blank("/*/ a */ b", 0), 9);
+        assert_eq!(super::skip_blank("/**/b", 0), 4);
+    }
 }

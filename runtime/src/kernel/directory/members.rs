@@ -269,7 +269,7 @@ impl Directory {
         let mut members = self.members();
         let Some(member) = members.hosts.get_mut(&host) else {
             return invalid(
-                "this invitation does not count: there is a later one, or the host was removed"
+                "this invitation is not valid: a newer one replaced it, or the host was removed"
                     .to_owned(),
             );
         };
@@ -514,7 +514,7 @@ mod tests {
         ));
         for gone in [2, 3] {
             let gone = directory.join(HostId(gone), 1, ("h2:4000", None));
-            assert!(is_refused(&decide(&mut directory, gone), "does not count"));
+            assert!(is_refused(&decide(&mut directory, gone), "is not valid"));
         }
     }
 

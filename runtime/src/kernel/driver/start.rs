@@ -96,7 +96,7 @@ pub(super) fn launch(
             if options.written_by.is_some() && first_classes(Some(&folder))?.is_empty() {
                 let (name, path) = (&options.name, path.display());
                 crate::output::log_line(format_args!(
-                    "kernel {name}: --written-by is ignored: {path} has no data of release 0.1.0"
+                    "kernel {name}: --written-by is ignored: {path} has no data from release 0.1.0"
                 ));
             }
             (Some(folder), join_state)

@@ -163,7 +163,7 @@ fn key_grants_its_listed_rights() {
     );
     refused(
         dial(unknown, Some(unknown), open()),
-        "this invitation does not count",
+        "this invitation is not valid",
     );
 }
 
