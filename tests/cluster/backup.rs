@@ -57,14 +57,14 @@ fn a_new_cluster_begins_with_what_was_acknowledged_before_the_backup_and_grows()
         making.join().unwrap()
     });
     assert!(made.status.success(), "{}", said(&made));
-    assert!(said(&made).starts_with("2 servers in "), "{}", said(&made));
+    assert!(said(&made).starts_with("backed up 2 servers to "), "{}", said(&made));
     drop(cluster);
 
     let addresses = free_addresses(3);
     let restored = restore(&file, &at("a"), addresses[0]);
     assert!(restored.status.success(), "{}", said(&restored));
     let again = restore(&file, &at("a"), addresses[0]);
-    assert!(said(&again).contains("folder already"), "{}", said(&again));
+    assert!(said(&again).contains("is already a host's data folder"), "{}", said(&again));
     let first = start_host(&["run"], &at("a"), addresses[0]);
     let mut new = client(&addresses[..1]);
     let numbers = all(&mut new, server);
@@ -99,7 +99,7 @@ fn what_is_no_whole_backup_is_refused_and_leaves_nothing() {
     let (file, data) = (folder.path().join("backup"), folder.path().join("data"));
     let address = cluster.addresses[1].to_string();
     let unknown = backup(&file, &["--cluster", &address, "--servers", "store"]);
-    assert!(said(&unknown).contains("no server store runs"));
+    assert!(said(&unknown).contains("no durable server with the name or class store"));
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
     let made = backup(&file, &["--cluster", &address, "--servers", "ledger"]);
     assert!(made.status.success(), "{}", said(&made));
@@ -109,10 +109,10 @@ fn what_is_no_whole_backup_is_refused_and_leaves_nothing() {
     for (bytes, expected) in [
         (
             &good[..good.len() - 1],
-            "is damaged, or not all of a backup",
+            "is damaged or incomplete",
         ),
-        (&damaged, "is damaged, or not all of a backup"),
-        (b"something else, but long enough", "is no backup"),
+        (&damaged, "is damaged or incomplete"),
+        (b"something else, but long enough", "is not a backup file"),
     ] {
         fs::write(&file, bytes).unwrap();
         let refused = restore(&file, &data, free_addresses(1)[0]);

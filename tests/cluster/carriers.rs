@@ -178,7 +178,7 @@ fn a_host_is_served_by_the_best_carrier_that_reaches_it_and_no_call_is_lost() {
             .then_some(())
         });
     }
-    assert!(cluster.log(0).contains("reaches host3 by udp"));
+    assert!(cluster.log(0).contains("sending packets to host host3 by udp"));
     caller.has_lost_nothing();
     cluster.converged(caller.server, HOSTS);
 }

@@ -72,15 +72,15 @@ fn time_stands_still_across_a_restart_until_the_operator_resets_it() {
         for reading in READINGS {
             assert_eq!(hours_ahead(&hosts, reading), 1, "{protocol} {reading}");
         }
-        hosts.wait_for_log("now () stands still until");
+        hosts.wait_for_log("now () is frozen until");
         let status = hosts.status().to_text();
-        assert!(status.contains("now () stands still until"), "{status}");
+        assert!(status.contains("now () is frozen until"), "{status}");
         let _ = hosts.operate(&ORIGINAL, "reset-clock").expect_status(0);
         for reading in READINGS {
             assert_eq!(hours_ahead(&hosts, reading), 0, "{protocol} {reading}");
         }
         let status = hosts.status().to_text();
-        assert!(!status.contains("stands still"), "{status}");
+        assert!(!status.contains("is frozen"), "{status}");
     }
 }
 

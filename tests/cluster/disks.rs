@@ -136,14 +136,14 @@ fn a_host_with_a_full_disk_lets_others_go_on_and_catches_up_without_a_restart() 
         assert_eq!(cluster.view(server).unwrap().effective_tolerance, 0);
         let compact = output(&["compact", "--data", cluster.data(full).to_str().unwrap()]);
         assert!(
-            said(&compact).contains("its disk is full"),
+            said(&compact).contains("the disk is full"),
             "{}",
             said(&compact)
         );
         let later = client.create(&greedy(3, protocol)).unwrap()[0];
         assert_eq!(add(&mut client, later), Ok(1));
         fs::remove_file(cluster.data(full).join("filler")).unwrap();
-        await_log(&cluster, full, "the disk has room again");
+        await_log(&cluster, full, "the disk has enough space again");
         cluster.converged(server, HOSTS);
         cluster.converged(later, HOSTS);
         (0..HOSTS).for_each(|host| cluster.kill(host));
@@ -175,9 +175,9 @@ fn a_server_that_fills_its_only_disk_is_refused_until_there_is_room() {
         without_room.contains(&format!("except {server}, whose snapshot needs 8")),
         "{without_room}"
     );
-    await_log(&cluster, 0, "no room for a snapshot");
+    await_log(&cluster, 0, "not enough disk space for a snapshot");
     disks[0].resize("16m");
-    await_log(&cluster, 0, "the disk has room again");
+    await_log(&cluster, 0, "the disk has enough space again");
     assert_eq!(add(&mut client, server), Ok(1));
     assert!(compact().status.success());
 }

@@ -108,14 +108,14 @@ fn mischief(known: &Known) -> Vec<(Vec<u8>, &'static str)> {
         (header(VERSION, u32::MAX), "beyond its limit"),
         (altered, "checksum"),
         (frame(77, b"hello").unwrap(), "kind 77"),
-        (frame(HELLO, &[3, 0, 3]).unwrap(), "introduction is wrong"),
+        (frame(HELLO, &[3, 0, 3]).unwrap(), "malformed handshake"),
         (
             hello(PROTOCOL_VERSION + 1, known, KERNEL, "host2"),
             "speaks version 4",
         ),
         (
             hello(PROTOCOL_VERSION, &other, KERNEL, "host2"),
-            "host host2 is of cluster",
+            "host host2 belongs to cluster",
         ),
         (
             hello(PROTOCOL_VERSION, &elsewhere, KERNEL, "host2"),
@@ -124,15 +124,15 @@ fn mischief(known: &Known) -> Vec<(Vec<u8>, &'static str)> {
         (kernel("stranger"), "not among the peers"),
         (
             after(kernel("host2"), BETWEEN_KERNELS, &[0xff; 100]),
-            "garbage",
+            "malformed",
         ),
-        (after(kernel("host2"), FROM_CLIENT, &[0]), "garbage"),
+        (after(kernel("host2"), FROM_CLIENT, &[0]), "malformed"),
         (
             [kernel("host2"), header(VERSION, 17 << 20)].concat(),
             "beyond its limit",
         ),
-        (after(client(), FROM_CLIENT, &[0xff; 100]), "garbage"),
-        (after(client(), BETWEEN_KERNELS, &[0]), "garbage"),
+        (after(client(), FROM_CLIENT, &[0xff; 100]), "malformed"),
+        (after(client(), BETWEEN_KERNELS, &[0]), "malformed"),
     ]
 }
 
@@ -170,7 +170,7 @@ fn peers_that_break_the_rules_are_turned_away_and_nothing_else_suffers() {
     silent.into_iter().for_each(is_closed);
     until("lines about the silent ones", || {
         let log = cluster.log(0);
-        let told = log.matches("it did not introduce itself in time").count();
+        let told = log.matches("the handshake timed out").count();
         (told == 2).then_some(())
     });
     append(&mut client, server, next);

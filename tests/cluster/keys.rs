@@ -146,7 +146,7 @@ fn only_who_has_a_listed_key_reaches_a_cluster() {
     until("a refusal", || {
         let why = status::ask_with(&hosts.addresses, &access).err()?;
         why.to_string()
-            .contains("its key does not count")
+            .contains("the key is not authorized")
             .then_some(())
     });
 }

@@ -180,7 +180,7 @@ fn a_replica_with_another_result_is_named_and_takes_the_state_of_the_majority() 
     until("a line in the log", || {
         cluster
             .log(0)
-            .find("append had another result on host3 than here")
+            .find("append returned a different result on host host3 than on this host")
     });
     cluster.converged(server, 3);
     members(&cluster, server, 3);

@@ -137,9 +137,9 @@ fn a_cluster_begins_when_all_its_hosts_are_there() {
     cluster.restart(0);
     cluster.restart(2);
     let why = absence(&cluster, 0);
-    assert!(why.starts_with("waits for host2"), "{why}");
+    assert!(why.starts_with("is waiting for host2"), "{why}");
     until("a line in the log", || {
-        cluster.log(2).contains("waits for host2").then_some(())
+        cluster.log(2).contains("is waiting for host2").then_some(())
     });
     cluster.kill(0);
     cluster.restart(1);

@@ -221,7 +221,7 @@ fn replicas_go_to_a_spare_host_by_themselves_and_when_a_host_is_removed() {
     until("a host that knows it is gone", || {
         hosts[0]
             .log()
-            .contains("it is no host of its cluster any more")
+            .contains("it was removed from its cluster")
             .then_some(())
     });
     // Nobody is left to take another replica.
@@ -243,7 +243,7 @@ fn a_name_that_stands_for_no_address_stops_nobody() {
     let host = start_host(&start, &data, addresses[0]);
     until("a line about it", || {
         let log = host.log();
-        let told = log.contains("c.invalid:4000 stands for no address yet");
+        let told = log.contains("cannot resolve the address c.invalid:4000");
         (told && log.contains("listening")).then_some(())
     });
 }

@@ -40,7 +40,7 @@ fn a_new_cluster_has_a_private_backup_from_which_another_begins_and_grows() {
     let _new = start_host(&["init"], &at("new"), addresses[0]);
     until("a data folder", || at("new/cluster").exists().then_some(()));
     let made = backup(&at("backup"), &["--data", at("new").to_str().unwrap()]);
-    assert!(said(&made).starts_with("0 servers in "), "{}", said(&made));
+    assert!(said(&made).starts_with("backed up 0 servers to "), "{}", said(&made));
     let restored = restore(&at("backup"), &at("a"), addresses[1]);
     assert!(restored.status.success(), "{}", said(&restored));
     for name in ["backup", "a"] {

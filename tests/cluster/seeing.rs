@@ -35,14 +35,14 @@ fn a_host_that_is_turned_away_is_no_help_and_says_why() {
             .iter()
             .find(|view| view.about.server == server)?;
         let why = status.absence(HostId(2))?;
-        let is_told = why.contains("takes no part") && why.contains("other names in --peers");
+        let is_told = why.contains("takes no part") && why.contains("different names in --peers");
         let is_missed = view.missing == [HostId(2)] && view.effective_tolerance == 0;
         (is_told && is_missed && view.availability == Availability::Available).then_some(())
     });
     // Connections are tried again all the time, and each reason is told once.
     std::thread::sleep(Duration::from_millis(500));
     let said = other.log();
-    let times = said.matches("other names in --peers").count();
+    let times = said.matches("different names in --peers").count();
     assert!((1..=2).contains(&times), "{said}");
     cluster.kill(0);
     until("an unavailable server", || {
@@ -83,7 +83,7 @@ fn a_replica_with_another_state_ends_its_part() {
     cluster.restart(2);
     cluster.converged(server, 3);
     append(&mut client, server, 1_234_567);
-    let says = format!("{server} (ledger): after command 1000 the state here is another");
+    let says = format!("{server} (ledger): the state of this replica has diverged from the majority at log index 1000");
     until("a word about the state", || {
         (0..50).for_each(|number| append(&mut client, server, number));
         cluster.log(2).contains(&says).then_some(())
@@ -99,7 +99,7 @@ fn a_replica_with_another_state_ends_its_part() {
     cluster.converged(other, 3);
     for host in [0, 1] {
         assert!(
-            !cluster.log(host).contains("the state here"),
+            !cluster.log(host).contains("has diverged"),
             "{}",
             cluster.log(host)
         );
@@ -162,6 +162,6 @@ fn a_host_shows_figures_and_logs_in_json() {
         assert_eq!(line["host"], "a");
         assert!(line["time"].as_str().unwrap().ends_with('Z'));
     }
-    let answered = format!("{server} answers after");
+    let answered = format!("{server} responded after");
     assert!(said.contains(&answered), "{said}");
 }

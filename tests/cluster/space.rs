@@ -84,7 +84,7 @@ fn compact_erases_removed_data_on_all_hosts_and_keeps_the_rest() {
     let partly = compact();
     assert_eq!(partly.status.code(), Some(125));
     assert!(
-        said(&partly).contains("host3: does not answer"),
+        said(&partly).contains("host3: does not respond"),
         "{}",
         said(&partly)
     );

@@ -60,7 +60,7 @@ fn a_host_with_the_old_program_starts_and_replays_its_logical_log() {
     for count in 3..6 {
         assert_eq!(hosts.says("add"), count.to_string());
     }
-    hosts.wait_for_log("the replica here waits");
+    hosts.wait_for_log("this replica is waiting");
     hosts.stop(&[member], Signal::TERM);
     hosts.start(member, &ORIGINAL);
     assert_eq!(hosts.says("forward 0"), "executed");
@@ -77,7 +77,7 @@ fn an_operator_abandons_an_interrupted_method() {
     assert_eq!(hosts.says("forward 0"), "executed");
     assert_eq!(hosts.says("get"), "4");
     let refused = hosts.operate(&EDITED, "abandon relay").expect_status(125);
-    assert!(refused.stderr.contains("no method"), "{}", refused.stderr);
+    assert!(refused.stderr.contains("no running or interrupted method"), "{}", refused.stderr);
 }
 
 #[test]
@@ -181,7 +181,7 @@ fn a_host_that_drains_lets_others_lead_its_idle_servers() {
     assert_eq!(hosts.says(&format!("forward-at {idle}")), "executed");
     let log = hosts.log(draining);
     assert!(
-        !log.contains("stops although"),
+        !log.contains("stopping although"),
         "the drain was over first: {log}"
     );
     hosts.kill_all();

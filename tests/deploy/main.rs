@@ -50,7 +50,7 @@ fn one_command_founds_upgrades_and_mends_a_cluster() {
     // One that does not start stops at the first machine.
     let outcome = machines.deploy(&broken, ALL, &[]);
     assert_eq!(outcome.status, Some(125), "{outcome:?}");
-    let why = "the host on m1 does not serve";
+    let why = "the host on m1 did not become ready";
     assert!(outcome.stderr.contains(why), "{outcome:?}");
     append(&mut client, server, 2);
 
@@ -87,7 +87,7 @@ fn found(machines: &Machines, program: &Path) {
     assert_eq!(steps(&dry), steps(&outcome));
     let mode = fs::metadata(key).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600, "others can read the key");
-    let founded = "m1: found the cluster";
+    let founded = "m1: bootstrap the cluster";
     assert!(outcome.stderr.contains(founded), "{outcome:?}");
     let unit = "/etc/systemd/system/cmsl-ledger.service";
     let verified = machines.ask(0, &format!("systemd-analyze verify {unit}"));

@@ -177,7 +177,7 @@ fn an_edited_program_finds_what_a_release_left_by_a_program_that_is_named() {
             let run = Cmsl::new(["run", "--hosts", "3", "--data"]).arg(data.path());
             let run = run.args(more).arg(edited.path()).args(["--", "nothing"]);
             let said = run.run().stderr;
-            let is_helped = said.contains("name the former one with `--written-by FILE`");
+            let is_helped = said.contains("pass the original with `--written-by FILE`");
             assert_eq!(is_helped, more.is_empty(), "{said}");
         }
         read(&data, edited.path(), &release, "stopped", "0");
