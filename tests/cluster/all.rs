@@ -1,5 +1,5 @@
-//! What the cluster's tests and its campaign share: real kernels, networks that fail, clients whose
-//! history is checked.
+//! Code shared by the cluster tests and the fault campaigns: real kernels, faulty networks, and
+//! clients whose history is checked.
 
 pub mod campaigns;
 pub mod harness;

@@ -1,4 +1,4 @@
-//! Backups of a cluster that runs, and clusters that begin with one.
+//! Backing up a running cluster, and restoring a backup into a new cluster.
 
 use crate::harness::{all, append, call, ledger, with_ledger};
 use crate::members::{invite, kernel, start_host, voters};
@@ -12,7 +12,7 @@ use std::path::Path;
 use std::process::Output;
 
 const FILL: u64 = method("fill");
-/// Numbers in one command: the state is larger than a piece.
+/// Numbers per command, enough to make the state larger than one transfer chunk.
 const NUMBERS: u64 = 400_000;
 
 pub fn backup(file: &Path, more: &[&str]) -> Output {
@@ -36,7 +36,7 @@ pub fn client(addresses: &[SocketAddr]) -> Client {
 }
 
 #[test]
-fn a_new_cluster_begins_with_what_was_acknowledged_before_the_backup_and_grows() {
+fn a_restored_cluster_has_all_acknowledged_writes_and_can_grow() {
     let (cluster, mut old, server) = with_ledger();
     let other = old.create(&ledger(3)).unwrap()[0];
     append(&mut old, other, 7);
@@ -45,7 +45,7 @@ fn a_new_cluster_begins_with_what_was_acknowledged_before_the_backup_and_grows()
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);
     let file = at("backup");
-    // The cluster goes on meanwhile.
+    // The cluster keeps serving calls during the backup.
     let data = cluster.data(1);
     let made = std::thread::scope(|scope| {
         let making = scope.spawn(|| backup(&file, &["--data", data.to_str().unwrap()]));
@@ -57,14 +57,22 @@ fn a_new_cluster_begins_with_what_was_acknowledged_before_the_backup_and_grows()
         making.join().unwrap()
     });
     assert!(made.status.success(), "{}", said(&made));
-    assert!(said(&made).starts_with("backed up 2 servers to "), "{}", said(&made));
+    assert!(
+        said(&made).starts_with("backed up 2 servers to "),
+        "{}",
+        said(&made)
+    );
     drop(cluster);
 
     let addresses = free_addresses(3);
     let restored = restore(&file, &at("a"), addresses[0]);
     assert!(restored.status.success(), "{}", said(&restored));
     let again = restore(&file, &at("a"), addresses[0]);
-    assert!(said(&again).contains("is already a host's data folder"), "{}", said(&again));
+    assert!(
+        said(&again).contains("is already a host's data folder"),
+        "{}",
+        said(&again)
+    );
     let first = start_host(&["run"], &at("a"), addresses[0]);
     let mut new = client(&addresses[..1]);
     let numbers = all(&mut new, server);
@@ -72,7 +80,7 @@ fn a_new_cluster_begins_with_what_was_acknowledged_before_the_backup_and_grows()
     assert!(filled.iter().all(|number| *number == NUMBERS));
     assert!(appended.len() >= 100);
     assert!(appended.iter().copied().eq(0..appended.len() as u64));
-    // It is a cluster like any other: it goes on, and has hosts join.
+    // The restored cluster serves calls and accepts new hosts like any other.
     append(&mut new, server, 1);
     let created = new.create(&ledger(1)).unwrap()[0];
     assert!(created > other);
@@ -92,7 +100,7 @@ fn a_new_cluster_begins_with_what_was_acknowledged_before_the_backup_and_grows()
 }
 
 #[test]
-fn what_is_no_whole_backup_is_refused_and_leaves_nothing() {
+fn an_invalid_backup_is_rejected_and_leaves_no_files() {
     let (cluster, mut client, server) = with_ledger();
     append(&mut client, server, 1);
     let folder = tempfile::tempdir().unwrap();
@@ -107,10 +115,7 @@ fn what_is_no_whole_backup_is_refused_and_leaves_nothing() {
     let mut damaged = good.clone();
     damaged[good.len() / 2] ^= 1;
     for (bytes, expected) in [
-        (
-            &good[..good.len() - 1],
-            "is damaged or incomplete",
-        ),
+        (&good[..good.len() - 1], "is damaged or incomplete"),
         (&damaged, "is damaged or incomplete"),
         (b"something else, but long enough", "is not a backup file"),
     ] {

@@ -1,5 +1,5 @@
-//! Hosts with addresses of their own, whose cables are pulled instead of their processes killed:
-//! nothing is closed, nothing answers, and the deposed leader still believes.
+//! Hosts that are disconnected from the network instead of killed. No connection is closed, packets
+//! go unanswered, and the deposed leader still considers itself the leader.
 
 use crate::campaigns::timed;
 use crate::harness::{Cluster, all, append, ledger};
@@ -10,15 +10,15 @@ const HOSTS: usize = 3;
 
 #[test]
 #[ignore = "needs root and iproute2"]
-fn a_leader_whose_cable_is_pulled_is_replaced_and_comes_back_level() {
-    let network = Network::new(HOSTS).expect("root makes network namespaces with `ip`");
+fn a_disconnected_leader_is_replaced_and_catches_up() {
+    let network = Network::new(HOSTS).expect("network namespaces need root and `ip`");
     let cluster = Cluster::start_in(network.addresses(HOSTS), network.namespaces(HOSTS));
     let server = cluster.client().create(&ledger(3)).unwrap()[0];
     let mut next = 0;
     let mut longest = Duration::ZERO;
     for _ in 0..3 {
         let leader = cluster.leader(server);
-        // A client that does not stand on the host which is cut off.
+        // The client must not connect through the host that will be disconnected.
         let mut client = cluster.client_beside(leader);
         for _ in 0..20 {
             append(&mut client, server, next);
@@ -36,5 +36,5 @@ fn a_leader_whose_cable_is_pulled_is_replaced_and_comes_back_level() {
         cluster.converged(server, HOSTS);
         assert_eq!(all(&mut client, server), (0..next).collect::<Vec<_>>());
     }
-    eprintln!("the service was away for {longest:?} at most");
+    eprintln!("longest outage: {longest:?}");
 }

@@ -1,11 +1,11 @@
-//! The campaigns of faults in their short form: a few rounds of each.
+//! Short runs of the fault campaigns, with a few rounds each.
 
 use crate::campaigns::{
     Reached, cuts, disks, files, folders, pauses, replacements, slowness, storms,
 };
 use std::time::Duration;
 
-/// Shows what was reached.
+/// Prints the results of a campaign. Panics if the campaign could not run on this machine.
 fn shown(reached: Option<Reached>) {
     let reached = reached.expect("this fault needs root, nftables, tc and strace");
     eprintln!("{reached}");
@@ -13,72 +13,72 @@ fn shown(reached: Option<Reached>) {
 
 #[test]
 #[ignore = "takes long"]
-fn leaders_that_stand_still_show_nothing_old_to_anybody() {
+fn paused_leaders_return_no_stale_state() {
     let pauses = [400, 1_000, 1_500].map(Duration::from_millis);
     shown(Some(pauses::run(5, &pauses)));
 }
 
 #[test]
-fn killing_hosts_under_load_loses_and_doubles_nothing() {
+fn killing_hosts_under_load_loses_and_duplicates_nothing() {
     shown(Some(storms::kills(10)));
 }
 
 #[test]
-fn hosts_killed_together_again_and_again_come_back_with_everything() {
+fn repeatedly_killing_all_hosts_loses_nothing() {
     shown(Some(storms::restarts(6)));
 }
 
 #[test]
 #[ignore = "needs root and nftables"]
-fn the_smaller_side_of_a_cut_answers_nothing_and_the_larger_goes_on() {
+fn only_the_majority_side_of_a_partition_answers() {
     shown(cuts::sides(5));
 }
 
 #[test]
 #[ignore = "needs root and nftables"]
-fn three_hosts_that_hear_only_some_of_each_other_go_on() {
+fn three_hosts_survive_partial_partitions() {
     shown(cuts::partial(3, 3));
 }
 
 #[test]
 #[ignore = "needs root and nftables"]
-fn five_hosts_that_hear_only_some_of_each_other_go_on() {
+fn five_hosts_survive_partial_partitions() {
     shown(cuts::partial(3, 5));
 }
 
 #[test]
 #[ignore = "needs strace"]
-fn a_sync_that_fails_ends_its_kernel_and_nothing_was_promised_on_it() {
+fn a_failed_sync_stops_the_kernel_and_loses_no_acknowledged_write() {
     shown(disks::failing(4, 1));
     shown(disks::failing(6, 3));
 }
 
 #[test]
 #[ignore = "needs root and nftables"]
-fn each_host_is_replaced_in_turn_and_nothing_is_lost_or_doubled() {
+fn each_host_is_replaced_in_turn_and_nothing_is_lost_or_duplicated() {
     shown(replacements::replaced(3));
 }
 
 #[test]
 #[ignore = "needs strace"]
-fn a_slow_disk_holds_nobody_up() {
+fn one_slow_disk_delays_no_requests() {
     shown(disks::slow(3, Duration::from_secs(3)));
 }
 
 #[test]
 #[ignore = "needs root"]
-fn full_disks_end_no_host_and_lose_nothing() {
+fn full_disks_stop_no_host_and_lose_nothing() {
     shown(disks::full(2, 1));
     shown(disks::full(4, 3));
 }
 
 #[test]
-fn logs_that_end_in_the_middle_of_a_record_are_gone_on_with() {
+fn hosts_recover_from_truncated_logs() {
     shown(Some(files::cut(12)));
 }
 
 #[test]
-fn logs_with_a_changed_bit_are_refused_and_left_as_they_are() {
+fn logs_with_a_flipped_bit_are_rejected_and_left_unchanged() {
     shown(Some(files::changed(12)));
 }
 

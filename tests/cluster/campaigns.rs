@@ -1,10 +1,13 @@
-//! Campaigns of faults against real kernels: each fault for a number of rounds, under load, with
-//! the history of all clients checked.
+//! Fault campaigns against real kernels. Each campaign injects one kind of fault for a number of
+//! rounds, under load, and checks the history of all clients.
 //!
-//! Whatever the fault: nothing acknowledged is lost or done twice, all that clients were told is
-//! explained by one order, which every replica holds in the end, no kernel panics, and after
-//! the fault is gone new requests are answered. A fault that met nothing is none. Each panics at
-//! what breaks that.
+//! Every campaign panics unless all of the following hold:
+//!
+//! - No acknowledged write is lost or executed twice.
+//! - All replies are consistent with one order of operations, which every replica holds at the end.
+//! - No kernel panics.
+//! - New requests are answered once the fault is removed.
+//! - The fault had an effect, for example that a partition dropped packets.
 //!
 //! Times are measured and reported in [`Reached`], never asserted: they depend on the machine.
 
@@ -32,23 +35,23 @@ use crate::Dice;
 /// The number of appends and counts that must be answered after a fault is removed.
 const NEW_REQUESTS: usize = 10;
 
-/// What a campaign of one fault reached.
+/// The results of one campaign.
 #[derive(Debug)]
 pub struct Reached {
-    /// The fault.
+    /// The name of the fault.
     pub fault: &'static str,
-    /// How often it was injected.
+    /// The number of times that the fault was injected.
     pub rounds: u32,
-    /// How much of it met something, and what that is.
+    /// A count that shows that the fault had an effect, and its label, such as "packets dropped".
     pub effective: (u64, &'static str),
-    /// Requests that were answered, all of them in checked histories.
+    /// The number of answered requests, all of which are part of a checked history.
     pub answered: usize,
-    /// For how long requests were not answered, one time each round.
+    /// The duration of the outage in each round.
     pub away: Vec<Duration>,
 }
 
 impl Reached {
-    /// Nothing yet of so many rounds; this is counted as effective.
+    /// Creates empty results. `counted` is the label of `effective`.
     #[must_use]
     pub fn new(fault: &'static str, rounds: u32, counted: &'static str) -> Self {
         Self {
@@ -79,15 +82,15 @@ impl fmt::Display for Reached {
     }
 }
 
-/// A cluster with a ledger and clients that use it.
+/// A cluster with a ledger, and the clients that use it.
 pub struct Scene {
     /// The hosts.
     pub cluster: Cluster,
-    /// Their network, if they have one of their own; gone after them.
+    /// The hosts' private network, if any. Declared after `cluster`, so that it is dropped later.
     pub network: Option<Network>,
     /// The ledger, with a replica on each host.
     pub server: ServerId,
-    /// The client that measures.
+    /// The client that measures outages.
     pub probe: Recorder,
     hosts: usize,
     loads: Vec<Load>,
@@ -95,14 +98,14 @@ pub struct Scene {
 }
 
 impl Scene {
-    /// On loopback addresses.
+    /// Starts hosts on loopback addresses.
     #[must_use]
     pub fn on_loopback(hosts: usize) -> Self {
         Self::with(Cluster::start(hosts), None, hosts)
     }
 
-    /// Each host, and so many places for clients, with an address of its own; none where the
-    /// machine gives no such network.
+    /// Starts each host in its own network namespace, and adds `places` namespaces for clients.
+    /// Returns `None` if this machine cannot create namespaces.
     #[must_use]
     pub fn on_network(hosts: usize, places: usize) -> Option<Self> {
         let network = Network::new(hosts + places)?;
@@ -110,11 +113,11 @@ impl Scene {
         Some(Self::with(cluster, Some(network), hosts))
     }
 
-    /// A cluster that runs.
+    /// Creates the ledger in a running cluster.
     #[must_use]
     pub fn with(cluster: Cluster, network: Option<Network>, hosts: usize) -> Self {
         let mut spec = ledger(u32::try_from(hosts).unwrap());
-        // One that does not end with its session.
+        // A named server outlives the session that created it.
         spec.name = Some("ledger".to_owned());
         let server = cluster.client().create(&spec).unwrap()[0];
         let probe = Recorder::new(&cluster.addresses, server);
@@ -129,19 +132,19 @@ impl Scene {
         }
     }
 
-    /// The network, where there is one.
+    /// Returns the private network. Panics if there is none.
     #[must_use]
     pub fn network(&self) -> &Network {
         self.network.as_ref().unwrap()
     }
 
-    /// Adds clients that see all hosts.
+    /// Starts clients that can reach all hosts.
     pub fn load(&mut self, manner: Manner) {
         let load = Load::start(&self.cluster.addresses, self.server, None, manner);
         self.loads.push(load);
     }
 
-    /// Clients at a node of the network.
+    /// Starts clients in the namespace of a network node.
     #[must_use]
     pub fn load_at(&self, node: usize, manner: Manner) -> Load {
         let namespace = self.network().namespace(node);
@@ -153,7 +156,8 @@ impl Scene {
         )
     }
 
-    /// A session that has never asked this host for anything, once another one leads.
+    /// Waits until a host other than `host` leads, and returns a new session that does not connect
+    /// to `host`.
     #[must_use]
     pub fn newcomer_beside(&self, host: usize) -> Recorder {
         until("another leader", || {
@@ -171,18 +175,18 @@ impl Scene {
         self.ends(history);
     }
 
-    /// Stops all clients, and gives what they were told.
+    /// Stops all clients and returns their history.
     pub fn stop_load(&mut self) -> History {
         let loads = std::mem::take(&mut self.loads);
         History(loads.into_iter().flat_map(|load| load.stop().0).collect())
     }
 
-    /// These requests are judged with the others.
+    /// Adds operations to the history that is checked at the end.
     pub fn ends(&mut self, history: History) {
         self.past.0.extend(history.0);
     }
 
-    /// How many requests of the clients were answered by now.
+    /// Returns the number of requests that the running clients have had answered so far.
     #[must_use]
     pub fn answered(&self) -> u64 {
         self.loads.iter().map(Load::answered).sum()
@@ -196,24 +200,24 @@ impl Scene {
     /// Checks that new requests are answered after a fault is removed.
     pub fn is_healed(&mut self) {
         (0..NEW_REQUESTS).for_each(|_| self.probe.append_and_count());
-        // What is cut next is to meet something.
+        // The next partition needs live connections to affect.
         self.cluster.all_hear();
     }
 
-    /// All replicas are there and equal once nobody asks for anything.
+    /// Stops the clients, and waits until all replicas have the same state.
     pub fn is_caught_up(&mut self) {
         self.unload();
         self.cluster.converged(self.server, self.hosts);
     }
 
-    /// Judges everything; gives the number of requests that were answered.
+    /// Runs the final checks, and returns the number of answered requests.
     #[must_use]
     pub fn end(mut self) -> usize {
         self.is_healed();
         self.end_without(0)
     }
 
-    /// The same when so many hosts have lost their data.
+    /// Runs the final checks on a cluster in which `lost` hosts have lost their data.
     #[must_use]
     pub fn end_without(mut self, lost: usize) -> usize {
         self.unload();
@@ -239,12 +243,12 @@ pub fn timed(work: impl FnOnce()) -> Duration {
     start.elapsed()
 }
 
-/// Waits a moment in which clients work.
+/// Sleeps while the clients work.
 pub fn work_for(duration: Duration) {
     std::thread::sleep(duration);
 }
 
-/// Which of so many a round takes: the same in each run.
+/// Returns a pseudorandom number below `of` that depends only on the round.
 #[must_use]
 pub fn pick(round: u32, of: usize) -> usize {
     Dice::new(u64::from(round) + 1).below(of)

@@ -1,4 +1,5 @@
-//! How the packets of a server on `protocol logical` travel, on networks that block or lose them.
+//! Carriers (multicast, UDP or TCP) for the packets of `protocol logical`, on networks that block
+//! or lose packets.
 
 use crate::greedy;
 use crate::harness::{APPEND, Cluster, all, append, call, ledger, with_ledger};
@@ -22,12 +23,12 @@ use std::task::{Context, Poll, Waker};
 use tempfile::TempDir;
 
 const HOSTS: usize = 3;
-/// What calls are filled with.
+/// The padding of calls, which the tests search for in captured packets.
 const TEXT: &[u8] = b"for members only";
-/// The numbers of these protocols in the header of IPv4.
+/// The protocol numbers in the IPv4 header.
 const TCP: u8 = 6;
 const UDP: u8 = 17;
-/// How many calls are made while the wire is watched.
+/// The number of calls during a packet capture.
 const WATCHED: usize = 100;
 
 /// A client that appends 0, 1, 2, … to a ledger on all hosts.
@@ -53,7 +54,7 @@ impl Caller {
         }
     }
 
-    /// One call, with arguments of so many bytes.
+    /// Makes one call, with `bytes` bytes of arguments.
     fn append(&mut self, bytes: usize) {
         let mut arguments = [
             &self.next.to_le_bytes()[..],
@@ -66,13 +67,13 @@ impl Caller {
         self.next += 1;
     }
 
-    /// Calls until each host serves each other one as `expected` says of their numbers.
+    /// Makes calls until each host sends to each other host by the carrier `expected(from, to)`.
     fn until_served(
         &mut self,
         ask: impl Fn() -> Option<ClusterStatus>,
         expected: impl Fn(u16, u16) -> Carrier,
     ) {
-        until("these carriers", || {
+        until("the expected carriers", || {
             self.append(3000);
             let hosts = ask()?.answered;
             let ways = hosts.iter().flat_map(|(from, host)| {
@@ -97,10 +98,10 @@ fn asking(cluster: &Cluster) -> impl Fn() -> Option<ClusterStatus> {
 }
 
 fn network() -> Network {
-    Network::new(HOSTS).expect("root makes network namespaces with `ip`")
+    Network::new(HOSTS).expect("network namespaces need root and `ip`")
 }
 
-/// Hosts that have chosen multicast.
+/// Starts hosts, and waits until they all use multicast.
 fn started(network: &Network) -> (Cluster, Caller) {
     let cluster = Cluster::start_in(network.addresses(HOSTS), network.namespaces(HOSTS));
     cluster.all_hear();
@@ -130,7 +131,7 @@ fn watch(network: &Network, caller: &mut Caller) -> Vec<Vec<u8>> {
     packets
 }
 
-/// How many packets of a protocol show what was in a call.
+/// Counts the packets of a protocol that contain a call's arguments in plain text.
 fn readable(packets: &[Vec<u8>], protocol: u8) -> usize {
     let shows = |packet: &&Vec<u8>| packet.windows(TEXT.len()).any(|bytes| bytes == TEXT);
     packets
@@ -140,7 +141,7 @@ fn readable(packets: &[Vec<u8>], protocol: u8) -> usize {
         .count()
 }
 
-/// How many datagrams have the size of a watched call.
+/// Counts the datagrams that have the size of a captured call.
 fn calls_in_datagrams(packets: &[Vec<u8>]) -> usize {
     let is_one = |packet: &&Vec<u8>| packet[9] == UDP && (800..1400).contains(&packet.len());
     packets.iter().filter(is_one).count()
@@ -148,7 +149,7 @@ fn calls_in_datagrams(packets: &[Vec<u8>]) -> usize {
 
 #[test]
 #[ignore = "needs root, iproute2 and nftables"]
-fn a_host_is_served_by_the_best_carrier_that_reaches_it_and_no_call_is_lost() {
+fn each_host_gets_the_best_working_carrier_and_no_call_is_lost() {
     let network = network();
     let (cluster, mut caller) = started(&network);
     // The second rule lets small datagrams pass, as a tunnel does.
@@ -165,8 +166,8 @@ fn a_host_is_served_by_the_best_carrier_that_reaches_it_and_no_call_is_lost() {
             asking(&cluster),
             |_, to| if to == 2 { left } else { Multicast },
         );
-        // These hosts have no keys, so calls can be read if and only if TCP carries them. A busy
-        // machine may have a host expelled for a while, or calls repaired that were only late.
+        // These hosts have no keys, so calls are readable if and only if TCP carries them. On a
+        // busy machine a host may be expelled for a while, or late calls may be resent over TCP.
         until("calls by that carrier", || {
             let packets = watch(&network, &mut caller);
             assert_eq!(readable(&packets, UDP), 0);
@@ -178,7 +179,11 @@ fn a_host_is_served_by_the_best_carrier_that_reaches_it_and_no_call_is_lost() {
             .then_some(())
         });
     }
-    assert!(cluster.log(0).contains("sending packets to host host3 by udp"));
+    assert!(
+        cluster
+            .log(0)
+            .contains("sending packets to host host3 by udp")
+    );
     caller.has_lost_nothing();
     cluster.converged(caller.server, HOSTS);
 }
@@ -203,7 +208,7 @@ fn calls_of_any_size_arrive_when_one_datagram_in_twenty_is_lost() {
 
 #[test]
 #[ignore = "needs root and iproute2"]
-fn a_receiver_that_is_slow_or_stands_still_misses_nothing() {
+fn a_slow_or_paused_receiver_misses_nothing() {
     let network = network();
     let (cluster, mut caller) = started(&network);
     network.slow(2, 4000);
@@ -220,7 +225,7 @@ fn a_receiver_that_is_slow_or_stands_still_misses_nothing() {
 
 #[test]
 #[ignore = "needs root and iproute2"]
-fn nothing_can_be_read_between_hosts_with_keys() {
+fn all_traffic_between_hosts_with_keys_is_encrypted() {
     let (network, folder) = (network(), TempDir::new().unwrap());
     let (addresses, at) = (network.addresses(HOSTS), |name: &str| {
         folder.path().join(name)
@@ -241,7 +246,7 @@ fn nothing_can_be_read_between_hosts_with_keys() {
     });
     let mut caller = Caller::new(Client::connect_with(&addresses, Arc::clone(&access)).unwrap());
     caller.until_served(ask, |_, _| Multicast);
-    // Another list of keys makes every host draw another key for its datagrams.
+    // When the list of keys changes, every host generates a new key for its datagrams.
     invite(&at("a"), &["--client", "other"], at("other.key"));
     until("calls in datagrams", || {
         let packets = watch(&network, &mut caller);
@@ -255,7 +260,7 @@ fn nothing_can_be_read_between_hosts_with_keys() {
 }
 
 #[test]
-fn no_port_is_opened_before_it_is_needed_and_one_that_is_taken_means_tcp() {
+fn the_udp_port_is_bound_on_demand_and_tcp_is_used_if_it_is_taken() {
     let (mut cluster, mut client, executive) = with_ledger();
     append(&mut client, executive, 1);
     let taken = UdpSocket::bind(cluster.addresses[2]).unwrap();
@@ -266,7 +271,7 @@ fn no_port_is_opened_before_it_is_needed_and_one_that_is_taken_means_tcp() {
     assert_eq!(cluster.log(2).matches("cannot bind UDP").count(), 1);
     drop(taken);
 
-    // It comes back with the port, and is told to do without multicast.
+    // The host restarts with the port free, but with multicast disabled.
     cluster.kill(2);
     cluster.set_variable("CMSL_CARRIERS", "udp,tcp");
     cluster.restart(2);
@@ -285,7 +290,7 @@ fn finished<T>(future: impl Future<Output = T>) -> T {
 }
 
 #[test]
-fn a_host_within_a_process_gives_its_port_back() {
+fn an_embedded_host_releases_its_udp_port() {
     static PROGRAM: Program = Program {
         name: "within",
         fingerprint: "1",

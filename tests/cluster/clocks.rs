@@ -1,13 +1,12 @@
 //! `now ()` in a server follows the system clock and never goes back.
 //!
-//! The offsets here are an hour, so a result tells which clock it is of however slow the machine
-//! is.
+//! The clocks are offset by an hour, so a result identifies its clock however slow the machine is.
 
 use crate::compiled::{CompiledCluster, ORIGINAL, PROTOCOLS, shift, shifted_clock};
 use cmsl_harness::until;
 use std::path::PathBuf;
 
-/// The commands that read the time: in a change, in a read, and in a class that calls servers.
+/// The commands that read the time: in a write, in a read, and in a class that calls servers.
 const READINGS: [&str; 3] = ["stamp", "peek", "relay-stamp"];
 
 /// Three hosts whose clocks have these offsets, and the files that hold the offsets.
@@ -60,7 +59,7 @@ fn calls_that_do_not_read_the_time_leave_no_trace_of_a_wrong_clock() {
 
 #[test]
 #[ignore = "needs faketime"]
-fn time_stands_still_across_a_restart_until_the_operator_resets_it() {
+fn time_is_frozen_across_a_restart_until_the_operator_resets_it() {
     for protocol in PROTOCOLS {
         let (mut hosts, files) = hosts_with_clocks(protocol, ["+1h"; 3]);
         // The counter has returned this time in a read only.

@@ -1,7 +1,7 @@
 //! `cargo run --release -p cmsl-tests --bin cluster-campaign -- --rounds N` injects each fault N
-//! times into real kernels, and prints what was reached, a line of a table each; `--fault F11`
-//! injects one alone. A violation ends it with what it was and what the kernels said. Network
-//! namespaces, small disks and failing system calls need root.
+//! times into real kernels, and prints one table row of results per fault. `--fault F11` selects a
+//! single fault. A violation stops the run, and prints its description and the kernels' logs.
+//! Network namespaces, small disks and failing system calls need root.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use cmsl_tests::cluster::campaigns::{
 };
 use cmsl_tests::same_executable;
 
-/// A campaign of so many rounds; none where the machine lacks what it needs.
+/// Runs a campaign for a number of rounds. Returns `None` if this machine cannot inject the fault.
 type Campaign = fn(u32) -> Option<Reached>;
 
-/// How long leaders stand still.
+/// The durations for which leaders are paused.
 const PAUSES: [Duration; 5] = [
     Duration::from_millis(500),
     Duration::from_secs(1),
@@ -58,13 +58,13 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     };
     same_executable("cluster-program");
-    println!("| fault | rounds | effective | requests answered | away, median | away, longest |");
+    println!("| fault | rounds | effect | requests answered | median outage | longest outage |");
     println!("| --- | --- | --- | --- | --- | --- |");
     let wanted = |name: &str| after("--fault").is_none_or(|fault| fault == name);
     for (_, campaign) in CAMPAIGNS.iter().filter(|(name, _)| wanted(name)) {
         match campaign(rounds) {
             Some(reached) => println!("{reached}"),
-            None => println!("not tried: this fault needs root, nftables, tc and strace"),
+            None => println!("skipped: this fault needs root, nftables, tc and strace"),
         }
     }
     ExitCode::SUCCESS

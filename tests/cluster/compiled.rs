@@ -14,7 +14,7 @@ pub const PROTOCOLS: [&str; 2] = ["executive", "logical"];
 /// The executable of `relay.cmsl`.
 pub static ORIGINAL: LazyLock<PathBuf> = LazyLock::new(|| build("tests/cluster/relay.cmsl"));
 
-/// The same with another attribute in `counter`, and another body of `relay::forward`.
+/// The same program with an extra attribute in `counter`, and a different body of `relay::forward`.
 pub static EDITED: LazyLock<PathBuf> = LazyLock::new(|| {
     let text = include_str!("relay.cmsl")
         .replace("return ++count; } // add", "extra++; return ++count; }")
@@ -23,7 +23,8 @@ pub static EDITED: LazyLock<PathBuf> = LazyLock::new(|| {
     built("edited-relay/relay.cmsl", &text)
 });
 
-/// The executable of this text, which is written to a file with this name beside the tests.
+/// Writes source code to the file `name` next to the test executables, builds it, and returns the
+/// executable.
 pub fn built(name: &str, text: &str) -> PathBuf {
     let source = beside_tests(name);
     write_if_changed(&source, text);
@@ -90,7 +91,7 @@ impl CompiledCluster {
         Process::spawn(self.client(words).stdout(Stdio::piped()))
     }
 
-    /// Repeats a command until it prints this.
+    /// Repeats a client command until it prints `expected`.
     pub fn await_output(&self, words: &str, expected: &str) {
         until(expected, || (self.says(words) == expected).then_some(()));
     }
@@ -157,7 +158,7 @@ pub fn shifted_clock(file: &Path, offset: &str) -> Vec<(&'static str, String)> {
     let folders = fs::read_dir("/usr/lib").unwrap().flatten();
     let mut libraries = folders.map(|folder| folder.path().join("faketime/libfaketimeMT.so.1"));
     let library = libraries.find(|library| library.exists());
-    let library = library.expect("faketime is installed");
+    let library = library.expect("faketime is not installed");
     vec![
         ("LD_PRELOAD", library.display().to_string()),
         ("FAKETIME_TIMESTAMP_FILE", file.display().to_string()),

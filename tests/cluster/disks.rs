@@ -1,5 +1,5 @@
-//! Hosts that run out of disk space refuse calls or wait, and go on by themselves when there is
-//! room.
+//! Hosts that run out of disk space reject calls or wait, and resume by themselves once there is
+//! space.
 
 use crate::backup::said;
 use crate::campaigns::disks::SmallDisk;
@@ -32,7 +32,7 @@ fn restart_with_reserve(cluster: &mut Cluster, hosts: &[usize], mib: &str) {
 fn count(reply: &Reply) -> Result<u8, String> {
     match reply.raised {
         true => Err(String::from_utf8_lossy(&reply.body).into_owned()),
-        // A result is a byte that says so, and the number.
+        // A result is a tag byte followed by the number.
         false => Ok(reply.body[1]),
     }
 }
@@ -76,10 +76,10 @@ fn changes_are_refused_while_too_few_hosts_have_their_disk_reserve() {
         assert_eq!(
             add_with_id(&mut client, server, 1),
             Ok(1),
-            "a repeated request id"
+            "a retry must return the stored reply"
         );
     }
-    assert_eq!(all(&mut client, numbers), [7], "a read");
+    assert_eq!(all(&mut client, numbers), [7], "reads must still succeed");
     let in_memory = ServerSpec {
         durable: false,
         ..greedy(1, Replication::Executive)
@@ -94,7 +94,7 @@ fn changes_are_refused_while_too_few_hosts_have_their_disk_reserve() {
         assert_eq!(
             add_with_id(&mut client, server, 2),
             Ok(2),
-            "the id is unused"
+            "the rejected call must not have used up its request id"
         );
         assert_eq!(add(&mut client, server), Ok(3));
     }
@@ -103,7 +103,7 @@ fn changes_are_refused_while_too_few_hosts_have_their_disk_reserve() {
 /// Hosts whose disks have 8 MiB each.
 fn with_small_disks(hosts: usize) -> (Cluster, Vec<SmallDisk>) {
     let mut cluster = Cluster::prepare(free_addresses(hosts), Vec::new());
-    let disk = |host| SmallDisk::at(&cluster.data(host)).expect("root mounts a file system");
+    let disk = |host| SmallDisk::at(&cluster.data(host)).expect("mounting a tmpfs needs root");
     let disks: Vec<SmallDisk> = (0..hosts).map(disk).collect();
     disks.iter().for_each(|disk| disk.resize("8m"));
     (0..hosts).for_each(|host| cluster.restart(host));
@@ -118,7 +118,7 @@ fn fill(cluster: &Cluster, host: usize) {
 
 #[test]
 #[ignore = "needs root"]
-fn a_host_with_a_full_disk_lets_others_go_on_and_catches_up_without_a_restart() {
+fn a_host_with_a_full_disk_does_not_block_others_and_catches_up_without_a_restart() {
     for protocol in PROTOCOLS {
         let (mut cluster, _disks) = with_small_disks(HOSTS);
         let mut client = cluster.client();
@@ -155,7 +155,7 @@ fn a_host_with_a_full_disk_lets_others_go_on_and_catches_up_without_a_restart() 
 
 #[test]
 #[ignore = "needs root"]
-fn a_server_that_fills_its_only_disk_is_refused_until_there_is_room() {
+fn calls_are_refused_until_the_only_disk_has_space_again() {
     let (cluster, disks) = with_small_disks(1);
     let mut client = cluster.client();
     let server = client.create(&greedy(1, Replication::Executive)).unwrap()[0];
@@ -184,7 +184,7 @@ fn a_server_that_fills_its_only_disk_is_refused_until_there_is_room() {
 
 #[test]
 #[ignore = "needs root"]
-fn a_host_that_waits_for_room_ends_at_sigterm() {
+fn a_host_with_a_full_disk_exits_on_sigterm() {
     let (mut cluster, _disks) = with_small_disks(HOSTS);
     let mut client = cluster.client();
     let server = client.create(&greedy(3, Replication::Logical)).unwrap()[0];

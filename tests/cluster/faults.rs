@@ -1,4 +1,4 @@
-//! Hosts end in the middle of work; nothing acknowledged is lost or done twice.
+//! Hosts are killed under load. No acknowledged write may be lost or executed twice.
 
 use crate::harness::{APPEND, Cluster, all, append, ledger};
 use cmsl_harness::until;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// Kills the leader again and again, restarting it before the next one is killed.
 #[test]
-fn killing_the_leader_loses_and_doubles_nothing() {
+fn killing_the_leader_loses_and_duplicates_nothing() {
     let mut cluster = Cluster::start(3);
     let mut client = cluster.client();
     let server = client.create(&ledger(3)).unwrap()[0];
@@ -38,7 +38,7 @@ fn killing_the_leader_loses_and_doubles_nothing() {
 }
 
 #[test]
-fn each_host_in_turn_may_end() {
+fn each_host_in_turn_can_be_killed() {
     let mut cluster = Cluster::start(3);
     let mut client = cluster.client();
     let server = client.create(&ledger(3)).unwrap()[0];
@@ -58,7 +58,7 @@ fn each_host_in_turn_may_end() {
 }
 
 #[test]
-fn all_hosts_killed_together_come_back_with_everything() {
+fn killing_all_hosts_at_once_loses_nothing() {
     let mut cluster = Cluster::start(3);
     let mut client = cluster.client();
     let mut spec = ledger(3);
@@ -69,7 +69,7 @@ fn all_hosts_killed_together_come_back_with_everything() {
     }
     (0..3).for_each(|host| cluster.kill(host));
     (0..3).for_each(|host| cluster.restart(host));
-    // The same session goes on, and a new one finds the server by its name.
+    // The old session continues, and a new one finds the server by its name.
     append(&mut client, server, 50);
     let mut other = cluster.client();
     assert_eq!(other.find(&["ledger"], "kept").unwrap(), Some((0, server)));
@@ -78,7 +78,7 @@ fn all_hosts_killed_together_come_back_with_everything() {
 }
 
 #[test]
-fn a_minority_answers_nothing_and_a_quorum_goes_on() {
+fn a_minority_answers_nothing_until_a_quorum_is_back() {
     let mut cluster = Cluster::start(3);
     let mut client = cluster.client();
     let server = client.create(&ledger(3)).unwrap()[0];
@@ -94,7 +94,7 @@ fn a_minority_answers_nothing_and_a_quorum_goes_on() {
 }
 
 #[test]
-fn a_volatile_server_ends_with_the_incarnation_of_its_host() {
+fn a_volatile_server_is_lost_when_its_host_restarts() {
     let mut cluster = Cluster::start(1);
     let mut client = cluster.client();
     let mut spec = ledger(1);
@@ -110,10 +110,9 @@ fn a_volatile_server_ends_with_the_incarnation_of_its_host() {
     assert!(error.to_string().contains("lost its state"), "{error}");
 }
 
-/// Three replicas of a server that is kept in memory alone: each host that comes back has lost its
-/// part.
+/// The server has three replicas in memory only, so each host that restarts loses its replica.
 #[test]
-fn a_host_that_forgot_a_volatile_server_votes_in_it_no_more() {
+fn a_restarted_host_no_longer_votes_in_a_volatile_server() {
     let mut cluster = Cluster::start(3);
     let mut client = cluster.client();
     let mut spec = ledger(3);
@@ -129,10 +128,11 @@ fn a_host_that_forgot_a_volatile_server_votes_in_it_no_more() {
     });
     cluster.kill(1);
     cluster.restart(1);
-    // One of three remembers: with the help of those that forgot, it could go on from nothing.
+    // Only one of three replicas has the state. If the other two voted, the server could continue
+    // from an empty state.
     let ticket = client.invoke(server, APPEND, &2_u64.to_le_bytes()).unwrap();
     let wait = Some(Duration::from_secs(2));
     assert_eq!(client.wait_any(&[ticket], wait).unwrap(), None);
-    // The hosts themselves are whole.
+    // The hosts themselves still work.
     client.create(&ledger(3)).unwrap();
 }

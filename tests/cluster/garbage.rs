@@ -1,5 +1,5 @@
-//! Peers that do not hold to the rules: each is turned away with one line that says why, and nobody
-//! else suffers.
+//! Peers that violate the protocol. Each is rejected with one log line that gives the reason, and
+//! other connections are unaffected.
 
 use crate::harness::{Cluster, all, append, ledger};
 use cmsl_harness::{TIMEOUT, until};
@@ -13,11 +13,11 @@ pub const PROTOCOL_VERSION: u16 = 3;
 const KERNEL: u8 = 1;
 pub const CLIENT: u8 = 2;
 
-/// The cluster, the program and the checksum of the hosts that a kernel introduces itself with.
+/// The fields of a kernel's handshake: cluster id, program name and checksum of the host list.
 #[derive(Clone)]
 pub struct Known(pub u128, pub String, pub u32);
 
-/// An introduction.
+/// Encodes a handshake frame.
 pub fn hello(
     version: u16,
     Known(cluster, program, hosts): &Known,
@@ -30,7 +30,7 @@ pub fn hello(
         to.u8(role);
         to.str(host);
         to.str(program);
-        // The number of the host: that of host2 is 1.
+        // The host id, which is 1 for host2.
         to.u16(1);
         to.u32(*hosts);
         // No secret.
@@ -39,7 +39,7 @@ pub fn hello(
     .unwrap()
 }
 
-/// The beginning of a frame that claims this version and length.
+/// Returns a frame header that claims this version and length.
 pub fn header(version: u8, bytes: u32) -> Vec<u8> {
     let mut header = frame(HELLO, &[]).unwrap();
     header[2] = version;
@@ -53,7 +53,7 @@ pub fn connect(address: SocketAddr) -> TcpStream {
     stream
 }
 
-/// What a kernel tells any client.
+/// Returns the handshake fields that a kernel sends to any client.
 fn known(address: SocketAddr) -> Known {
     let mut stream = connect(address);
     let nobody = Known(0, String::new(), 0);
@@ -74,7 +74,10 @@ fn known(address: SocketAddr) -> Known {
         }
         let mut bytes = [0; 512];
         let count = stream.read(&mut bytes).unwrap();
-        assert!(count > 0, "the kernel says who it is");
+        assert!(
+            count > 0,
+            "the kernel closed the connection before its handshake"
+        );
         decoder.feed(&bytes[..count]);
     }
 }
@@ -82,14 +85,14 @@ fn known(address: SocketAddr) -> Known {
 /// Waits until the kernel has closed the connection.
 pub fn is_closed(mut stream: TcpStream) {
     let mut answer = Vec::new();
-    // A reset is as good as an end; running out of time is not.
+    // A reset counts as closed, but a timeout does not.
     if let Err(error) = stream.read_to_end(&mut answer) {
         let late = [std::io::ErrorKind::WouldBlock, std::io::ErrorKind::TimedOut];
         assert!(!late.contains(&error.kind()), "{error}");
     }
 }
 
-/// What a peer sends, and what the kernel that it sends it to says of it.
+/// Returns invalid inputs, each with a phrase that the receiving kernel must log.
 fn mischief(known: &Known) -> Vec<(Vec<u8>, &'static str)> {
     let kernel = |host| hello(PROTOCOL_VERSION, known, KERNEL, host);
     let client = || hello(PROTOCOL_VERSION, known, CLIENT, "client");
@@ -137,16 +140,16 @@ fn mischief(known: &Known) -> Vec<(Vec<u8>, &'static str)> {
 }
 
 #[test]
-fn peers_that_break_the_rules_are_turned_away_and_nothing_else_suffers() {
+fn invalid_peers_are_rejected_without_affecting_others() {
     let mut cluster = Cluster::start(3);
     cluster.all_hear();
     let mut client = cluster.client_beside(1);
     let server = client.create(&ledger(3)).unwrap()[0];
     let target = cluster.addresses[0];
     let known = known(target);
-    // Nobody else may have the name of a host that is heard.
+    // A kernel rejects the name of a connected host, so host2 must be down.
     cluster.kill(1);
-    // Nothing at all, and half an introduction: they are given some time.
+    // These peers send nothing, or half a handshake, and must time out.
     let silent = [0, 20].map(|bytes| {
         let mut stream = connect(target);
         let half = hello(PROTOCOL_VERSION, &known, KERNEL, "host2");
@@ -168,7 +171,7 @@ fn peers_that_break_the_rules_are_turned_away_and_nothing_else_suffers() {
         next += 1;
     }
     silent.into_iter().for_each(is_closed);
-    until("lines about the silent ones", || {
+    until("log lines about the handshake timeouts", || {
         let log = cluster.log(0);
         let told = log.matches("the handshake timed out").count();
         (told == 2).then_some(())

@@ -1,14 +1,14 @@
-//! A server that takes all it can get, as the compiler would emit it.
+//! A server class that consumes unlimited memory and time, written as the compiler would emit it.
 
 use cmsl_runtime::call::method;
 use cmsl_runtime::prelude::*;
 
 const NEW: u64 = method("greedy()");
-/// Puts texts into a list for ever.
+/// Appends strings to a list forever.
 const EAT: u64 = method("void eat()");
-/// Changes its state for ever.
+/// Changes its state forever.
 const CHANGE: u64 = method("void change()");
-/// Does nothing for ever.
+/// Loops forever.
 const SPIN: u64 = method("void spin()");
 /// Counts its calls.
 const ADD: u64 = method("long add()");
@@ -19,7 +19,6 @@ const ECHO: u64 = method("string echo(string)");
 /// Prints its argument.
 const SAY: u64 = method("void say(string)");
 
-/// The class.
 pub const CLASS: ServerClass = ServerClass {
     name: "greedy",
     was: &[],
@@ -42,7 +41,7 @@ pub const CLASS: ServerClass = ServerClass {
     first_calls: &[],
 };
 
-/// What its objects are.
+/// The classes of the server's objects.
 pub static CODE: Code = Code {
     classes: &[Greedy::INFO],
     positions: &[],

@@ -1,4 +1,4 @@
-//! Methods that have always been quick, and then never end: other servers go on.
+//! A method that has always been fast and then hangs must not block other servers.
 
 use crate::harness::{APPEND, Cluster, all, append, call, ledger};
 use cmsl_runtime::call::method;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 const APPEND_SLOWLY: u64 = method("append_slowly");
 
-/// Gives the client that waits for the method.
+/// Makes a method hang after ten fast calls, and returns the client that waits for it.
 fn hang(cluster: &Cluster, server: ServerId) -> Client {
     let mut caller = cluster.client();
     for _ in 0..10 {
@@ -22,7 +22,8 @@ fn hang(cluster: &Cluster, server: ServerId) -> Client {
     caller
 }
 
-/// On as many hosts as they have replicas, these servers hang. They can be deleted.
+/// Hangs these servers on a cluster with one host per replica. Checks that another server still
+/// works, and that the hanging servers can be deleted.
 fn others_go_on(hanging: &ServerSpec) {
     let cluster = Cluster::start(hanging.replicas as usize);
     cluster.all_hear();
@@ -40,9 +41,9 @@ fn others_go_on(hanging: &ServerSpec) {
     client.delete(&servers).unwrap();
 }
 
-/// Each replica runs the method, on hearing of it from another host or from its disk.
+/// Each replica runs the method, triggered by a message from another host or by its own disk.
 #[test]
-fn at_every_replica() {
+fn a_method_hangs_at_every_replica() {
     for durable in [true, false] {
         others_go_on(&ServerSpec {
             protocol: Replication::Logical,
@@ -53,18 +54,18 @@ fn at_every_replica() {
     }
 }
 
-/// Beyond sixteen, the clients of a host share its threads.
+/// A host with more than sixteen clients shares threads among them.
 #[test]
-fn for_more_clients_than_have_threads() {
+fn methods_hang_for_more_clients_than_there_are_threads() {
     others_go_on(&ServerSpec {
         count: 20,
         ..ledger(1)
     });
 }
 
-/// The thread of a busy client handles the requests of others, too.
+/// The thread of a busy client also handles the requests of other clients.
 #[test]
-fn beside_a_busy_client() {
+fn methods_hang_while_another_client_is_busy() {
     let cluster = Cluster::start(1);
     let mut busy = cluster.client();
     let spec = ServerSpec {

@@ -1,9 +1,10 @@
-//! The judge of histories sees what is planted in them.
+//! Tests that the history checker detects planted violations.
 
 use crate::history::{Asked, History, Operation};
 use std::time::{Duration, Instant};
 
-/// An operation that lasted from one millisecond to another, and what it was told.
+/// Returns an operation that starts at millisecond `from`. `told` holds the millisecond of the
+/// reply and the length that it returned.
 fn operation(asked: Asked, from: u64, told: Option<(u64, u64)>) -> Operation {
     let origin = *ORIGIN.get_or_init(Instant::now);
     let at = |ms| origin + Duration::from_millis(ms);
@@ -16,7 +17,7 @@ fn operation(asked: Asked, from: u64, told: Option<(u64, u64)>) -> Operation {
 
 static ORIGIN: std::sync::OnceLock<Instant> = std::sync::OnceLock::new();
 
-/// Three appends, the second of which nobody heard of, and a count beside the last.
+/// A valid history: three appends, the second unanswered, and a count concurrent with the last.
 fn good() -> History {
     History(vec![
         operation(Asked::Append(7), 0, Some((2, 1))),
@@ -31,28 +32,28 @@ fn judged(history: &History, ledger: &[u64]) -> String {
 }
 
 #[test]
-fn what_one_order_explains_is_good() {
+fn a_linearizable_history_is_accepted() {
     assert_eq!(judged(&good(), &[7, 8, 9]), "");
     assert_eq!(good().answered(), 3);
 }
 
 #[test]
-fn what_is_lost_doubled_or_elsewhere_is_seen() {
-    assert!(judged(&good(), &[7, 8]).contains("9 was acknowledged as 3 and is lost"));
-    assert!(judged(&good(), &[7, 8, 9, 7]).contains("7 was done twice"));
-    assert!(judged(&good(), &[8, 7, 9]).contains("acknowledged as 1 and is 2"));
-    assert!(judged(&good(), &[7, 8, 9, 10]).contains("4 numbers, 3 of them asked for"));
+fn lost_duplicated_and_reordered_appends_are_detected() {
+    assert!(judged(&good(), &[7, 8]).contains("9 was acknowledged at 3 but is missing"));
+    assert!(judged(&good(), &[7, 8, 9, 7]).contains("7 was appended twice"));
+    assert!(judged(&good(), &[8, 7, 9]).contains("acknowledged at 1 but is at 2"));
+    assert!(judged(&good(), &[7, 8, 9, 10]).contains("4 numbers, but clients appended 3"));
 }
 
 #[test]
-fn an_old_or_premature_count_is_seen() {
+fn stale_and_premature_counts_are_detected() {
     let mut history = good();
     history.0.push(operation(Asked::Count, 10, Some((11, 2))));
-    assert!(judged(&history, &[7, 8, 9]).contains("does not show it"));
+    assert!(judged(&history, &[7, 8, 9]).contains("is ordered before it"));
     let mut history = good();
     history.0.push(operation(Asked::Count, 3, Some((4, 3))));
-    assert!(judged(&history, &[7, 8, 9]).contains("does not show it"));
+    assert!(judged(&history, &[7, 8, 9]).contains("is ordered before it"));
     let mut history = good();
     history.0.push(operation(Asked::Count, 3, Some((4, 4))));
-    assert!(judged(&history, &[7, 8, 9]).contains("4 were counted"));
+    assert!(judged(&history, &[7, 8, 9]).contains("a count returned 4"));
 }

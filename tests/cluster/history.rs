@@ -1,41 +1,41 @@
-//! What clients asked of a ledger, what they were told, and whether one order of all that explains
-//! both.
+//! The history of requests to a ledger and their replies, and a linearizability check for it.
 //!
-//! Each number is appended at most once, and whoever appends learns how long the ledger is then. So
-//! the ledger itself is the order in which the appends were done, and a count stands right behind
-//! the append that it counts last. The history is linearizable exactly if that order contradicts no
-//! pair of operations of which one ended before the other began: O(n log n), without a search.
+//! Each number is appended at most once, and an append returns the new length. The final ledger
+//! therefore gives the order of the appends, and a count belongs directly after the last append
+//! that it includes. The history is linearizable if and only if that order agrees with every pair
+//! of operations in which one ended before the other began. This takes O(n log n), without a
+//! search.
 
 use std::collections::HashMap;
 use std::time::Instant;
 
-/// What was asked.
+/// A request to the ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Asked {
-    /// To append a number that nobody else appends.
+    /// Appends a number that no other request appends.
     Append(u64),
-    /// How many numbers there are.
+    /// Returns the length.
     Count,
 }
 
-/// One request, from before it was sent until after its reply was there.
+/// A request and its reply, with times that enclose its execution.
 #[derive(Clone, Copy, Debug)]
 pub struct Operation {
-    /// What was asked.
+    /// The request.
     pub asked: Asked,
-    /// A moment before it was sent.
+    /// A time before the request was sent.
     pub begun: Instant,
-    /// A moment after the reply came, and the length that it told; none if nobody knows what became
-    /// of it.
+    /// A time after the reply arrived, and the length that it returned. `None` if the outcome is
+    /// unknown.
     pub told: Option<(Instant, u64)>,
 }
 
-/// All of them.
+/// The operations of all clients, in any order.
 #[derive(Clone, Debug, Default)]
 pub struct History(pub Vec<Operation>);
 
 impl History {
-    /// How many operations were begun after one moment and answered before another.
+    /// Counts the operations that began after `from` and were answered before `to`.
     #[must_use]
     pub fn answered_within(&self, from: Instant, to: Instant) -> usize {
         let within =
@@ -43,21 +43,23 @@ impl History {
         self.0.iter().filter(within).count()
     }
 
-    /// How many were answered.
+    /// Counts the answered operations.
     #[must_use]
     pub fn answered(&self) -> usize {
         self.0.iter().filter(|one| one.told.is_some()).count()
     }
 
-    /// Whether everybody was told what the ledger, which all replicas hold in the end, explains.
+    /// Checks that the history is linearizable, given the final contents of the ledger.
     ///
     /// # Errors
-    /// The first thing that it does not.
+    /// Describes the first violation found.
     pub fn check(&self, ledger: &[u64]) -> Result<(), String> {
         let mut places = HashMap::new();
         for (number, place) in ledger.iter().zip(1_u64..) {
             if let Some(earlier) = places.insert(*number, place) {
-                return Err(format!("{number} was done twice: {earlier} and {place}"));
+                return Err(format!(
+                    "{number} was appended twice: at {earlier} and {place}"
+                ));
             }
         }
         let mut asked = 0;
@@ -70,7 +72,7 @@ impl History {
         }
         if asked != ledger.len() as u64 {
             return Err(format!(
-                "{} numbers, {asked} of them asked for",
+                "the ledger has {} numbers, but clients appended {asked} of them",
                 ledger.len()
             ));
         }
@@ -78,7 +80,7 @@ impl History {
     }
 }
 
-/// An operation with its place in the only order that there can be.
+/// An operation with its position in the only possible order.
 #[derive(Clone, Copy)]
 struct Ordered {
     place: u64,
@@ -100,24 +102,30 @@ fn order(
     };
     Ok(match (operation.asked, operation.told) {
         (Asked::Append(number), Some((ended, told))) => match places.get(&number) {
-            None => return Err(format!("{number} was acknowledged as {told} and is lost")),
+            None => {
+                return Err(format!(
+                    "{number} was acknowledged at {told} but is missing"
+                ));
+            }
             Some(place) if *place != told => {
                 return Err(format!(
-                    "{number} was acknowledged as {told} and is {place}"
+                    "{number} was acknowledged at {told} but is at {place}"
                 ));
             }
             Some(place) => Some(at(2 * place, Some(ended))),
         },
         (Asked::Append(number), None) => places.get(&number).map(|place| at(2 * place, None)),
         (Asked::Count, Some((_, told))) if told > length => {
-            return Err(format!("{told} were counted, and there are {length}"));
+            return Err(format!(
+                "a count returned {told}, but the length is {length}"
+            ));
         }
         (Asked::Count, Some((ended, told))) => Some(at(2 * told + 1, Some(ended))),
         (Asked::Count, None) => None,
     })
 }
 
-/// Whether nothing that ended before something else began stands behind it.
+/// Checks that an operation that ended before another began also precedes it in the order.
 fn in_order(operations: &[Ordered]) -> Result<(), String> {
     let mut by_begin = operations.to_vec();
     by_begin.sort_by_key(|one| one.begun);
@@ -134,7 +142,7 @@ fn in_order(operations: &[Ordered]) -> Result<(), String> {
         }
         if let Some(latest) = latest.filter(|latest| latest.place > one.place) {
             return Err(format!(
-                "{:?} began {:?} after {:?} had ended, and does not show it",
+                "{:?} began {:?} after {:?} had ended, but is ordered before it",
                 one.operation,
                 one.begun - latest.ended.unwrap_or(one.begun),
                 latest.operation

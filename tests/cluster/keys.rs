@@ -1,5 +1,5 @@
-//! Who may do what where connections are encrypted. The hosts have addresses of their own, so that
-//! this process stands on another machine than they.
+//! Access control in encrypted clusters. The hosts run in network namespaces, so the test process
+//! counts as a remote machine.
 
 use crate::garbage::{CLIENT, Known, PROTOCOL_VERSION, connect as connect_to, hello, is_closed};
 use crate::harness::{all, append, ledger};
@@ -20,7 +20,7 @@ const HOSTS: usize = 3;
 const NAMES: [&str; HOSTS] = ["a", "b", "c"];
 
 struct Machines {
-    /// They end before the rest of it.
+    /// Declared first, so that the hosts are killed before their network and folders are removed.
     running: Vec<Process>,
     network: Network,
     addresses: Vec<SocketAddr>,
@@ -29,7 +29,7 @@ struct Machines {
 
 impl Machines {
     fn new() -> Self {
-        let network = Network::new(HOSTS).expect("root makes network namespaces with `ip`");
+        let network = Network::new(HOSTS).expect("network namespaces need root and `ip`");
         Self {
             addresses: network.addresses(HOSTS),
             network,
@@ -47,7 +47,7 @@ impl Machines {
         start_host_in(&namespace, how, &self.at(data), self.addresses[host])
     }
 
-    /// What a command says that is given on the first host.
+    /// Runs a `kernel` subcommand on the first host. Returns its stderr if it fails.
     fn say(&self, words: &[&str]) -> Result<(), String> {
         let data = self.at("a");
         let output = output(&[words, &["--data", data.to_str().unwrap()]].concat());
@@ -56,7 +56,7 @@ impl Machines {
     }
 }
 
-/// Waits until all hosts refuse who has no key, and say what that takes.
+/// Waits until all hosts reject a client without a key, and explain how to get one.
 fn is_refused(hosts: &Machines) {
     until("a refusal", || {
         let why = status::ask(&hosts.addresses).err()?;
@@ -76,13 +76,13 @@ fn invalid<T>(result: Result<T, CallError>) -> String {
     match result {
         Err(CallError::Invalid(why)) => why,
         Err(error) => panic!("{error}"),
-        Ok(_) => panic!("it may not"),
+        Ok(_) => panic!("the request should have been rejected"),
     }
 }
 
 #[test]
 #[ignore = "needs root and iproute2"]
-fn only_who_has_a_listed_key_reaches_a_cluster() {
+fn only_authorized_keys_can_access_a_cluster() {
     let mut hosts = Machines::new();
     hosts.running = vec![hosts.start(0, &["init", "--name", "a"], "a")];
     for (host, name) in NAMES.iter().enumerate().skip(1) {
@@ -94,7 +94,7 @@ fn only_who_has_a_listed_key_reaches_a_cluster() {
         let joins = ["join", file.to_str().unwrap()];
         hosts.running.push(hosts.start(host, &joins, name));
     }
-    // Without a key there is not even a status.
+    // Even a status request needs a key.
     is_refused(&hosts);
 
     let file = invite(
@@ -116,7 +116,7 @@ fn only_who_has_a_listed_key_reaches_a_cluster() {
     let server = client.create(&ledger(3)).unwrap()[0];
     append(&mut client, server, 1);
 
-    // A program is no operator.
+    // A program's key does not permit administrative commands.
     let refused = "a program's key is not enough";
     assert!(invalid(client.invite("d", None, None)).contains(refused));
     assert!(invalid(client.remove_host("c")).contains(refused));
@@ -125,7 +125,7 @@ fn only_who_has_a_listed_key_reaches_a_cluster() {
         .unwrap();
     assert!(invalid(client.reply(rollback)).contains(refused));
 
-    // An invitation is for one host, once.
+    // An invitation can be used only once.
     let file = hosts.at("b.join");
     let again = ["join", file.to_str().unwrap()];
     let mut elsewhere = hosts.addresses[1];
@@ -137,7 +137,7 @@ fn only_who_has_a_listed_key_reaches_a_cluster() {
     });
     drop(second);
 
-    // Whoever leads may go, and whoever is let go is out at once.
+    // The client survives the loss of a host, and loses access as soon as its key is removed.
     drop(hosts.running.remove(0));
     append(&mut client, server, 2);
     assert_eq!(all(&mut client, server), [1, 2]);
@@ -151,7 +151,8 @@ fn only_who_has_a_listed_key_reaches_a_cluster() {
     });
 }
 
-/// Hosts that were started with `--peers` get keys one by one, while a program without one goes on.
+/// Hosts that were started with `--peers` get keys one by one, while a client without a key keeps
+/// working.
 #[test]
 #[ignore = "needs root and iproute2"]
 fn a_plain_cluster_is_encrypted_host_by_host() {

@@ -1,5 +1,5 @@
-//! A state that is larger than any message: it reaches a host that was away, and whoever looks at
-//! it.
+//! A state larger than any message is transferred to a host that was down, and to a client that
+//! inspects it.
 
 use crate::harness::{Cluster, append, call, ledger};
 use cmsl_harness::until;
@@ -7,9 +7,9 @@ use cmsl_runtime::call::method;
 use cmsl_runtime::wire::{Wire as _, checksum};
 
 const FILL: u64 = method("fill");
-/// Numbers in one command: nearly as many bytes as a command may have.
+/// Numbers per command, close to the size limit of a command.
 const NUMBERS: u64 = 500_000;
-/// Enough commands that the logs are compacted, and a state of 24 MB.
+/// Enough commands to compact the logs. They produce a state of 24 MB.
 const COMMANDS: usize = 6;
 
 #[test]
@@ -24,7 +24,7 @@ fn a_state_larger_than_any_message_is_transferred_and_shown() {
         call(&mut client, server, FILL, &NUMBERS.to_le_bytes()).unwrap();
     }
     cluster.converged(server, 2);
-    // After their restart the others have what follows their snapshots, and nothing before.
+    // After a restart, the other hosts have only the commands that follow their snapshots.
     for host in [1, 2] {
         cluster.kill(host);
         cluster.restart(host);
@@ -38,14 +38,18 @@ fn a_state_larger_than_any_message_is_transferred_and_shown() {
     assert_eq!(states.len(), 3);
     for state in states {
         let sum = checksum(&[&state.snapshot]).to_le_bytes();
-        assert_eq!(state.state_hash[..4], sum, "the pieces are of one state");
+        assert_eq!(
+            state.state_hash[..4],
+            sum,
+            "the chunks belong to different states"
+        );
         let numbers = 2 + COMMANDS as u64 * NUMBERS;
         assert!(state.snapshot.len() as u64 >= 8 * numbers);
     }
 }
 
 #[test]
-fn calls_are_answered_while_a_state_is_written_down_to_be_shown() {
+fn calls_are_answered_while_a_state_is_serialized_for_inspection() {
     let folder = tempfile::tempdir().unwrap();
     let writing = folder.path().join("writing");
     let cluster = Cluster::start_with(1, &[("LEDGER_WRITING", writing.to_str().unwrap())]);
@@ -53,7 +57,7 @@ fn calls_are_answered_while_a_state_is_written_down_to_be_shown() {
     let server = client.create(&ledger(1)).unwrap()[0];
     append(&mut client, server, 1);
     let states = std::thread::spawn(move || looking.replica_states(server).unwrap());
-    until("the writing", || writing.exists().then_some(()));
+    until("serialization to start", || writing.exists().then_some(()));
     append(&mut client, server, 2);
     std::fs::remove_file(&writing).unwrap();
     assert_eq!(states.join().unwrap()[0].snapshot, vec![1_u64].to_bytes());

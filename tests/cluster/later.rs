@@ -1,7 +1,7 @@
-//! The ledger as a later text of the program has it: what it writes the former one cannot read.
+//! A later version of the ledger, whose data the former version cannot read.
 //!
-//! `later SEED` simulates hosts that run the former one until they end, one after another, and this
-//! one after that.
+//! `later SEED` simulates a rolling upgrade: the hosts stop one after another, and restart with the
+//! later version.
 
 use super::{Ledger, PROGRAM};
 use cmsl_runtime::object::{Damaged, Environment, Execution, Service};
@@ -11,12 +11,12 @@ use cmsl_runtime::wire::checksum;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// Stands before what it writes.
+/// The prefix of all deltas and snapshots that the later version writes.
 const MARK: &[u8] = b"later";
 
-/// So many methods were executed by the former program, and by this one.
+/// The numbers of methods executed by the former and by the later version.
 static EXECUTED: [AtomicU64; 2] = [AtomicU64::new(0), AtomicU64::new(0)];
-/// So often the former one met what it cannot read.
+/// The number of times that the former version received data that it cannot read.
 static UNREAD: AtomicU64 = AtomicU64::new(0);
 
 static NEXT: Program = Program {
@@ -44,7 +44,7 @@ struct Later(Ledger);
 fn former(bytes: &[u8]) -> Result<&[u8], Damaged> {
     if bytes.starts_with(MARK) {
         UNREAD.fetch_add(1, Relaxed);
-        return Err(Damaged::unfit("it is of the later program"));
+        return Err(Damaged::unfit("the data was written by the later program"));
     }
     Ok(bytes)
 }
@@ -95,8 +95,8 @@ macro_rules! service {
 service!(Former, 0, former, b"".as_slice());
 service!(Later, 1, either, MARK);
 
-/// Each host ends once, in an order and at times that follow from the seed; between that the
-/// network fails.
+/// Returns faults that stop each host once, with network failures in between. The seed determines
+/// the order and the times.
 fn one_by_one(seed: u64) -> Faults {
     let mut text = String::new();
     for turn in 0..4 {
@@ -118,10 +118,10 @@ fn one_by_one(seed: u64) -> Faults {
     Faults::of_text(&text).unwrap()
 }
 
-/// Simulates a seed.
+/// Runs the simulation for one seed.
 ///
 /// # Errors
-/// What was found.
+/// Describes the violation that the simulator found.
 pub fn simulate(seed: u64) -> Result<(), String> {
     let options = Options {
         seed,

@@ -1,4 +1,4 @@
-//! Calls that take all they can get: they end by an exception, and nothing else does.
+//! Calls that exceed their limits raise an exception, and affect nothing else.
 
 use crate::compiled::CompiledCluster;
 use crate::harness::{Cluster, append, call, ledger};
@@ -54,7 +54,7 @@ fn ten_refused_calls_take_no_more_memory_than_one() {
     let mut client = cluster.client();
     let server = client.create(&greedy(1, Replication::Executive)).unwrap()[0];
     let peaks = [(); 10].map(|()| {
-        // A status starts further threads, each with memory of its own.
+        // A status request starts more threads, each with its own memory.
         cluster.view(server).unwrap();
         let reply = call(&mut client, server, method("void eat()"), &[]).unwrap();
         assert!(reply.raised);
@@ -90,7 +90,7 @@ fn a_call_that_is_too_large_is_refused_with_its_method_and_size() {
 }
 
 #[test]
-fn a_call_that_takes_too_much_raises_and_ends_no_host() {
+fn a_call_that_exceeds_a_limit_raises_and_stops_no_host() {
     let limits = [("CMSL_CALL_MIB", "16"), ("CMSL_CALL_SECONDS", "2")];
     let mut cluster = Cluster::start_with(3, &limits);
     let mut client = cluster.client();
@@ -112,8 +112,12 @@ fn a_call_that_takes_too_much_raises_and_ends_no_host() {
         let text = String::from_utf8_lossy(&reply.body);
         assert!(reply.raised && text.contains(why), "{text}");
         let next = call(&mut client, greedy, ADD, &[]).unwrap();
-        // A result is a byte that says so, and the number.
-        assert_eq!(next.body[1], number.body[1] + 1, "the state is as before");
+        // A result is a tag byte followed by the number.
+        assert_eq!(
+            next.body[1],
+            number.body[1] + 1,
+            "the failed call changed the state"
+        );
     }
     assert_eq!(cluster.view(greedy).unwrap().leader_changes, changes);
     assert!((0..3).all(|host| cluster.is_running(host)));

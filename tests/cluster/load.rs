@@ -1,4 +1,4 @@
-//! Clients that append and count until they are stopped, and remember what they were told.
+//! Clients that append and count until they are stopped, and record their history.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -18,22 +18,22 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use super::harness::{APPEND, COUNT};
 use super::history::{Asked, History, Operation};
 
-/// How often a client that waits looks whether it is to stop.
+/// The interval at which a waiting client checks whether it should stop.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// One session whose requests and replies are remembered.
+/// A session that records its requests and replies.
 pub struct Recorder {
     client: Client,
     server: ServerId,
-    /// The numbers that it appends.
+    /// The numbers to append, which are unique to this session.
     numbers: std::ops::RangeFrom<u64>,
     flying: VecDeque<(Ticket, Asked, Instant)>,
-    /// What is known by now.
+    /// The operations that have finished so far.
     pub history: History,
 }
 
 impl Recorder {
-    /// A session with the cluster that has kernels at these addresses.
+    /// Connects to the cluster at these addresses.
     #[must_use]
     pub fn new(addresses: &[SocketAddr], server: ServerId) -> Self {
         static SESSIONS: AtomicU64 = AtomicU64::new(1);
@@ -47,7 +47,7 @@ impl Recorder {
         }
     }
 
-    /// Sends one request.
+    /// Sends a count if `counts` is set, and otherwise an append.
     pub fn ask(&mut self, counts: bool) {
         let begun = Instant::now();
         let (asked, ticket) = if counts {
@@ -61,8 +61,8 @@ impl Recorder {
         self.flying.push_back((ticket.unwrap(), asked, begun));
     }
 
-    /// Waits for the reply to the oldest request, at most for so long; whether it is known now what
-    /// became of it, as far as it can be.
+    /// Waits up to `timeout` for the oldest request to finish, and records it. Returns `false` on a
+    /// timeout.
     pub fn hear(&mut self, timeout: Option<Duration>) -> bool {
         let Some((ticket, asked, begun)) = self.flying.front().copied() else {
             return true;
@@ -71,7 +71,7 @@ impl Recorder {
             return false;
         }
         self.flying.pop_front();
-        // An error says that nobody answered for long: it may have been done.
+        // An error means that the call timed out, so it may or may not have been executed.
         let told = self.client.reply(ticket).ok().map(|reply| {
             assert!(!reply.raised);
             (Instant::now(), u64::from_bytes(&reply.body).unwrap())
@@ -81,7 +81,7 @@ impl Recorder {
         true
     }
 
-    /// Whether anything is not answered yet.
+    /// Whether any request is in flight.
     #[must_use]
     pub fn waits(&self) -> bool {
         !self.flying.is_empty()
@@ -100,7 +100,7 @@ impl Recorder {
         }
     }
 
-    /// Everything, with what is still in flight as what nobody knows of.
+    /// Returns the history. Requests that are still in flight have an unknown outcome.
     #[must_use]
     pub fn end(mut self) -> History {
         let unknown = self.flying.drain(..);
@@ -115,20 +115,20 @@ impl Recorder {
     }
 }
 
-/// How the clients of a load behave.
+/// The parameters of a load.
 #[derive(Clone, Copy, Debug)]
 pub struct Manner {
-    /// How many there are.
+    /// The number of clients.
     pub clients: usize,
-    /// So many requests of each are in flight.
+    /// Requests in flight per client.
     pub depth: usize,
-    /// Of so many requests one counts, the others append.
+    /// One in this many requests is a count, and the others are appends.
     pub counts_in: u64,
-    /// What each waits after a reply.
+    /// The delay after each reply.
     pub pause: Duration,
 }
 
-/// A few clients with a little to do.
+/// A light load.
 pub const LIGHT: Manner = Manner {
     clients: 3,
     depth: 1,
@@ -136,22 +136,22 @@ pub const LIGHT: Manner = Manner {
     pause: Duration::from_millis(2),
 };
 
-/// Clients that change nothing.
+/// A read-only load.
 pub const READERS: Manner = Manner {
     counts_in: 1,
     ..LIGHT
 };
 
-/// What clients are told to do.
+/// Flags that stop the client threads.
 #[derive(Default)]
 struct Told {
-    /// To ask for nothing more.
+    /// Send no more requests.
     stop: AtomicBool,
-    /// Nor to wait for answers.
+    /// Do not wait for outstanding replies either.
     leave: AtomicBool,
 }
 
-/// Clients at work.
+/// A group of running clients.
 pub struct Load {
     told: Arc<Told>,
     answered: Arc<AtomicU64>,
@@ -159,8 +159,8 @@ pub struct Load {
 }
 
 impl Load {
-    /// Starts clients, in this network namespace if one is given; none works before each has been
-    /// answered.
+    /// Starts clients, optionally in a network namespace. The load begins once every client has
+    /// received its first replies.
     #[must_use]
     pub fn start(
         addresses: &[SocketAddr],
@@ -204,19 +204,19 @@ impl Load {
         }
     }
 
-    /// How many requests were answered by now.
+    /// Returns the number of requests answered so far.
     #[must_use]
     pub fn answered(&self) -> u64 {
         self.answered.load(Ordering::Relaxed)
     }
 
-    /// Stops the clients, once each has heard what became of what it asked.
+    /// Stops the clients after their outstanding requests have finished.
     #[must_use]
     pub fn stop(self) -> History {
         self.end()
     }
 
-    /// Stops the clients at once: what they asked and were not told is left to the servers.
+    /// Stops the clients immediately. The servers may still execute their outstanding requests.
     #[must_use]
     pub fn leave(self) -> History {
         self.told.leave.store(true, Ordering::Relaxed);
@@ -232,13 +232,14 @@ impl Load {
 }
 
 impl Drop for Load {
-    /// Nobody waits for the clients of a campaign that failed; they end by themselves.
+    /// Does not join the threads, so that a failed campaign cannot hang here.
     fn drop(&mut self) {
         self.told.stop.store(true, Ordering::Relaxed);
     }
 }
 
-/// This thread's sockets are those of a network namespace from now on.
+/// Moves the current thread into a network namespace, which applies to the sockets that it opens
+/// afterwards.
 pub fn enter(namespace: &str) {
     let file = File::open(Path::new("/run/netns").join(namespace)).unwrap();
     move_into_link_name_space(

@@ -14,7 +14,7 @@ use rustix::process::Signal;
 use std::fs;
 use std::time::Duration;
 
-/// Hosts with this variable take that number for the next one.
+/// A host with this environment variable stores this number plus one, so its replica diverges.
 const MISTAKES: (&str, u64) = ("LEDGER_MISTAKES", 1_234_567);
 
 fn spec() -> ServerSpec {
@@ -33,9 +33,9 @@ fn start(spec: &ServerSpec) -> (Cluster, ServerId) {
     (cluster, server)
 }
 
-/// Waits until so many members answer, and hear each other.
+/// Waits until `count` members respond and can reach each other, and returns their hosts.
 fn members(cluster: &Cluster, server: ServerId, count: usize) -> Vec<usize> {
-    until("so many members", || {
+    until("the expected number of members", || {
         let view = cluster.view(server)?;
         let members = view.replicas.iter().filter(|(_, replica)| {
             view.is_member(replica) && replica.has_quorum && replica.hears.len() == count
@@ -45,7 +45,7 @@ fn members(cluster: &Cluster, server: ServerId, count: usize) -> Vec<usize> {
     })
 }
 
-/// Clients append and count during `faults`: what they were told is linearizable, and all there.
+/// Runs `faults` while clients append and count, then checks that their history is linearizable.
 fn under_load(spec: &ServerSpec, faults: impl FnOnce(&mut Cluster, ServerId)) {
     let (mut cluster, server) = start(spec);
     let load = Load::start(
@@ -82,7 +82,7 @@ fn a_spare_takes_the_place_of_each_member_that_is_killed() {
 }
 
 #[test]
-fn a_member_that_was_only_paused_answers_nothing_old() {
+fn a_paused_member_returns_no_stale_results() {
     under_load(&spec(), |cluster, server| {
         let host = members(cluster, server, 2)[0];
         cluster.signal(host, Signal::STOP);
@@ -96,7 +96,7 @@ fn all_hosts_are_killed_and_one_member_loses_its_data() {
     under_load(&spec(), |cluster, server| {
         for round in 0..3 {
             let members = members(cluster, server, 2);
-            // At once: a member that outlived the other would be the only one.
+            // Pause all hosts first: a member that outlived the other would become the only member.
             (0..3)
                 .rev()
                 .for_each(|host| cluster.signal(host, Signal::STOP));
@@ -110,7 +110,7 @@ fn all_hosts_are_killed_and_one_member_loses_its_data() {
 }
 
 #[test]
-fn a_state_in_memory_that_all_members_lost_is_said_to_be() {
+fn losing_all_members_of_a_volatile_server_is_reported() {
     let (mut cluster, server) = start(&ServerSpec {
         durable: false,
         ..spec()
@@ -143,7 +143,7 @@ fn calls_of_all_replicas_run_once_also_when_they_are_executed_again() {
     cluster.kill(host);
     let reply = client.reply(ticket).unwrap();
     assert_eq!(relayed(&mut client, server, target, &reply.body).len(), 32);
-    // The spare executes the method from the history.
+    // The spare replays the method from the history.
     members(&cluster, server, 2);
     cluster.converged(server, 2);
     relayed(&mut client, server, target, &reply.body);
@@ -167,7 +167,7 @@ fn calls_of_all_replicas_run_once_also_when_they_are_executed_again() {
 }
 
 #[test]
-fn a_replica_with_another_result_is_named_and_takes_the_state_of_the_majority() {
+fn a_diverged_replica_is_reported_and_adopts_the_majority_state() {
     let (mut cluster, server) = start(&ServerSpec {
         replicas: 3,
         ..spec()
@@ -205,7 +205,7 @@ fn a_host_that_is_removed_gives_its_replica_to_another() {
 }
 
 #[test]
-fn a_new_cluster_begins_with_a_backup_and_gets_its_second_member() {
+fn a_restored_server_regains_its_second_member() {
     const NUMBERS: u64 = 400_000;
     let (cluster, server) = start(&spec());
     call(

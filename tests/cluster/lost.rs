@@ -1,4 +1,4 @@
-//! Hosts that come back without what they knew: no acknowledged command is lost by them.
+//! Hosts that restart with lost or stale data must not cause the loss of an acknowledged command.
 
 use crate::harness::{Cluster, all, append, kernel, ledger, with_ledger};
 use cmsl_harness::{Process, free_addresses, until};
@@ -9,29 +9,29 @@ use std::fs;
 use std::time::Duration;
 
 const HOSTS: usize = 3;
-/// Time in which hosts that may agree do.
+/// Enough time for an election, if the hosts are able to hold one.
 const A_WHILE: Duration = Duration::from_secs(1);
 
-/// What a host says of why it takes no part.
+/// Returns the reason that a host reports for not participating.
 fn absence(cluster: &Cluster, host: usize) -> String {
-    until("an absence", || {
+    until("a reason for the host's absence", || {
         let status = status::ask(&cluster.addresses[host..=host]).ok()?;
         let (_, why) = status.absent.first()?;
         Some(why.clone())
     })
 }
 
-/// Whether the server does not answer, as far as can be said after a while.
+/// Whether the server still has no leader after `A_WHILE`.
 fn is_silent(cluster: &Cluster, server: ServerId) -> bool {
     std::thread::sleep(A_WHILE);
     let view = cluster.view(server);
     view.is_none_or(|view| view.leader.is_none())
 }
 
-/// The third host is down while commands are acknowledged. Then the second comes back with an empty
-/// folder, the third comes back, and the first is slow to start.
+/// The third host is down while commands are acknowledged. Then the second restarts with an empty
+/// folder, the third restarts, and the first starts late.
 #[test]
-fn a_host_with_an_empty_folder_agrees_to_nothing() {
+fn a_host_with_an_empty_folder_does_not_vote() {
     let (mut cluster, mut client, server) = with_ledger();
     cluster.kill(2);
     (0..100).for_each(|number| append(&mut client, server, number));
@@ -48,7 +48,7 @@ fn a_host_with_an_empty_folder_agrees_to_nothing() {
     let mut client = cluster.client_beside(1);
     append(&mut client, server, 100);
     assert_eq!(all(&mut client, server), (0..=100).collect::<Vec<_>>());
-    // With its folder it would be one of them again; without, it stays what it is.
+    // Without its original folder, the host stays excluded after another restart.
     cluster.kill(1);
     cluster.restart(1);
     until("the same reason", || {
@@ -57,9 +57,10 @@ fn a_host_with_an_empty_folder_agrees_to_nothing() {
     assert_eq!(all(&mut client, server).len(), 101);
 }
 
-/// The same with a copy of the folder from before the commands, in another place or in the same.
+/// The same scenario with a stale copy of the folder, which either replaces the folder or is copied
+/// into it.
 #[test]
-fn a_host_with_an_older_copy_first_learns_what_it_knew() {
+fn a_host_with_a_stale_folder_catches_up_before_it_votes() {
     for in_place in [false, true] {
         let (mut cluster, mut client, server) = with_ledger();
         cluster.kill(1);
@@ -71,7 +72,7 @@ fn a_host_with_an_older_copy_first_learns_what_it_knew() {
         (0..100).for_each(|number| append(&mut client, server, number));
         cluster.kill(1);
         if in_place {
-            // Nothing tells that from a restart; but the first host goes on.
+            // This is indistinguishable from a restart, so the first host must stay up.
             for entry in fs::read_dir(cluster.data(1)).unwrap() {
                 let path = entry.unwrap().path();
                 if path.is_dir() {
@@ -123,7 +124,7 @@ fn a_replica_without_its_folder_has_no_vote() {
     votes.sort_by_key(|(host, _)| *host);
     let votes: Vec<bool> = votes.iter().map(|(_, replica)| replica.votes).collect();
     assert_eq!((votes, spare), (vec![true, false, true], 0));
-    // The others are a quorum; without one of them there is none.
+    // The other two replicas form a quorum only while both are up.
     append(&mut client, server, 1);
     cluster.kill(2);
     assert!(is_silent(&cluster, server));
@@ -132,14 +133,17 @@ fn a_replica_without_its_folder_has_no_vote() {
 }
 
 #[test]
-fn a_cluster_begins_when_all_its_hosts_are_there() {
+fn a_cluster_bootstraps_only_when_all_its_hosts_are_up() {
     let mut cluster = Cluster::prepare(free_addresses(HOSTS), Vec::new());
     cluster.restart(0);
     cluster.restart(2);
     let why = absence(&cluster, 0);
     assert!(why.starts_with("is waiting for host2"), "{why}");
     until("a line in the log", || {
-        cluster.log(2).contains("is waiting for host2").then_some(())
+        cluster
+            .log(2)
+            .contains("is waiting for host2")
+            .then_some(())
     });
     cluster.kill(0);
     cluster.restart(1);
@@ -151,7 +155,7 @@ fn a_cluster_begins_when_all_its_hosts_are_there() {
 }
 
 #[test]
-fn a_second_process_under_a_name_is_turned_away_until_the_first_is_gone() {
+fn a_second_process_with_the_name_of_a_live_host_is_rejected() {
     let (mut cluster, mut client, server) = with_ledger();
     let peers = cluster.peers();
     let copied = cluster.data(0).with_extension("copy");
@@ -162,7 +166,7 @@ fn a_second_process_under_a_name_is_turned_away_until_the_first_is_gone() {
     let log = copied.with_extension("log");
     let other = free_addresses(1)[0].to_string();
     let second = Process::spawn_logged(&mut kernel("host1", &other, &peers, &copied), &log);
-    until("a word about the name", || {
+    until("a log line about the duplicate name", || {
         second
             .log()
             .contains("another process with the name")
@@ -172,10 +176,10 @@ fn a_second_process_under_a_name_is_turned_away_until_the_first_is_gone() {
     cluster.converged(server, HOSTS);
 }
 
-/// A backup: the folders of all hosts were copied while they stood still, and are put back
-/// together.
+/// An offline backup: the folders of all hosts are copied while the hosts are stopped, and are
+/// restored together.
 #[test]
-fn copies_of_all_folders_are_a_cluster_again() {
+fn a_cluster_restarts_from_copies_of_all_folders() {
     let (mut cluster, mut client, server) = with_ledger();
     (0..10).for_each(|number| append(&mut client, server, number));
     (0..HOSTS).for_each(|host| cluster.kill(host));

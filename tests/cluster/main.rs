@@ -1,4 +1,4 @@
-//! Kernels as real processes: killed, restarted, misused.
+//! Tests of kernels as real processes, which are killed, restarted and misused.
 
 mod backup;
 mod cables;

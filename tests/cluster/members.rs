@@ -1,4 +1,4 @@
-//! Hosts that join, are replaced, and go: a cluster outlives each of its machines.
+//! Hosts join, are replaced and are removed, so a cluster can outlive all of its machines.
 
 use crate::harness::{all, append, call, ledger, with_ledger, within};
 use cmsl_harness::{Process, free_addresses, until};
@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use tempfile::TempDir;
 
-/// `kernel` of the test's program, with these arguments.
+/// Returns the command `cluster-program kernel` with these arguments.
 pub fn kernel(arguments: &[&str]) -> Command {
     let mut command = Command::new(cmsl_tests::beside_tests("cluster-program"));
     command.arg("kernel").args(arguments);
@@ -40,7 +40,8 @@ fn spawn_host(mut command: Command, data: &Path, address: SocketAddr) -> Process
     Process::spawn_logged(&mut command, &data.with_extension("log"))
 }
 
-/// Makes a place for a host on another that runs; gives the file that it joins with.
+/// Runs `kernel invite` on the host with this data folder. Writes the invitation to `file`, and
+/// returns that path.
 pub fn invite(data: &Path, arguments: &[&str], file: PathBuf) -> PathBuf {
     let data = ["--data", data.to_str().unwrap()];
     let invited = kernel(&[&["invite"], arguments, &data].concat())
@@ -50,7 +51,7 @@ pub fn invite(data: &Path, arguments: &[&str], file: PathBuf) -> PathBuf {
     let why = String::from_utf8_lossy(&invited.stderr);
     assert!(invited.status.success(), "{why}");
     let mode = fs::metadata(&file).unwrap().permissions().mode();
-    assert_eq!(mode & 0o777, 0o600, "others can read what is in it");
+    assert_eq!(mode & 0o777, 0o600, "the invitation must be private");
     file
 }
 
@@ -61,7 +62,7 @@ fn view(addresses: &[SocketAddr], server: ServerId) -> Option<ServerView> {
 
 /// Waits until the replicas on these hosts, and no others, have a vote.
 pub fn voters(addresses: &[SocketAddr], server: ServerId, hosts: &[u16]) {
-    until("such voters", || {
+    until("the expected voters", || {
         let replicas = view(addresses, server)?.replicas.into_iter();
         let voting = replicas.filter(|(_, replica)| replica.votes);
         let mut voting: Vec<u16> = voting.map(|(host, _)| host.0).collect();
@@ -71,7 +72,7 @@ pub fn voters(addresses: &[SocketAddr], server: ServerId, hosts: &[u16]) {
 }
 
 #[test]
-fn a_host_that_joins_for_a_lost_one_is_ready_only_with_its_replicas() {
+fn a_replacement_host_is_ready_only_once_it_has_its_replicas() {
     let (mut cluster, mut client, server) = with_ledger();
     call(
         &mut client,
@@ -96,7 +97,7 @@ fn a_host_that_joins_for_a_lost_one_is_ready_only_with_its_replicas() {
 }
 
 #[test]
-fn a_host_joins_for_a_lost_one_and_then_another_may_stop() {
+fn replacing_a_lost_host_restores_fault_tolerance() {
     let (mut cluster, mut client, server) = with_ledger();
     (0..50).for_each(|number| append(&mut client, server, number));
     cluster.kill(2);
@@ -117,7 +118,7 @@ fn a_host_joins_for_a_lost_one_and_then_another_may_stop() {
     assert_eq!(all(&mut client, server), (0..=100).collect::<Vec<_>>());
 }
 
-/// The others hear of the new address, and the host starts there from then on, also with a copy of
+/// The other hosts receive the new address. The host uses it at later starts, even from a copy of
 /// its folder.
 #[test]
 fn a_host_moves_to_another_address() {
@@ -176,7 +177,7 @@ fn a_cluster_grows_from_one_host_to_three() {
     voters(&addresses, ServerId::DIRECTORY, &[0, 1, 2]);
     let server = client.create(&ledger(3)).unwrap()[0];
     append(&mut client, server, 1);
-    // Each starts again with nothing but its folder, the first at another address.
+    // Each host restarts from its folder alone, the first one at a new address.
     let moved = free_addresses(1)[0];
     drop(hosts);
     let _hosts = [
@@ -192,7 +193,8 @@ fn a_cluster_grows_from_one_host_to_three() {
     assert_eq!(all(&mut client, alone), [7]);
 }
 
-/// The second host was silent for long: its replica goes to a spare one. Then the first is let go.
+/// The second host is down for long enough that its replica moves to a spare host. Then the first
+/// host is removed.
 #[test]
 fn replicas_go_to_a_spare_host_by_themselves_and_when_a_host_is_removed() {
     let folder = TempDir::new().unwrap();
@@ -218,13 +220,13 @@ fn replicas_go_to_a_spare_host_by_themselves_and_when_a_host_is_removed() {
     let removed = output(&["remove", "a", "--data", at("c").to_str().unwrap()]);
     assert!(removed.status.success());
     voters(&addresses, server, &[2, 3, 4]);
-    until("a host that knows it is gone", || {
+    until("the host to log its removal", || {
         hosts[0]
             .log()
             .contains("it was removed from its cluster")
             .then_some(())
     });
-    // Nobody is left to take another replica.
+    // No host is left to take over a replica.
     let refused = output(&["remove", "c", "--data", at("c").to_str().unwrap()]);
     let why = String::from_utf8(refused.stderr).unwrap();
     assert!(why.contains("has 3 replicas, one of them on c"), "{why}");
@@ -232,16 +234,16 @@ fn replicas_go_to_a_spare_host_by_themselves_and_when_a_host_is_removed() {
     assert_eq!(all(&mut client, server), (0..=20).collect::<Vec<_>>());
 }
 
-/// A machine whose name nobody knows yet stops no other.
+/// A peer whose name does not resolve yet must not prevent other hosts from starting.
 #[test]
-fn a_name_that_stands_for_no_address_stops_nobody() {
+fn a_host_starts_although_a_peer_name_does_not_resolve() {
     let folder = TempDir::new().unwrap();
     let addresses = free_addresses(2);
     let peers = format!("a={},b={},c=c.invalid:4000", addresses[0], addresses[1]);
     let data = folder.path().join("a");
     let start = ["--name", "a", "--peers", &peers];
     let host = start_host(&start, &data, addresses[0]);
-    until("a line about it", || {
+    until("a log line about the unresolved name", || {
         let log = host.log();
         let told = log.contains("cannot resolve the address c.invalid:4000");
         (told && log.contains("listening")).then_some(())

@@ -1,4 +1,5 @@
-//! What can be wrong around a kernel: each a clear line, no panic, nothing lost.
+//! Errors in a kernel's configuration or environment. Each produces one clear line, without a panic
+//! or data loss.
 
 use crate::harness::{Cluster, append, kernel, ledger};
 use cmsl_harness::{Process, free_addresses, until};
@@ -16,11 +17,11 @@ fn fails(mut command: std::process::Command) -> String {
     let text = String::from_utf8(stderr).unwrap();
     assert!(
         !status.success(),
-        "it started: {}",
+        "the kernel unexpectedly succeeded: {}",
         String::from_utf8_lossy(&stdout)
     );
     let lines = text.split("\nUsage: ").next().unwrap().lines().count();
-    assert_eq!(lines, 1, "one line: {text}");
+    assert_eq!(lines, 1, "expected one line: {text}");
     assert!(!text.contains("panicked"), "{text}");
     text
 }
@@ -73,7 +74,7 @@ fn a_data_folder_of_another_host_is_refused() {
 }
 
 #[test]
-fn bad_peers_are_wrong_usage() {
+fn malformed_peers_are_a_usage_error() {
     let folder = TempDir::new().unwrap();
     let line = fails(kernel("a", "127.0.0.1:0", "a", folder.path()));
     assert!(
@@ -94,7 +95,7 @@ fn a_damaged_log_is_named_and_left_as_it_is() {
     let folder = cluster.data(0).join(format!("server-{}", server.0));
     let log = folder.join("log-0000000000000001");
     let mut bytes = fs::read(&log).unwrap();
-    // In a record that good ones follow.
+    // Corrupt a record that is followed by valid records.
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     fs::write(&log, &bytes).unwrap();

@@ -1,5 +1,5 @@
-//! Replicated servers whose methods call other servers: whatever ends in the middle, each call is
-//! made once.
+//! Replicated servers whose methods call other servers. Each nested call is executed exactly once,
+//! whichever host fails during the method.
 
 use crate::harness::{Cluster, all, append, call, ledger};
 use cmsl_harness::until;
@@ -26,7 +26,7 @@ pub fn relay_arguments(to: ServerId, rounds: u64, pause_ms: u64) -> Vec<u8> {
         .collect()
 }
 
-/// Begins a relay and waits until the other server holds so many numbers.
+/// Invokes `relay`, and waits until the target holds at least `until_holds` numbers.
 pub fn begin(
     client: &mut Client,
     server: ServerId,
@@ -35,8 +35,8 @@ pub fn begin(
 ) -> Ticket {
     let target = ServerId(u64::from_le_bytes(*arguments.first_chunk().unwrap()));
     let ticket = client.invoke(server, RELAY, arguments).unwrap();
-    until("calls in the middle", || {
-        // A client hears where to send its request only while it waits.
+    until("the relay to make progress", || {
+        // A client processes redirects only while it waits for a reply.
         let wait = Some(Duration::from_millis(1));
         assert_eq!(client.wait_any(&[ticket], wait).unwrap(), None);
         (all(client, target).len() >= until_holds).then_some(())
@@ -44,11 +44,11 @@ pub fn begin(
     ticket
 }
 
-/// What the method says that it appended, which must be what both servers hold.
+/// Returns the numbers in the reply of `relay`, and asserts that both servers hold exactly these.
 pub fn relayed(client: &mut Client, caller: ServerId, target: ServerId, body: &[u8]) -> Vec<u64> {
     let said = Vec::<u64>::from_bytes(body).unwrap();
-    assert_eq!(all(client, target), said, "the other server");
-    assert_eq!(all(client, caller), said, "the server itself");
+    assert_eq!(all(client, target), said, "the target's numbers");
+    assert_eq!(all(client, caller), said, "the caller's numbers");
     said
 }
 
@@ -66,10 +66,10 @@ fn a_replicated_server_calls_others_and_its_replicas_stay_equal() {
     cluster.converged(target, 3);
 }
 
-/// The leader of the caller ends at different moments of its method; another host goes on with the
-/// same draws and the same calls.
+/// The caller's leader is killed at different points in the method. Its successor continues with
+/// the same recorded values and the same calls.
 #[test]
-fn the_leader_that_ends_in_a_method_repeats_no_call_and_loses_none() {
+fn killing_the_leader_in_a_method_neither_repeats_nor_loses_calls() {
     for rounds_before in [1, 3, 6] {
         let mut cluster = Cluster::start(3);
         let mut client = cluster.client();
@@ -102,9 +102,9 @@ fn the_server_that_is_called_may_lose_its_leader() {
     assert_eq!(relayed(&mut client, server, target, &reply.body).len(), 16);
 }
 
-/// Nobody waits for the reply any more; what was begun is still brought to its end.
+/// A method that has started runs to completion, even if no client waits for its reply.
 #[test]
-fn a_method_that_was_begun_ends_although_its_client_is_gone() {
+fn a_started_method_finishes_although_its_client_is_gone() {
     let mut cluster = Cluster::start(3);
     let mut client = cluster.client();
     let target = client.create(&ledger(3)).unwrap()[0];
@@ -125,7 +125,7 @@ fn a_method_that_was_begun_ends_although_its_client_is_gone() {
 }
 
 #[test]
-fn all_hosts_that_end_together_go_on_where_the_method_was() {
+fn a_method_resumes_after_all_hosts_are_killed() {
     let mut cluster = Cluster::start(3);
     let mut client = cluster.client();
     let target = client.create(&ledger(3)).unwrap()[0];
@@ -142,9 +142,9 @@ fn all_hosts_that_end_together_go_on_where_the_method_was() {
     assert_eq!(all(&mut client, server), said);
 }
 
-/// One replica that is durable: a restart is another execution as well.
+/// A single durable replica also executes the method again after a restart.
 #[test]
-fn a_single_replica_goes_on_after_its_restart() {
+fn a_single_replica_resumes_its_method_after_a_restart() {
     let mut cluster = Cluster::start(1);
     let mut client = cluster.client();
     let target = client.create(&ledger(1)).unwrap()[0];
@@ -159,7 +159,7 @@ fn a_single_replica_goes_on_after_its_restart() {
 }
 
 #[test]
-fn what_a_method_invoked_and_did_not_wait_for_is_done() {
+fn calls_that_a_method_does_not_wait_for_are_executed() {
     let cluster = Cluster::start(3);
     let mut client = cluster.client();
     let on = |host| ServerSpec {
@@ -181,14 +181,14 @@ fn what_a_method_invoked_and_did_not_wait_for_is_done() {
         }
     }
     for target in targets {
-        until("all of them", || {
+        until("all invoked appends", || {
             (all(&mut client, target).len() == 6).then_some(())
         });
     }
 }
 
 #[test]
-fn a_deleted_server_lets_its_method_go() {
+fn deleting_a_server_stops_its_running_method() {
     let cluster = Cluster::start(3);
     let mut client = cluster.client();
     let target = client.create(&ledger(3)).unwrap()[0];
@@ -199,8 +199,8 @@ fn a_deleted_server_lets_its_method_go() {
     other.delete(&[server]).unwrap();
     let error = client.reply(ticket).unwrap_err();
     assert!(error.to_string().contains("was deleted"), "{error}");
-    // The thread of the method has ended: nothing is added any more.
-    let calls = until("an end of the calls", || {
+    // Once the method's thread has exited, no more numbers are appended.
+    let calls = until("the calls to stop", || {
         let before = all(&mut other, target).len();
         std::thread::sleep(Duration::from_millis(400));
         (all(&mut other, target).len() == before).then_some(before)

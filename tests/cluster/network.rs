@@ -1,5 +1,5 @@
-//! Hosts with network addresses of their own, and what can happen between them: cables pulled,
-//! packets dropped in one direction, slow links.
+//! A virtual network with one namespace per node, and its faults: disconnected nodes, packets
+//! dropped in one direction, and slow links.
 
 use std::io::Write as _;
 use std::net::SocketAddr;
@@ -7,21 +7,21 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Namespaces on one bridge, gone at the end. This machine itself is on the bridge too, and reaches
-/// all of them whatever is cut.
+/// Network namespaces on one bridge, which are removed on drop. The test process is on the bridge
+/// too, and partitions between nodes do not affect it.
 pub struct Network {
     name: String,
     net: String,
     nodes: usize,
 }
 
-/// Drops what comes from addresses, and counts it.
+/// The nftables table and chain for the rules that drop and count incoming packets.
 const TABLE: &str = "add table inet cut
 add chain inet cut input { type filter hook input priority 0; }
 ";
 
 impl Network {
-    /// So many nodes; none where the machine does not allow it.
+    /// Creates the network. Returns `None` if this machine does not permit it.
     #[must_use]
     pub fn new(nodes: usize) -> Option<Self> {
         static NETWORKS: AtomicU32 = AtomicU32::new(0);
@@ -33,7 +33,7 @@ impl Network {
             nodes,
         };
         let up = ["up", &network.name, &network.net, &nodes.to_string()];
-        // Dropped in either case: what was made of it goes away.
+        // On failure, dropping `network` removes any parts that were created.
         script(&up).then_some(network)
     }
 
@@ -43,13 +43,13 @@ impl Network {
         format!("{}{}", self.name, node + 1)
     }
 
-    /// The namespaces of the first nodes.
+    /// Returns the namespaces of the first `hosts` nodes.
     #[must_use]
     pub fn namespaces(&self, hosts: usize) -> Vec<String> {
         (0..hosts).map(|node| self.namespace(node)).collect()
     }
 
-    /// Where kernels on the first nodes listen.
+    /// Returns the listen addresses for kernels on the first `hosts` nodes.
     #[must_use]
     pub fn addresses(&self, hosts: usize) -> Vec<SocketAddr> {
         (1..=hosts)
@@ -57,17 +57,17 @@ impl Network {
             .collect()
     }
 
-    /// Pulls a node's cable.
+    /// Disconnects a node, as if its cable were pulled.
     pub fn pull(&self, node: usize) {
         assert!(script(&["pull", &self.name, &(node + 1).to_string()]));
     }
 
-    /// Puts it back.
+    /// Reconnects a node.
     pub fn plug(&self, node: usize) {
         assert!(script(&["plug", &self.name, &(node + 1).to_string()]));
     }
 
-    /// Drops all that goes one way, for each pair of a sender and a receiver.
+    /// Drops all packets for each (sender, receiver) pair.
     pub fn cut(&self, ways: &[(usize, usize)]) {
         for to in 0..self.nodes {
             let mut rules = String::new();
@@ -87,12 +87,13 @@ impl Network {
         self.nft(node, &format!("{TABLE}{rule}"));
     }
 
-    /// Lets a node's packets travel one by one, as on a wire; else many are lost or kept as one.
+    /// Disables segmentation offload for a node, so that its packets are dropped individually
+    /// instead of in batches.
     pub fn send_singly(&self, node: usize) {
         assert!(script(&["singly", &self.name, &(node + 1).to_string()]));
     }
 
-    /// Drops nothing any more; how many packets were dropped.
+    /// Removes all drop rules, and returns the number of dropped packets.
     pub fn heal(&self) -> u64 {
         (0..self.nodes).map(|node| self.heal_one(node)).sum()
     }
@@ -117,11 +118,11 @@ impl Network {
         input.write_all(rules.as_bytes()).unwrap();
         drop(input);
         let output = child.wait_with_output().unwrap();
-        assert!(output.status.success(), "nft refuses {rules}");
+        assert!(output.status.success(), "nft rejected {rules}");
         String::from_utf8(output.stdout).unwrap()
     }
 
-    /// Lets so many kilobits a second through to a node and from it.
+    /// Limits a node's link to `kilobits` kbit/s in each direction.
     pub fn slow(&self, node: usize, kilobits: u32) {
         let number = (node + 1).to_string();
         assert!(script(&[
@@ -132,7 +133,7 @@ impl Network {
         ]));
     }
 
-    /// Lets everything through again; how many packets had to wait or were dropped.
+    /// Removes the bandwidth limit, and returns the number of delayed or dropped packets.
     pub fn quicken(&self, node: usize) -> u64 {
         let number = (node + 1).to_string();
         let said = output(&["quicken", &self.name, &number]);

@@ -1,16 +1,16 @@
 #!/bin/sh
-# Hosts with network addresses of their own on one machine, and cables that can be pulled.
+# Creates a virtual network with one namespace per host, and injects faults into it.
 #
-#   network.sh up NAME NET HOSTS    makes namespaces NAME1 NAME2 … with addresses NET.1 NET.2 …,
-#                                   and this machine itself is NET.254
-#   network.sh pull NAME N          pulls the cable of host N
-#   network.sh plug NAME N          puts it back
-#   network.sh slow NAME N KBIT     lets so many kilobits a second through to host N and from it
-#   network.sh quicken NAME N       lets everything through again, and prints what had to wait
-#   network.sh singly NAME N        lets the packets of host N travel one by one
-#   network.sh down NAME HOSTS      takes everything away
+#   network.sh up NAME NET HOSTS    creates namespaces NAME1 NAME2 … with addresses NET.1 NET.2 …;
+#                                   this machine gets NET.254
+#   network.sh pull NAME N          disconnects host N
+#   network.sh plug NAME N          reconnects host N
+#   network.sh slow NAME N KBIT     limits the link of host N to KBIT kbit/s in each direction
+#   network.sh quicken NAME N       prints the queue statistics and removes the limit
+#   network.sh singly NAME N        disables segmentation offload for host N
+#   network.sh down NAME HOSTS      removes the network
 #
-# Needs root and network namespaces; `up` fails where there are none, and leaves nothing behind.
+# Needs root and network namespaces. Without them, `up` fails and leaves nothing behind.
 set -eu
 
 action=$1
@@ -19,7 +19,7 @@ name=$2
 down() {
     for host in $(seq 1 "$1"); do
         ip netns del "$name$host" 2>/dev/null || true
-        # A cable goes with its namespace, but not always at once.
+        # A veth pair is deleted with its namespace, but not always immediately.
         ip link del "${name}c$host" 2>/dev/null || true
     done
     ip link del "${name}b" 2>/dev/null || true
@@ -38,7 +38,7 @@ up)
         ip link add "${name}c$host" type veth peer name eth0 netns "$name$host"
         ip link set "${name}c$host" master "${name}b" up
         ip -n "$name$host" addr add "$net.$host/24" dev eth0
-        # Where a link without latency was slow, BBR takes long to find out that it is not any more.
+        # On a link without latency, BBR is slow to detect that a bandwidth limit was removed.
         ip netns exec "$name$host" sysctl -qw net.ipv4.tcp_congestion_control=reno
         ip -n "$name$host" link set lo up
         ip -n "$name$host" link set eth0 up

@@ -18,7 +18,7 @@ fn open_to_others(path: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_data_folder_is_private_also_if_an_earlier_release_left_it_open() {
+fn a_data_folder_is_private_even_if_an_earlier_release_left_it_open() {
     let mut cluster = Cluster::start(1);
     let (mut client, data) = (client(&cluster.addresses), cluster.data(0));
     let server = client.create(&ledger(1)).unwrap()[0];
@@ -34,13 +34,17 @@ fn a_data_folder_is_private_also_if_an_earlier_release_left_it_open() {
 }
 
 #[test]
-fn a_new_cluster_has_a_private_backup_from_which_another_begins_and_grows() {
+fn the_backup_of_an_empty_cluster_is_private_and_can_be_restored() {
     let (folder, addresses) = (tempfile::tempdir().unwrap(), free_addresses(3));
     let at = |name: &str| folder.path().join(name);
     let _new = start_host(&["init"], &at("new"), addresses[0]);
     until("a data folder", || at("new/cluster").exists().then_some(()));
     let made = backup(&at("backup"), &["--data", at("new").to_str().unwrap()]);
-    assert!(said(&made).starts_with("backed up 0 servers to "), "{}", said(&made));
+    assert!(
+        said(&made).starts_with("backed up 0 servers to "),
+        "{}",
+        said(&made)
+    );
     let restored = restore(&at("backup"), &at("a"), addresses[1]);
     assert!(restored.status.success(), "{}", said(&restored));
     for name in ["backup", "a"] {

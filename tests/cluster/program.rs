@@ -1,7 +1,7 @@
-//! A program written by hand against the runtime, as the compiler would emit it: a ledger.
+//! A ledger program, written by hand against the runtime as the compiler would emit it.
 //!
-//! Its server keeps the numbers that it was given, in order, so that a test sees what was lost,
-//! doubled or reordered. Main is a command line for tests: one line of output a result.
+//! Its server stores the numbers that it receives, in order, so a test can detect lost, duplicated
+//! and reordered calls. `main` is a command line for tests, and prints one line per result.
 
 mod greedy;
 mod later;
@@ -25,19 +25,20 @@ const ALL: u64 = read_only(method("all"));
 const FILL: u64 = method("fill");
 const RELAY: u64 = method("relay");
 const SCATTER: u64 = method("scatter");
-/// Any other.
+/// Counts the numbers of another ledger. Unknown method ids run this method too.
 const COUNT_OF_ANOTHER: u64 = method("count_of_another");
 /// An append that claims to be a read.
 const APPEND_UNNOTICED: u64 = read_only(method("append_unnoticed"));
 
-/// Where this variable is set, replicas take this number for the next one.
+/// On a host with this environment variable, replicas store `MISTAKEN + 1` instead of `MISTAKEN`.
 const MISTAKES: &str = "LEDGER_MISTAKES";
 const MISTAKEN: u64 = 1_234_567;
 
-/// Names a file that is made when a state is written down; that lasts until the file is removed.
+/// Environment variable that names a file. Serializing a state creates that file, and blocks until
+/// it is removed.
 const WRITING: &str = "LEDGER_WRITING";
 
-/// So many numbers are in a reply, which has a limit.
+/// Maximum count of numbers in a reply, because replies have a size limit.
 const PIECE: usize = 1 << 16;
 
 static PROGRAM: Program = Program {
@@ -73,7 +74,7 @@ static PROGRAM: Program = Program {
     main: start,
 };
 
-/// The command line.
+/// The entry point of `cluster-program`.
 pub fn main() {
     let words: Vec<String> = std::env::args().skip(1).collect();
     if let [first, seed] = words.as_slice()
@@ -88,11 +89,10 @@ pub fn main() {
     run(&PROGRAM)
 }
 
-/// The server.
 #[derive(Default)]
 struct Ledger {
     live: Vec<u64>,
-    /// The lengths before each unsettled record.
+    /// The length before each change that can still be undone.
     unsettled: VecDeque<usize>,
 }
 
@@ -130,7 +130,7 @@ impl Service for Ledger {
                 self.live.push(number);
                 completed(number.to_bytes(), (self.live.len() as u64).to_bytes())
             }
-            // So many copies of a number: a delta of any size.
+            // Appends `count` copies of `count`, to produce a delta of any size.
             FILL => {
                 let count = u64::from_le_bytes(arguments[..8].try_into().unwrap());
                 let delta = count.to_le_bytes().repeat(count.try_into().unwrap());
@@ -138,7 +138,7 @@ impl Service for Ledger {
                     .extend(std::iter::repeat_n(count, count.try_into().unwrap()));
                 completed(delta, Vec::new())
             }
-            // Appends numbers, drawn at random, to another ledger and then to this one.
+            // Appends random numbers to another ledger, and then to this one.
             RELAY => match relay(arguments, environment) {
                 Ok(numbers) => {
                     self.live.extend(&numbers);
@@ -153,7 +153,7 @@ impl Service for Ledger {
                 completed(Vec::new(), Vec::new())
             }
             COUNT => completed(Vec::new(), (self.live.len() as u64).to_bytes()),
-            // From a place on, as many as a reply holds.
+            // Returns the numbers from an index on, as many as fit in a reply.
             ALL => {
                 let place = u64::from_le_bytes(arguments[..8].try_into().unwrap());
                 let piece = self.live.iter().skip(place.try_into().unwrap());
@@ -229,7 +229,7 @@ fn as_taken_here(number: u64) -> u64 {
     number + u64::from(number == MISTAKEN && std::env::var_os(MISTAKES).is_some())
 }
 
-/// How many numbers another ledger holds.
+/// Returns the length of another ledger.
 fn count_of_another(server: &[u8], environment: &Environment) -> Result<Vec<u8>, String> {
     let server = ServerId(u64::from_le_bytes(server[..8].try_into().unwrap()));
     let connector = environment.connector.as_ref().ok_or("no connector")?;
@@ -254,7 +254,7 @@ fn scatter(servers: &[u8], environment: &Environment) {
     assert_eq!(sent, Ok(()));
 }
 
-/// Appends so many random numbers to another ledger, two at a time, with pauses.
+/// Appends pairs of random numbers to another ledger, with a pause before each pair.
 fn relay(arguments: &[u8], environment: &Environment) -> Result<Vec<u64>, CallError> {
     let argument = |at: usize| u64::from_le_bytes(arguments[at..at + 8].try_into().unwrap());
     let (server, count, pause) = (ServerId(argument(0)), argument(8), argument(16));
@@ -281,7 +281,7 @@ fn relay(arguments: &[u8], environment: &Environment) -> Result<Vec<u64>, CallEr
     Ok(numbers)
 }
 
-/// Runs one command a line of arguments: see each arm.
+/// Runs the command in the program's arguments; see `command`.
 fn start(start: Start) -> i32 {
     let words: Vec<&str> = start.arguments.iter().map(String::as_str).collect();
     match start.connector.with(|client| command(client, &words)) {
@@ -329,7 +329,7 @@ fn named(client: &mut Client, name: &str) -> Result<ServerId, CallError> {
 
 fn command(client: &mut Client, words: &[&str]) -> Result<(), CallError> {
     match words {
-        // Creates a ledger of so many replicas under a name.
+        // Creates a named ledger.
         ["create", replicas, name, kind] => {
             let replicas = replicas.parse().unwrap();
             let servers = client.create(&spec("ledger", replicas, name, *kind == "durable"))?;
@@ -343,15 +343,15 @@ fn command(client: &mut Client, words: &[&str]) -> Result<(), CallError> {
                 println!("acknowledged {number}");
             }
         }
-        // Appends so many bursts of numbers and looks now and then: everything that was
-        // acknowledged is there, once and in order. A ledger that cannot be reached is no mistake.
+        // Appends bursts of numbers, and periodically checks that each acknowledged number is
+        // stored once and in order. An unreachable ledger is not an error.
         ["book", bursts, how @ ..] => match book(client, bursts.parse().unwrap(), how) {
             Err(CallError::ServerFailed(why) | CallError::OutcomeUnknown { why, .. }) => {
                 println!("stopped: {why}");
             }
             booked => booked?,
         },
-        // Measures calls: the median in microseconds.
+        // Prints the median and the 99th percentile of the call latency.
         ["measure", name, rounds] => {
             measure(client, name, rounds.parse().unwrap())?;
         }
@@ -372,7 +372,7 @@ fn command(client: &mut Client, words: &[&str]) -> Result<(), CallError> {
             client.delete(&[server])?;
             println!("{:?}", call(client, server, COUNT, &[]));
         }
-        // Several replies, by accepting whichever comes next.
+        // Accepts several replies in the order of their arrival.
         ["accept"] => accept(client)?,
         ["nested"] => nested(client)?,
         ["raise"] => {
@@ -411,7 +411,7 @@ fn book(client: &mut Client, bursts: u64, how: &[&str]) -> Result<(), CallError>
     const AT_ONCE: u64 = 8;
     let wrong = |what: &str| {
         Err(CallError::Invalid(format!(
-            "numbers are missing or there twice: {what}"
+            "numbers are missing or duplicated: {what}"
         )))
     };
     let spec = ServerSpec {
@@ -431,7 +431,7 @@ fn book(client: &mut Client, bursts: u64, how: &[&str]) -> Result<(), CallError>
             let length = u64::from_bytes(&client.reply(ticket)?.body).unwrap();
             client.forget(ticket);
             if length != number + 1 {
-                return wrong(&format!("{number} is at place {length}"));
+                return wrong(&format!("{number} is at position {length}"));
             }
         }
         if burst % 16 == 15 {

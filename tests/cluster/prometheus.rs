@@ -1,4 +1,4 @@
-//! Debian's Prometheus reads the figures of the hosts, and gives the alarms of the example.
+//! Debian's Prometheus scrapes the hosts' metrics, and fires the alerts of the example.
 
 use crate::harness::{append, ledger};
 use crate::members::{invite, start_host};
@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
-/// A Prometheus with the example's settings, made quick and for these hosts.
+/// A Prometheus with the example's configuration, adapted to these hosts and to short intervals.
 struct Prometheus {
     _process: Process,
     address: SocketAddr,
@@ -47,7 +47,7 @@ impl Prometheus {
         }
     }
 
-    /// What it answers to a request of its interface.
+    /// Returns the response to a request to the HTTP API.
     fn get(&self, path: &str) -> Option<String> {
         let mut stream = TcpStream::connect(self.address).ok()?;
         let request = format!("GET /api/v1/{path} HTTP/1.0\r\n\r\n");
@@ -60,7 +60,7 @@ impl Prometheus {
 
 #[test]
 #[ignore = "needs Prometheus"]
-fn prometheus_reads_the_figures_and_gives_the_alarms() {
+fn prometheus_scrapes_the_metrics_and_fires_the_alerts() {
     let folder = TempDir::new().unwrap();
     let at = |name: &str| folder.path().join(name);
     let addresses = free_addresses(3);

@@ -1,4 +1,4 @@
-//! Methods that only read are answered without a command, and never with anything old.
+//! Read-only methods are answered without a command, and never from a stale state.
 
 use crate::harness::{APPEND, COUNT, Cluster, all, append, call, ledger};
 use cmsl_harness::until;
@@ -10,7 +10,7 @@ use rustix::process::Signal;
 const APPEND_UNNOTICED: u64 = read_only(method("append_unnoticed"));
 
 #[test]
-fn reading_gives_no_command_with_one_replica_or_three() {
+fn reads_add_no_command_with_one_replica_or_three() {
     let cluster = Cluster::start(3);
     let mut client = cluster.client();
     for replicas in [1, 3] {
@@ -30,7 +30,7 @@ fn reading_gives_no_command_with_one_replica_or_three() {
 }
 
 #[test]
-fn what_a_session_reads_and_changes_keeps_its_order() {
+fn reads_and_writes_of_a_session_keep_their_order() {
     let cluster = Cluster::start(3);
     let mut client = cluster.client();
     let server = client.create(&ledger(3)).unwrap()[0];
@@ -38,7 +38,7 @@ fn what_a_session_reads_and_changes_keeps_its_order() {
         assert_eq!(all(&mut client, server), (0..number).collect::<Vec<_>>());
         append(&mut client, server, number);
     }
-    // However many are in flight, and whichever came first.
+    // The order also holds with many requests in flight, whether a read or a write comes first.
     for pattern in [[APPEND, COUNT, COUNT], [COUNT, COUNT, APPEND]] {
         let mut expected = u64::from_bytes(&call(&mut client, server, COUNT, &[]).unwrap().body);
         let mut tickets = Vec::new();
@@ -56,7 +56,7 @@ fn what_a_session_reads_and_changes_keeps_its_order() {
 }
 
 #[test]
-fn a_change_that_claims_to_read_is_made_once_and_as_a_command() {
+fn a_write_marked_read_only_is_executed_once_as_a_command() {
     let cluster = Cluster::start(3);
     let mut client = cluster.client();
     let server = client.create(&ledger(3)).unwrap()[0];
@@ -70,7 +70,7 @@ fn a_change_that_claims_to_read_is_made_once_and_as_a_command() {
 }
 
 #[test]
-fn reads_go_on_when_the_leader_is_killed() {
+fn reads_continue_when_the_leader_is_killed() {
     let mut cluster = Cluster::start(3);
     let mut client = cluster.client();
     let server = client.create(&ledger(3)).unwrap()[0];
@@ -88,10 +88,10 @@ fn reads_go_on_when_the_leader_is_killed() {
     }
 }
 
-/// The leader stands still while others lead and go on; when it moves again, reads of a client that
-/// still takes it for the leader are there together with the news.
+/// The leader is paused while its successor commits writes. When it resumes, it receives reads from
+/// a client that still considers it the leader, together with the messages of the new leader.
 #[test]
-fn a_leader_that_stood_still_shows_nothing_old() {
+fn a_paused_leader_returns_no_stale_reads() {
     let cluster = Cluster::start(3);
     let server = cluster.client().create(&ledger(3)).unwrap()[0];
     let mut next = 0;
@@ -108,7 +108,7 @@ fn a_leader_that_stood_still_shows_nothing_old() {
             append(&mut writer, server, next);
             next += 1;
         }
-        // They wait at the door of the leader of old.
+        // These reads queue up at the paused leader.
         let tickets = [(); 20].map(|()| reader.invoke(server, COUNT, &[]).unwrap());
         cluster.signal(leader, Signal::CONT);
         for ticket in tickets {

@@ -1,4 +1,5 @@
-//! Going back to the previous program, after an edit that added things or did more than that.
+//! Rolling back to the previous program, after an edit that only added things or that also changed
+//! them.
 
 use crate::compiled::{CompiledCluster, PROTOCOLS, built, output_of};
 use cmsl_harness::{Process, until};
@@ -13,13 +14,13 @@ const TEXT: &str = include_str!("shop.cmsl");
 
 static PREVIOUS: LazyLock<PathBuf> = LazyLock::new(|| build("tests/cluster/shop.cmsl"));
 
-/// The same with new attributes, classes, a server class and an enum value.
+/// The same program with new attributes, classes, a server class and an enum value.
 static LATER: LazyLock<PathBuf> = LazyLock::new(|| {
     let text = TEXT.replace("/*+", "").replace("+*/", "");
     built("later-shop/shop.cmsl", &text)
 });
 
-/// The previous program with another name for an attribute.
+/// The previous program with a renamed attribute.
 static RENAMED: LazyLock<PathBuf> = LazyLock::new(|| {
     let text = TEXT.replace("sold", "total");
     let text = text.replace("total; // total", "total was sold;");
@@ -39,7 +40,8 @@ fn restart(hosts: &mut CompiledCluster, program: &Path) {
     });
 }
 
-/// Hosts of this program, after it and the previous one have each sold once.
+/// Returns a cluster that was upgraded to `program`, with one call of `sell` before the upgrade and
+/// one after it.
 fn upgraded(protocol: &str, program: &Path) -> CompiledCluster {
     let mut hosts = CompiledCluster::prepare(3);
     hosts.start_all(&PREVIOUS);
@@ -74,7 +76,7 @@ fn assert_refused(hosts: &CompiledCluster, reason: &str) {
 }
 
 #[test]
-fn a_rollback_names_and_drops_what_was_added() {
+fn a_rollback_lists_and_drops_the_additions() {
     for protocol in PROTOCOLS {
         let mut hosts = upgraded(protocol, &LATER);
         assert_eq!(says(&hosts, &LATER, &format!("stock {protocol}")), "");

@@ -1,4 +1,5 @@
-//! Clients that take more than their part of a host: others go on, and the host stays small.
+//! Clients that demand more than their share of a host. Other clients are still served, and the
+//! host's memory stays bounded.
 
 use crate::garbage::{CLIENT, Known, PROTOCOL_VERSION, connect, header, hello};
 use crate::harness::{Cluster, append, call, ledger};
@@ -13,11 +14,11 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 const MIB: usize = 1 << 20;
-/// What a host may take while it is treated so, in MiB: its own needs, and the limits of what
-/// clients have sent and not read.
+/// Maximum memory of the host in this test, in MiB: its own needs, plus its limits on buffered
+/// requests and unread replies.
 const MEMORY_MAX: u64 = 800;
 
-/// A client that has introduced itself.
+/// Opens a client connection and sends the handshake.
 fn client(cluster: &Cluster) -> TcpStream {
     let mut stream = connect(cluster.addresses[0]);
     let nobody = Known(0, String::new(), 0);
@@ -26,7 +27,7 @@ fn client(cluster: &Cluster) -> TcpStream {
     stream
 }
 
-/// The most that the first host has ever taken, in MiB.
+/// Returns the peak resident memory of the first host, in MiB.
 fn memory(cluster: &Cluster) -> u64 {
     let status = fs::read_to_string(format!("/proc/{}/status", cluster.pid(0))).unwrap();
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
@@ -34,7 +35,7 @@ fn memory(cluster: &Cluster) -> u64 {
     kib.parse::<u64>().unwrap() >> 10
 }
 
-/// Each sends most of a message of 16 MiB, and then nothing.
+/// Opens connections that each send most of a 16 MiB message and then stall.
 fn begin_messages(cluster: &Cluster) -> Vec<TcpStream> {
     let senders = (0..60).map(|_| {
         let mut stream = client(cluster);
@@ -49,7 +50,7 @@ fn begin_messages(cluster: &Cluster) -> Vec<TcpStream> {
     senders.collect()
 }
 
-/// Each asks for far more than it reads.
+/// Opens connections that each request large replies and never read them.
 fn ask_without_end(cluster: &Cluster, server: ServerId) -> Vec<TcpStream> {
     let question = ToKernel::ReplicaState {
         server,
@@ -79,17 +80,17 @@ fn clients_that_take_too_much_leave_enough_for_others() {
     let askers = ask_without_end(&cluster, server);
     append(&mut honest, server, 2);
     let peak = memory(&cluster);
-    println!("the host has taken {peak} MiB");
-    assert!(peak < MEMORY_MAX, "the host has taken {peak} MiB");
+    println!("peak memory of the host: {peak} MiB");
+    assert!(peak < MEMORY_MAX, "peak memory of the host: {peak} MiB");
     drop((senders, askers));
 
-    // Many that say nothing, and many that talk nonsense.
+    // Many connections that send nothing, and then many that send invalid data.
     let mut silent: Vec<TcpStream> = (0..400).map(|_| connect(cluster.addresses[0])).collect();
     let mut said = [0; 200];
     let count = silent.last_mut().unwrap().read(&mut said).unwrap();
     let said = String::from_utf8_lossy(&said[..count]);
     assert!(said.contains("too many connections"), "{said}");
-    until("a line about too many", || {
+    until("a log line about too many connections", || {
         let log = cluster.log(0);
         log.contains("too many connections").then_some(())
     });

@@ -1,4 +1,4 @@
-//! What an operator sees: the truth on a bad day, replicas that differ, logs and figures.
+//! Observability: the status during failures, diverged replicas, logs and metrics.
 
 use crate::harness::{APPEND, append, call, kernel, ledger, with_ledger};
 use cmsl_harness::{Process, free_addresses, until};
@@ -15,9 +15,9 @@ use tempfile::TempDir;
 
 const APPEND_SLOWLY: u64 = method("append_slowly");
 
-/// The third host comes back with another list of peers: the others do not talk to it.
+/// The third host restarts with a different list of peers, so the others reject it.
 #[test]
-fn a_host_that_is_turned_away_is_no_help_and_says_why() {
+fn a_rejected_host_counts_as_missing_and_reports_the_reason() {
     let (mut cluster, _, server) = with_ledger();
     cluster.kill(2);
     fs::remove_dir_all(cluster.data(2)).unwrap();
@@ -39,7 +39,7 @@ fn a_host_that_is_turned_away_is_no_help_and_says_why() {
         let is_missed = view.missing == [HostId(2)] && view.effective_tolerance == 0;
         (is_told && is_missed && view.availability == Availability::Available).then_some(())
     });
-    // Connections are tried again all the time, and each reason is told once.
+    // Connections are retried continuously, but each reason is logged only once.
     std::thread::sleep(Duration::from_millis(500));
     let said = other.log();
     let times = said.matches("different names in --peers").count();
@@ -53,7 +53,7 @@ fn a_host_that_is_turned_away_is_no_help_and_says_why() {
 }
 
 #[test]
-fn a_method_that_runs_is_seen() {
+fn the_status_shows_a_running_method() {
     let start = Instant::now();
     let (cluster, mut client, server) = with_ledger();
     let ticket = client
@@ -74,17 +74,18 @@ fn a_method_that_runs_is_seen() {
     client.reply(ticket).unwrap();
 }
 
-/// The third replica takes one number for another.
+/// The third replica stores a wrong number.
 #[test]
-fn a_replica_with_another_state_ends_its_part() {
+fn a_diverged_replica_shuts_down() {
     let (mut cluster, mut client, server) = with_ledger();
     cluster.kill(2);
     cluster.set_variable("LEDGER_MISTAKES", "1");
     cluster.restart(2);
     cluster.converged(server, 3);
     append(&mut client, server, 1_234_567);
-    let says = format!("{server} (ledger): the state of this replica has diverged from the majority at log index 1000");
-    until("a word about the state", || {
+    let diverged = "the state of this replica has diverged from the majority at log index 1000";
+    let says = format!("{server} (ledger): {diverged}");
+    until("a log line about the divergence", || {
         (0..50).for_each(|number| append(&mut client, server, number));
         cluster.log(2).contains(&says).then_some(())
     });
@@ -93,7 +94,7 @@ fn a_replica_with_another_state_ends_its_part() {
         let view = cluster.view(server)?;
         (view.missing == [HostId(2)] && view.replicas.len() == 2).then_some(())
     });
-    // Its host goes on with other servers.
+    // The host of the diverged replica still runs other servers.
     let other = client.create(&ledger(3)).unwrap()[0];
     append(&mut client, other, 1);
     cluster.converged(other, 3);
@@ -115,11 +116,11 @@ fn get(address: SocketAddr, path: &str) -> Option<String> {
 }
 
 #[test]
-fn a_host_shows_figures_and_logs_in_json() {
+fn a_host_serves_metrics_and_logs_in_json() {
     let folder = TempDir::new().unwrap();
     let log = folder.path().join("log");
     let [address, metrics] = free_addresses(2)[..] else {
-        unreachable!("two were asked for")
+        unreachable!("two addresses were requested")
     };
     let listen = address.to_string();
     let data = folder.path().join("data");

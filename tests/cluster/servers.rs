@@ -1,4 +1,4 @@
-//! Servers that are made, found, called and deleted while nothing fails.
+//! Creating, finding, calling and deleting servers in a cluster without faults.
 
 use crate::harness::{APPEND, Cluster, all, append, call, ledger};
 use cmsl_harness::until;
@@ -20,7 +20,7 @@ fn exhausted(needed: u32) -> CallError {
 fn servers_live_from_creation_to_deletion() {
     let cluster = Cluster::start(3);
     let mut client = cluster.client();
-    // Three replicas follow from one failure to survive; more hosts than there are do not.
+    // A tolerance of one implies three replicas. Asking for more replicas than hosts fails.
     let mut spec = ledger(1);
     spec.tolerance = 1;
     spec.hosts = vec![HostId(2)];
@@ -74,7 +74,7 @@ fn a_slow_method_stops_nothing_else_and_its_server_does_not_count_as_failed() {
 }
 
 #[test]
-fn servers_without_a_name_end_with_their_session() {
+fn unnamed_servers_are_deleted_with_their_session() {
     let cluster = Cluster::start(1);
     let mut client = cluster.client();
     let unnamed = client.create(&ledger(1)).unwrap()[0];
@@ -87,26 +87,26 @@ fn servers_without_a_name_end_with_their_session() {
 }
 
 #[test]
-fn servers_whose_program_was_killed_end_and_others_stay() {
+fn only_the_unnamed_servers_of_a_killed_program_are_deleted() {
     let cluster = Cluster::start_with(3, &[("CMSL_ORPHAN_SECONDS", "1")]);
     let mut stays = cluster.client();
     let kept = stays.create(&ledger(3)).unwrap()[0];
-    // A program that does not say goodbye.
+    // Dropping a client without ending its session simulates a killed program.
     let mut killed = cluster.client();
     let orphan = killed.create(&ledger(3)).unwrap()[0];
     let mut spec = ledger(1);
     spec.name = Some("named".to_owned());
     let named = killed.create(&spec).unwrap()[0];
     drop(killed);
-    until("an end of the orphan", || {
+    until("the orphan to be deleted", || {
         cluster.view(orphan).is_none().then_some(())
     });
-    // The other program did not speak meanwhile, and is there.
+    // The other program was idle but is still connected, so its server remains.
     append(&mut stays, kept, 1);
     append(&mut stays, named, 1);
 }
 
-/// What main prints for a command of the test's program, with or without a cluster.
+/// Runs a command of `cluster-program`, with or without a cluster, and returns its stdout.
 fn printed(arguments: &[&str], cluster: Option<&Cluster>) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_cluster-program"));
     command.args(arguments).env_remove("CMSL_CLUSTER");
@@ -118,7 +118,7 @@ fn printed(arguments: &[&str], cluster: Option<&Cluster>) -> String {
 }
 
 #[test]
-fn programs_meet_by_the_names_of_servers() {
+fn programs_share_servers_by_name() {
     let cluster = Cluster::start(3);
     assert_eq!(
         printed(&["create", "3", "shared", "durable"], Some(&cluster)),

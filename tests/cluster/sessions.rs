@@ -1,4 +1,4 @@
-//! No caller is locked out, whatever its clock says and whatever its server has forgotten.
+//! No caller is locked out, even if its clock is wrong or the server has dropped old replies.
 
 use crate::compiled::{CompiledCluster, ORIGINAL, PROTOCOLS, shifted_clock};
 

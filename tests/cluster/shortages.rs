@@ -44,7 +44,7 @@ fn logs_and_snapshots_are_written_when_the_process_can_open_no_more_files() {
     cluster.kill(0);
     cluster.restart(0);
     for server in servers {
-        // A result is a byte that says so, and the number.
+        // A result is a tag byte followed by the number.
         assert_eq!(call(&mut client, server, ADD, &[]).unwrap().body[1], 2);
     }
 }
@@ -68,7 +68,7 @@ fn the_past_commands_of_all_servers_share_one_memory_budget() {
 }
 
 #[test]
-fn a_host_whose_output_nobody_reads_serves_and_ends_at_sigterm() {
+fn a_host_with_blocked_output_serves_calls_and_exits_on_sigterm() {
     let (folder, addresses) = (tempfile::tempdir().unwrap(), free_addresses(2));
     let (mut full, _unread) = UnixStream::pair().unwrap();
     full.set_nonblocking(true).unwrap();

@@ -1,4 +1,4 @@
-//! Disks and distances that are slow for all hosts: a leader is found, and goes on leading.
+//! When all disks or all links are slow, the hosts still elect a leader and keep it.
 
 use crate::harness::{Cluster, all, append, ledger};
 use cmsl_harness::free_addresses;
@@ -14,14 +14,14 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 const HOSTS: usize = 3;
-/// So many numbers are appended, one after the other.
+/// The number of sequential appends.
 const NUMBERS: u64 = 5;
-/// How long each sync takes.
+/// The duration of each sync, in milliseconds.
 const SYNC_MILLIS: &str = "500";
-/// How long a message takes from one host to another: half of the way to Australia and back.
+/// The one-way delay between hosts, about that between Europe and Australia.
 const DISTANCE: Duration = Duration::from_millis(150);
 
-/// What a kernel is made to call instead of the two that make files durable.
+/// C source of a preloaded library that delays `fsync` and `fdatasync`.
 const SLOW_SYNC: &str = r#"
 #define _GNU_SOURCE
 #include <stdlib.h>
@@ -39,7 +39,7 @@ fn ballot(cluster: &Cluster, server: ServerId) -> u64 {
     ballots.max().unwrap()
 }
 
-/// One leader answers all calls, of which none is lost.
+/// Asserts that all calls are answered without a leader change, and that none is lost.
 fn answers_under_one_leader(
     cluster: &Cluster,
     client: &mut Client,
@@ -75,13 +75,13 @@ fn hosts_with_slow_disks_find_a_leader_and_keep_it() {
     cluster.set_variable("LD_PRELOAD", library.to_str().unwrap());
     (0..HOSTS).for_each(|host| cluster.restart(host));
     let begun = Instant::now();
-    // A start takes some syncs, one after the other.
+    // Starting a host takes several sequential syncs.
     cluster.leader(server);
     let mut client = cluster.client();
     answers_under_one_leader(&cluster, &mut client, server, begun);
 }
 
-/// Takes connections and makes everything on them arrive later at that address, or back from it.
+/// Starts a proxy for `to` that delays traffic in both directions, and returns its address.
 fn far(to: SocketAddr) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -98,7 +98,7 @@ fn far(to: SocketAddr) -> SocketAddr {
     address
 }
 
-/// Passes on what comes, each piece after the same time, until the connection ends.
+/// Forwards each chunk after a delay of `DISTANCE`, until the connection closes.
 fn delay(mut from: TcpStream, mut to: TcpStream) {
     to.set_nodelay(true).unwrap();
     let (sender, receiver) = mpsc::channel::<(Instant, Vec<u8>)>();

@@ -1,4 +1,4 @@
-//! Disk space: hosts report it, and give it back when a state shrinks or an operator asks.
+//! Hosts report their disk space, and release it when a state shrinks or an operator requests it.
 
 use crate::backup::said;
 use crate::harness::{Cluster, call};
@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 const SECRET: &str = "forget-me";
 
-/// All files and folders below a folder. What vanishes meanwhile is left out.
+/// Lists a folder recursively, skipping entries that are deleted concurrently.
 pub fn below(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let paths = entries.map(|entry| entry.path());
@@ -77,7 +77,7 @@ fn compact_erases_removed_data_on_all_hosts_and_keeps_the_rest() {
     }
     (0..3).for_each(|host| cluster.restart(host));
     for server in servers {
-        // A result is a byte that says so, and the number.
+        // A result is a tag byte followed by the number.
         assert_eq!(call(&mut client, server, ADD, &[]).unwrap().body[1], 2);
     }
     cluster.kill(2);

@@ -1,4 +1,4 @@
-//! System calls of a running kernel that fail or take long, by `strace`.
+//! Uses `strace` to make the system calls of a running kernel fail or take long.
 
 use cmsl_harness::until;
 use std::fs::{self, File};
@@ -8,13 +8,14 @@ use std::process::{Child, Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-/// What is attached to a kernel; the kernel itself is as it was once this is gone.
+/// An `strace` process attached to a kernel. Dropping it detaches, and the kernel runs normally
+/// again.
 pub struct Tracer {
     strace: Child,
     folder: TempDir,
 }
 
-/// Whether this machine can do that.
+/// Whether `strace` can inject faults on this machine.
 #[must_use]
 pub fn is_available() -> bool {
     let mut command = Command::new("strace");
@@ -24,7 +25,7 @@ pub fn is_available() -> bool {
 }
 
 impl Tracer {
-    /// Attaches itself to a process: from now on what is injected happens to its system calls.
+    /// Attaches to a process. `inject` is the value of the `strace` option `-e inject=`.
     #[must_use]
     pub fn attach(process: u32, inject: &str) -> Self {
         let folder = TempDir::new().unwrap();
@@ -49,21 +50,21 @@ impl Tracer {
         fs::read_to_string(self.folder.path().join("calls")).unwrap_or_default()
     }
 
-    /// How many system calls were tampered with.
+    /// Returns the number of system calls that were failed or delayed.
     #[must_use]
     pub fn injected(&self) -> u64 {
         let calls = self.calls();
         (calls.matches("(INJECTED)").count() + calls.matches("(DELAYED)").count()) as u64
     }
 
-    /// The file of the sync that failed, and how many bytes were written to it since the one
-    /// before.
+    /// Returns the file whose sync failed, and the number of bytes written to it since the previous
+    /// sync.
     #[must_use]
     pub fn lost(&self) -> Option<(PathBuf, u64)> {
         let calls = self.calls();
         let lines: Vec<&str> = calls.lines().collect();
         let failed = lines.iter().position(|line| line.contains("(INJECTED)"))?;
-        // The line itself, or the one in which the same thread entered the call.
+        // The path is on this line, or on the earlier line where the same thread entered the call.
         let thread = lines[failed].split(' ').next()?;
         let of_thread = |line: &&&str| line.split(' ').next() == Some(thread);
         let mut earlier = lines[..=failed].iter().rev().filter(of_thread);
@@ -82,7 +83,7 @@ impl Tracer {
         Some((file.into(), written))
     }
 
-    /// Lets go of the process.
+    /// Detaches from the process.
     pub fn detach(&mut self) {
         if self.strace.try_wait().unwrap().is_none() {
             let _ = kill_process(Pid::from_child(&self.strace), Signal::INT);

@@ -1,4 +1,5 @@
-//! An upgrade strands no server, and an operator can end a method that would block one for good.
+//! An upgrade leaves no server stuck, and an operator can abandon a method that would block a
+//! server forever.
 
 use crate::compiled::{CompiledCluster, EDITED, ORIGINAL, PROTOCOLS, output_of};
 use cmsl_harness::until;
@@ -7,7 +8,7 @@ use rustix::process::Signal;
 
 const ALL: [usize; 3] = [0, 1, 2];
 
-/// The new host has never heard the third one, so it sees one host of each program.
+/// The upgraded host has never reached the third host, so it sees one host with each program.
 #[test]
 fn a_new_program_on_one_host_of_three_executes_nothing() {
     let mut hosts = CompiledCluster::with_servers("executive");
@@ -77,7 +78,11 @@ fn an_operator_abandons_an_interrupted_method() {
     assert_eq!(hosts.says("forward 0"), "executed");
     assert_eq!(hosts.says("get"), "4");
     let refused = hosts.operate(&EDITED, "abandon relay").expect_status(125);
-    assert!(refused.stderr.contains("no running or interrupted method"), "{}", refused.stderr);
+    assert!(
+        refused.stderr.contains("no running or interrupted method"),
+        "{}",
+        refused.stderr
+    );
 }
 
 #[test]
@@ -96,7 +101,7 @@ fn an_operator_abandons_an_endless_method() {
             assert!(said.contains("abandoned"), "{protocol}: {said}");
         }
         assert_eq!(hosts.says("forward 0"), "executed", "{protocol}");
-        // A replay passes over the abandoned methods.
+        // A replay skips the abandoned methods.
         hosts.kill_all();
         hosts.start_all(&ORIGINAL);
         assert_eq!(hosts.says("forward 0"), "executed", "{protocol}");
@@ -182,13 +187,13 @@ fn a_host_that_drains_lets_others_lead_its_idle_servers() {
     let log = hosts.log(draining);
     assert!(
         !log.contains("stopping although"),
-        "the drain was over first: {log}"
+        "the drain timed out too early: {log}"
     );
     hosts.kill_all();
     drop(client);
 }
 
-/// The method takes longer than `cmsl run` waits for hosts whose data is thrown away.
+/// The method takes longer than `cmsl run` would wait for hosts with temporary data.
 #[test]
 fn a_run_that_keeps_its_data_lets_a_nested_call_finish() {
     let folder = tempfile::tempdir().unwrap();

@@ -1,5 +1,5 @@
-//! The air-traffic-control system as a service: from empty machines, through the loss of one and an
-//! upgrade, to the tracks of a run that nobody disturbed.
+//! Deploys the air-traffic-control example as a service on empty machines. After the loss of a
+//! machine and an upgrade, its tracks must equal those of an undisturbed run.
 
 use crate::machines::{ALL, Machines};
 use crate::receiver::Receiver;
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// What the program says at its end without servers.
+/// Returns the track hash of an unreplicated run.
 fn undisturbed(program: &Path) -> String {
     let mut command = Command::new(program);
     command.args(["--", "--unreplicated", "--json", "--speed", "max"]);
@@ -22,13 +22,13 @@ fn undisturbed(program: &Path) -> String {
     hash_in(&outcome.stdout).unwrap()
 }
 
-/// The hash of the tracks in an account.
+/// Extracts the track hash from a final report.
 fn hash_in(text: &str) -> Option<String> {
     let (_, rest) = text.split_once("\"track_hash\":\"")?;
     Some(rest.split_once('"')?.0.to_owned())
 }
 
-/// The machine whose page shows aircraft, if one does.
+/// Returns the machine whose web page shows aircraft, if any.
 fn shows_aircraft(machines: &Machines) -> Option<usize> {
     machines.network.addresses(3).iter().position(|address| {
         let address = SocketAddr::new(address.ip(), 8080);
@@ -42,7 +42,7 @@ fn shows_aircraft(machines: &Machines) -> Option<usize> {
     })
 }
 
-/// The accounts that `main` has given at the end of the feed, on whichever machine.
+/// Returns the reports that `main` printed at the end of the feed, from all machines.
 fn accounts(machines: &Machines) -> Vec<String> {
     let logs = (0..3).map(|host| machines.ask(host, "cat /run/services/*.log"));
     let lines = |log: Outcome| {
@@ -57,7 +57,7 @@ fn accounts(machines: &Machines) -> Vec<String> {
 #[test]
 #[ignore = "needs root, iproute2 and openssh-server"]
 fn the_flagship_survives_a_machine_and_an_upgrade() {
-    // As the other tests of it have it: unoptimised, its hosts are late on a busy machine.
+    // Optimise as the example's other tests do: unoptimised hosts time out on a busy machine.
     let command = Cmsl::new(["build"]).env("CARGO_PROFILE_DEV_OPT_LEVEL", "1");
     let program = build_by(command, "examples/air-traffic-control");
     let expected = undisturbed(&program);
@@ -107,7 +107,7 @@ fn the_flagship_survives_a_machine_and_an_upgrade() {
     assert!(account.contains("\"lost\":0,\"duplicates\":0"), "{account}");
 }
 
-/// Another version of a program: the same with something behind it.
+/// Creates another version of a program by appending bytes to its executable.
 fn upgrade(program: &Path, later: &PathBuf) {
     fs::create_dir(later.parent().unwrap()).unwrap();
     fs::copy(program, later).unwrap();

@@ -12,22 +12,22 @@ use std::sync::Arc;
 use tempfile::TempDir;
 
 const PORT: u16 = 7000;
-/// All of three.
+/// The value of `--to` for three machines.
 pub const ALL: &str = "m1,m2,m3";
 
-/// Machines that run an ssh server each, and nothing else yet.
+/// Machines that initially run only an ssh server.
 pub struct Machines {
-    /// Their network, on which this machine is, too.
+    /// The machines' network, which the test process can also reach.
     pub network: Network,
-    /// Their disks, and what is needed here.
+    /// The folder with the machines' disks and the local ssh configuration.
     pub folder: TempDir,
     servers: Vec<Process>,
 }
 
 impl Machines {
     pub fn new(count: usize) -> Self {
-        let network = Network::new(count).expect("root makes network namespaces with `ip`");
-        // Users of a machine look into it.
+        let network = Network::new(count).expect("network namespaces need root and `ip`");
+        // Unprivileged users on the machines need access to this folder.
         let folder = tempfile::Builder::new()
             .permissions(std::os::unix::fs::PermissionsExt::from_mode(0o755))
             .tempdir()
@@ -77,7 +77,7 @@ impl Machines {
         });
     }
 
-    /// What a machine answers over ssh.
+    /// Runs a shell command on a machine over ssh.
     pub fn ask(&self, host: usize, line: &str) -> Outcome {
         let mut command = Command::new("ssh");
         let settings = self.folder.path().join("settings");
@@ -97,7 +97,7 @@ impl Machines {
         Cmsl::new([words.as_slice(), more].concat()).run()
     }
 
-    /// Ends all processes of a machine, and takes what a program has left on its disk.
+    /// Kills all processes of a machine, and deletes the deployed program and its data.
     pub fn lose(&self, host: usize) {
         self.kill(host);
         for part in ["lib/cmsl", "opt/cmsl"] {
@@ -105,7 +105,7 @@ impl Machines {
         }
     }
 
-    /// Ends all processes of a machine.
+    /// Kills all processes of a machine.
     pub fn kill(&self, host: usize) {
         let pids = Command::new("ip")
             .args(["netns", "pids", &self.network.namespace(host)])
@@ -115,7 +115,7 @@ impl Machines {
         }
     }
 
-    /// A client on this machine, which the last deployment has let in.
+    /// Connects a client with the key that `cmsl deploy --client` wrote.
     pub fn client(&self) -> Client {
         let contact = Contact::named(self.key().to_str().unwrap()).unwrap();
         Client::connect_with(&contact.addresses, Arc::new(contact.access())).unwrap()

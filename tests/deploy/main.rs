@@ -1,4 +1,4 @@
-//! `cmsl deploy` to machines with an ssh server and addresses of their own.
+//! Tests of `cmsl deploy`, on simulated machines that each have an address and an ssh server.
 
 mod flagship;
 mod machines;
@@ -31,7 +31,7 @@ fn versions(folder: &Path) -> [PathBuf; 3] {
     })
 }
 
-/// What the command said of each machine.
+/// Returns the steps that the command reported for the machines.
 fn steps(outcome: &Outcome) -> Vec<&str> {
     let lines = outcome.stderr.lines();
     lines.filter(|line| line.starts_with('m')).collect()
@@ -39,15 +39,15 @@ fn steps(outcome: &Outcome) -> Vec<&str> {
 
 #[test]
 #[ignore = "needs root, iproute2 and openssh-server"]
-fn one_command_founds_upgrades_and_mends_a_cluster() {
+fn one_command_bootstraps_upgrades_and_repairs_a_cluster() {
     let mut machines = Machines::new(3);
     let [former, later, broken] = versions(machines.folder.path());
-    found(&machines, &former);
+    bootstrap(&machines, &former);
     let mut client = machines.client();
     let server = client.create(&ledger(3)).unwrap()[0];
     append(&mut client, server, 1);
 
-    // One that does not start stops at the first machine.
+    // Deploying a program that does not start stops at the first machine.
     let outcome = machines.deploy(&broken, ALL, &[]);
     assert_eq!(outcome.status, Some(125), "{outcome:?}");
     let why = "the host on m1 did not become ready";
@@ -63,7 +63,7 @@ fn one_command_founds_upgrades_and_mends_a_cluster() {
 fn a_server_on_protocol_logical_outlives_an_upgrade_and_its_machines() {
     let mut machines = Machines::new(3);
     let [former, later, _] = versions(machines.folder.path());
-    found(&machines, &former);
+    bootstrap(&machines, &former);
     let mut client = machines.client();
     let spec = ServerSpec {
         protocol: Replication::Logical,
@@ -76,8 +76,8 @@ fn a_server_on_protocol_logical_outlives_an_upgrade_and_its_machines() {
     replace(&mut machines, &later, &mut client, server);
 }
 
-/// The program comes to three empty machines.
-fn found(machines: &Machines, program: &Path) {
+/// Deploys the program to three empty machines.
+fn bootstrap(machines: &Machines, program: &Path) {
     let dry = machines.deploy(program, ALL, &["--dry-run"]);
     assert_eq!(dry.status, Some(0), "{dry:?}");
     assert!(!machines.disk(0).join("opt/cmsl").exists());
@@ -86,18 +86,18 @@ fn found(machines: &Machines, program: &Path) {
     assert_eq!(outcome.status, Some(0), "{outcome:?}");
     assert_eq!(steps(&dry), steps(&outcome));
     let mode = fs::metadata(key).unwrap().permissions().mode();
-    assert_eq!(mode & 0o777, 0o600, "others can read the key");
-    let founded = "m1: bootstrap the cluster";
-    assert!(outcome.stderr.contains(founded), "{outcome:?}");
+    assert_eq!(mode & 0o777, 0o600, "the key must be private");
+    let bootstrapped = "m1: bootstrap the cluster";
+    assert!(outcome.stderr.contains(bootstrapped), "{outcome:?}");
     let unit = "/etc/systemd/system/cmsl-ledger.service";
     let verified = machines.ask(0, &format!("systemd-analyze verify {unit}"));
     let said = (verified.status, verified.stderr.as_str());
-    assert_eq!(said, (Some(0), ""), "systemd does not take the unit");
+    assert_eq!(said, (Some(0), ""), "systemd rejects the unit");
     let again = machines.deploy(program, ALL, &[]);
     assert!(again.stderr.contains("unchanged"), "{again:?}");
 }
 
-/// Another version takes over, and each call is answered meanwhile.
+/// Deploys another version, and checks that every call during the upgrade is answered.
 fn upgrade(machines: &Machines, program: &Path, client: &mut Client, server: ServerId) {
     std::thread::scope(|scope| {
         let upgrade = scope.spawn(|| machines.deploy(program, ALL, &[]));
@@ -113,7 +113,7 @@ fn upgrade(machines: &Machines, program: &Path, client: &mut Client, server: Ser
     });
 }
 
-/// A machine comes back empty, takes its place again, and another one may fail.
+/// Wipes a machine and deploys again, then checks that the cluster survives another failure.
 fn replace(machines: &mut Machines, program: &Path, client: &mut Client, server: ServerId) {
     let before = all(client, server);
     machines.lose(2);

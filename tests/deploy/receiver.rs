@@ -1,4 +1,5 @@
-//! A receiver that plays the sample to each sensor, and keeps its end back until the test is ready.
+//! A fake receiver that streams the sample to each sensor, and withholds the last part until the
+//! test is ready.
 
 use crate::machines::Machines;
 use std::io::{self, Read as _, Write as _};
@@ -9,12 +10,12 @@ use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::Duration;
 
-/// The sample goes in so many pieces, with this pause between two.
+/// The number of chunks in which the sample is sent, and the pause between them.
 const PIECES: usize = 800;
 const PAUSE: Duration = Duration::from_millis(50);
 
 pub struct Receiver {
-    /// For `--feed`.
+    /// The value of `--feed`.
     pub feed: String,
     finishes: Arc<OnceLock<()>>,
 }
@@ -22,9 +23,9 @@ pub struct Receiver {
 impl Receiver {
     pub fn start(program: &Path, machines: &Machines) -> Self {
         let IpAddr::V4(first) = machines.network.addresses(1)[0].ip() else {
-            panic!("the network has short addresses");
+            panic!("expected an IPv4 network");
         };
-        // This machine is the last one on their network.
+        // The test process has the address ending in 254 on the machines' network.
         let [a, b, c, _] = first.octets();
         let listener = TcpListener::bind((IpAddr::from([a, b, c, 254]), 0)).unwrap();
         let (sample, finishes) = (sample(program), Arc::default());
@@ -43,7 +44,7 @@ impl Receiver {
         receiver
     }
 
-    /// From now on it plays at full speed, and to the end.
+    /// Sends the rest of the sample at full speed.
     pub fn finish(&self) {
         self.finishes.set(()).unwrap();
     }

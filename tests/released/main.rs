@@ -1,8 +1,8 @@
-//! What each release wrote and offered: this build opens its data, and nothing that could be asked
-//! of it is gone.
+//! Compatibility with earlier releases: this build opens their data, and still has all of their
+//! flags and JSON keys.
 //!
-//! `README.md` beside this file says what is in the folder of a release, and how to make the next
-//! one's.
+//! The `README.md` in this folder describes the files of a release, and how to create them for the
+//! next one.
 
 use cmsl_harness::{Hosts, until};
 use cmsl_runtime::call::method;
@@ -20,14 +20,14 @@ use std::thread;
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// The program of the data, built by this build.
+/// The program that wrote the data, compiled by this build.
 static PROGRAM: LazyLock<PathBuf> = LazyLock::new(|| build("tests/released/program"));
 
-/// So often a start is interrupted, each time so much later.
+/// The number of interrupted starts, and the extra time that each one gets before it is killed.
 const ROUNDS: u32 = 40;
 const STEP: Duration = Duration::from_millis(2);
 
-/// A folder for each release.
+/// Returns the folder of each release.
 fn releases() -> Vec<PathBuf> {
     let folder = repository().join("tests/released");
     let entries = fs::read_dir(folder)
@@ -36,7 +36,7 @@ fn releases() -> Vec<PathBuf> {
     let found: Vec<PathBuf> = entries
         .filter(|path| path.join("flags.txt").exists())
         .collect();
-    assert!(!found.is_empty(), "the releases have moved");
+    assert!(!found.is_empty(), "no releases found");
     found
 }
 
@@ -55,13 +55,13 @@ fn copy_of_data(release: &Path, name: &str) -> TempDir {
     data
 }
 
-/// Opens the data and compares all that the program reads in it; `last` is the last number that was
-/// acknowledged.
+/// Opens a copy of the data, and compares the program's output with the stored output. `last` is
+/// the last acknowledged number.
 fn read_again(release: &Path, name: &str, last: &str) {
     read(&copy_of_data(release, name), &PROGRAM, release, name, last);
 }
 
-/// What a user does whose ports are taken meanwhile: the hosts get new addresses.
+/// Makes the hosts choose new addresses, as a user would if the old ports were taken.
 fn forget_addresses(data: &TempDir) {
     fs::remove_file(data.path().join("addresses")).unwrap();
 }
@@ -80,23 +80,22 @@ fn read(data: &TempDir, program: &Path, release: &Path, name: &str, last: &str) 
     let place = release.join(name);
     assert!(
         outcome.stdout == expected,
-        "{}: read, and expected: {others:#?}\n{}",
+        "{}: lines differ (actual, expected): {others:#?}\n{}",
         place.display(),
         outcome.stderr
     );
 }
 
 #[test]
-fn what_a_release_left_is_all_there() {
+fn the_data_of_each_release_is_read_completely() {
     for release in releases() {
         read_again(&release, "stopped", "0");
     }
 }
 
-/// Every host was killed while methods had taken money from one server and not yet given all of it
-/// to another.
+/// All hosts were killed while methods had debited one server, but not yet fully credited another.
 #[test]
-fn what_a_killed_release_had_begun_is_finished_once() {
+fn interrupted_methods_of_a_release_finish_exactly_once() {
     for release in releases() {
         let said = text(&release, "killed.said");
         let (_, last) = said.trim_end().rsplit_once("acknowledged ").unwrap();
@@ -104,7 +103,7 @@ fn what_a_killed_release_had_begun_is_finished_once() {
     }
 }
 
-/// The hosts are killed at any moment of their first start, and again of the next ones.
+/// The hosts are killed repeatedly, each time at a later point of their startup.
 #[test]
 fn a_conversion_that_is_interrupted_loses_nothing() {
     for release in releases() {
@@ -119,7 +118,7 @@ fn a_conversion_that_is_interrupted_loses_nothing() {
     }
 }
 
-/// The same text with the attributes that stand together the other way round.
+/// Reverses each block of adjacent attribute declarations in the source code.
 fn reversed(text: &str) -> String {
     let is_attribute =
         |line: &str| line.starts_with("    attribute") || line.starts_with("    relation");
@@ -130,7 +129,7 @@ fn reversed(text: &str) -> String {
         .fold(String::new(), |text, line| text + line + "\n")
 }
 
-/// The program of the data, so edited.
+/// Returns a copy of the program with its attributes reversed.
 fn edited_program() -> TempDir {
     let edited = tempfile::tempdir().unwrap();
     copy_folder(&repository().join("tests/released/program"), edited.path());
@@ -142,10 +141,9 @@ fn edited_program() -> TempDir {
     edited
 }
 
-/// The program that is started first is taken for the one that wrote the data; then it may be
-/// edited.
+/// The first program to open the data is assumed to have written it, and may be edited afterwards.
 #[test]
-fn an_edited_program_finds_what_a_release_left() {
+fn an_edited_program_reads_the_data_of_a_release() {
     let edited = edited_program();
     for release in releases() {
         let data = copy_of_data(&release, "stopped");
@@ -162,10 +160,10 @@ fn an_edited_program_finds_what_a_release_left() {
     }
 }
 
-/// Or the user says which program it was: before any start, or when an edited one has been taken
-/// for it. The hosts remember that.
+/// Alternatively, `--written-by` names the original program, either at the first start or after an
+/// edited program was mistaken for it. The hosts store that information.
 #[test]
-fn an_edited_program_finds_what_a_release_left_by_a_program_that_is_named() {
+fn an_edited_program_reads_the_data_of_a_release_with_written_by() {
     let edited = edited_program();
     let former = repository().join("tests/released/program");
     let named = [OsStr::new("--written-by"), former.as_os_str()];
@@ -185,7 +183,7 @@ fn an_edited_program_finds_what_a_release_left_by_a_program_that_is_named() {
 }
 
 #[test]
-fn the_hosts_of_a_release_are_known_again() {
+fn the_host_count_of_a_release_is_recognised() {
     for release in releases() {
         let data = copy_of_data(&release, "stopped");
         let outcome = Cmsl::new(["run", "--hosts", "4", "--data"])
@@ -198,14 +196,13 @@ fn the_hosts_of_a_release_are_known_again() {
     }
 }
 
-/// The flags that the help of a subcommand lists, or the usage of what the program's executable can
-/// be told.
+/// Returns the flags in the help of a subcommand, either of `cmsl` or of the program's executable.
 fn flags(who: &str, word: &str) -> BTreeSet<String> {
     let text = if who == "cmsl" {
         let help = Cmsl::new([word, "--help"]).run().expect_status(0).stdout;
         let lines = help.lines().map(str::trim_start);
         let flags = lines.filter(|line| line.starts_with('-'));
-        // What a flag means stands behind two spaces.
+        // Two spaces separate a flag from its description.
         let flags: Vec<&str> = flags.filter_map(|line| line.split("  ").next()).collect();
         flags.join(" ")
     } else {
@@ -230,7 +227,8 @@ fn no_released_flag_is_gone() {
     }
 }
 
-/// The keys in lines of JSON, such as `servers.name`, each also with the kinds of its values.
+/// Returns the key paths in JSON lines, such as `servers.name`, each both alone and with the type
+/// of its value.
 fn keys(json: &str) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for line in json.lines() {
@@ -246,7 +244,7 @@ fn collect(value: &Value, at: &str, found: &mut BTreeSet<String>) {
         Value::Null => "",
         Value::Bool(_) => " is a boolean",
         Value::Number(_) => " is a number",
-        Value::String(_) => " is a text",
+        Value::String(_) => " is a string",
         Value::Array(items) => {
             items.iter().for_each(|item| collect(item, at, found));
             " is a list"
@@ -271,7 +269,7 @@ fn assert_keys(name: &str, present: &str) {
 }
 
 #[test]
-fn no_released_key_of_what_check_says_is_gone() {
+fn no_released_key_of_the_check_output_is_gone() {
     let outcome = Cmsl::new(["check", "checked.cmsl", "--effects", "--explain-parallel"])
         .args(["--message-format", "json"])
         .current_dir(repository().join("tests/released"))
@@ -289,7 +287,7 @@ fn no_released_key_of_the_status_is_gone() {
     };
     let mut client = cluster.client();
     let target = client.create(&named).unwrap()[0];
-    // Some keys are there only while a method runs that has called another server.
+    // Some keys appear only while a method that has called another server is running.
     let class = "caller".to_owned();
     let caller = client.create(&ServerSpec { class, ..ledger(1) }).unwrap()[0];
     let (rounds, pause_ms) = (1_000_000, 10);
@@ -326,7 +324,7 @@ fn a_released_schema_is_still_read_and_none_of_its_keys_is_gone() {
     }
 }
 
-/// The teller of the edited text debits twice, where the stored journals have one debit.
+/// The teller of the edited program makes two calls where the stored journals have one debit.
 #[test]
 fn a_replay_that_contradicts_the_data_of_a_release_stops_and_harms_nothing() {
     let source = repository().join("tests/released/service/src/ledger.cmsl");

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes the fixtures of a release: make.sh CMSL FOLDER, with the released command and a new folder named after the version.
+# Creates the fixtures of a release: make.sh CMSL FOLDER. CMSL is the released command, and FOLDER is a new folder named after the version.
 set -eu
 cmsl=$(realpath "$1")
 here=$(dirname "$(realpath "$0")")
@@ -11,7 +11,7 @@ program=$work/program
 # Release 0.1.0 wrote no schema.
 [ ! -e "$work/schema.json" ] || cp "$work/schema.json" .
 
-# Without what each run makes anew.
+# Copies the data, without the files that every run recreates.
 keep() {
     cp -r "$work/data" "$1"
     find "$1" \( -name '*.log' -o -name lock \) -delete
@@ -22,7 +22,7 @@ read_again() {
     rm -r "$work/again"
 }
 
-# After a run that ended in order. Some of it must be in snapshots.
+# The data after a clean shutdown. Some of it must be in snapshots.
 "$cmsl" run "$program" --hosts 3 --data "$work/data" -- write
 # A restart removes the log files that a snapshot has replaced.
 "$cmsl" run "$program" --hosts 3 --data "$work/data" -- nothing || [ $? = 2 ]
@@ -30,7 +30,7 @@ keep stopped
 ls stopped/*/*/snapshot-* > /dev/null
 read_again stopped 0
 
-# The same hosts, started by hand, are killed all at once while they work for two clients.
+# The same hosts, started by hand, are killed all at once while they serve two clients.
 peers=$(tr ' ' '=' < stopped/addresses | paste -sd,)
 CMSL_CLUSTER=$(cut -d' ' -f2 stopped/addresses | paste -sd,)
 export CMSL_CLUSTER
@@ -51,13 +51,13 @@ kill -KILL $processes
 wait
 { cat "$work/begin"; tail -n 1 "$work/count"; } > killed.said
 if grep 'too early' killed.said; then
-    echo "the hosts were killed too late: begin again" >&2
+    echo "the hosts were killed too late; run this script again" >&2
     exit 1
 fi
 keep killed
 read_again killed "$(sed -n 's/acknowledged //p' killed.said)"
 
-# What can be told to the command and to the executable, a subcommand a line. In the help, flags begin a line.
+# The flags of the command and of the executable, one line per subcommand. In the help, each flag starts a line.
 flags() {
     grep -o -e '--*[a-z][a-z-]*' | sort -u | tr '\n' ' '
 }

@@ -1,5 +1,5 @@
-//! F11 and F12: packets between some hosts are dropped, in both directions or in one, while clients
-//! on each side go on asking.
+//! F11 and F12: network partitions. Packets between some hosts are dropped in one or both
+//! directions, while clients on each side keep sending requests.
 
 use cmsl_harness::until;
 use std::collections::BTreeSet;
@@ -8,27 +8,27 @@ use std::time::{Duration, Instant};
 use super::super::load::{LIGHT, READERS};
 use super::{Reached, Scene, pick, work_for};
 
-/// How the leader is cut off, or another host.
+/// The kind of partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Cut {
-    /// The leader, with a client, from all others.
+    /// The leader and a client are isolated from all other hosts.
     LeaderAlone,
-    /// The leader, another host and a client from three others.
+    /// The leader, another host and a client are isolated from the other three hosts.
     LeaderInMinority,
-    /// One that does not lead, with a client, from all others.
+    /// A follower and a client are isolated from all other hosts.
     FollowerAlone,
-    /// Nobody hears the leader, who hears all.
+    /// The leader receives packets, but all that it sends are dropped.
     LeaderUnreachable,
-    /// The leader hears nobody, and all hear it.
+    /// The leader can send packets, but receives none.
     LeaderDeaf,
 }
 
-/// For so long there is a cut: longer than it takes to find another leader.
+/// The duration of a partition, which is longer than an election takes.
 const CUT_FOR: Duration = Duration::from_millis(700);
 
-/// F11 with five hosts, and clients on each side: the smaller side answers nothing. In every other
-/// round nobody changes anything when the cut is made: then the leader has nothing unissued, and
-/// could answer what counts.
+/// F11: partitions five hosts, with clients on each side. The minority must answer nothing. In
+/// every other round there are no writes when the partition starts, so the leader has no
+/// uncommitted commands and could wrongly answer reads.
 #[must_use]
 pub fn sides(rounds: u32) -> Option<Reached> {
     const HOSTS: usize = 5;
@@ -40,11 +40,7 @@ pub fn sides(rounds: u32) -> Option<Reached> {
         Cut::FollowerAlone,
     ];
     let mut scene = Scene::on_network(HOSTS, 1)?;
-    let mut reached = Reached::new(
-        "F11 cuts between sides, five hosts",
-        rounds,
-        "packets dropped",
-    );
+    let mut reached = Reached::new("F11 partition, five hosts", rounds, "packets dropped");
     for (round, cut) in (0..rounds).zip(CUTS.into_iter().cycle()) {
         let leader = scene.cluster.leader(scene.server);
         let other = (leader + 1 + pick(round, HOSTS - 1)) % HOSTS;
@@ -54,7 +50,7 @@ pub fn sides(rounds: u32) -> Option<Reached> {
             Cut::FollowerAlone => [other].into(),
         };
         let ways = ways(&side, HOSTS, cut);
-        // Clients that are on the side which is cut off.
+        // These clients are on the minority side.
         let is_quiet = round % 2 == 0;
         let inside = scene.load_at(HOSTS, if is_quiet { READERS } else { LIGHT });
         if is_quiet {
@@ -71,11 +67,11 @@ pub fn sides(rounds: u32) -> Option<Reached> {
         work_for(CUT_FOR);
         let ended = Instant::now();
         let dropped = scene.network().heal();
-        assert!(dropped > 0, "{cut:?} met no packet");
+        assert!(dropped > 0, "{cut:?} dropped no packets");
         reached.effective.0 += dropped;
         let history = inside.stop();
         let answered = history.answered_within(begun, ended);
-        assert_eq!(answered, 0, "answered by the smaller side, {cut:?}");
+        assert_eq!(answered, 0, "the minority answered requests during {cut:?}");
         scene.ends(history);
         scene.is_healed();
     }
@@ -83,12 +79,12 @@ pub fn sides(rounds: u32) -> Option<Reached> {
     Some(reached)
 }
 
-/// All ways between a side, on which the node behind the hosts is, and the other hosts; or those of
-/// one direction.
+/// Returns the (sender, receiver) pairs to block between `side` and the other hosts. The clients'
+/// node, whose index is `hosts`, belongs to `side`.
 fn ways(side: &BTreeSet<usize>, hosts: usize, cut: Cut) -> Vec<(usize, usize)> {
     let mut ways = Vec::new();
     for other in (0..hosts).filter(|host| !side.contains(host)) {
-        // The client hears nobody of the other side, and is not heard there.
+        // The clients are always cut off from the other side in both directions.
         ways.extend([(hosts, other), (other, hosts)]);
         for one in side {
             if cut != Cut::LeaderDeaf {
@@ -102,27 +98,26 @@ fn ways(side: &BTreeSet<usize>, hosts: usize, cut: Cut) -> Vec<(usize, usize)> {
     ways
 }
 
-/// Which hosts still hear each other.
+/// The links that remain during a partial partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Shape {
-    /// All hear one that does not lead, and it all; no others hear each other. The leader lives,
-    /// and has lost its quorum.
+    /// Hosts can reach only one follower, the hub. The leader is alive but has lost its quorum.
     Star,
-    /// The same around one that was away and lacks what was done, without the leader.
+    /// Like `Star`, but the hub lags behind and the leader is isolated completely.
     StarOfTheLate,
-    /// Each hears its two neighbours in a row, with the leader at its end.
+    /// The hosts form a line with the leader at one end, and each reaches only its neighbours.
     Chain,
 }
 
-/// F12: partial cuts, in which some hosts hear each other and others do not, of this many hosts.
+/// F12: partial partitions, in which each host can reach only some of the others.
 #[must_use]
 pub fn partial(rounds: u32, hosts: usize) -> Option<Reached> {
     const SHAPES: [Shape; 3] = [Shape::Star, Shape::StarOfTheLate, Shape::Chain];
     let mut scene = Scene::on_network(hosts, 0)?;
     let fault = if hosts == 3 {
-        "F12 partial cuts, three hosts"
+        "F12 partial partition, three hosts"
     } else {
-        "F12 partial cuts, five hosts"
+        "F12 partial partition, five hosts"
     };
     let mut reached = Reached::new(fault, rounds, "packets dropped");
     scene.load(LIGHT);
@@ -153,7 +148,7 @@ pub fn partial(rounds: u32, hosts: usize) -> Option<Reached> {
         reached.away.push(scene.time_to_answer());
         is_calm(&mut scene);
         let dropped = scene.network().heal();
-        assert!(dropped > 0, "{shape:?} met no packet");
+        assert!(dropped > 0, "{shape:?} dropped no packets");
         reached.effective.0 += dropped;
         scene.is_healed();
     }
@@ -161,7 +156,7 @@ pub fn partial(rounds: u32, hosts: usize) -> Option<Reached> {
     Some(reached)
 }
 
-/// All ways from and to one host.
+/// Returns all (sender, receiver) pairs that involve `host`.
 fn around(host: usize, hosts: usize) -> Vec<(usize, usize)> {
     (0..hosts)
         .filter(|other| *other != host)
@@ -169,7 +164,7 @@ fn around(host: usize, hosts: usize) -> Vec<(usize, usize)> {
         .collect()
 }
 
-/// Once there is a leader, the others do not go on electing.
+/// Asserts that elections stop once there is a leader.
 fn is_calm(scene: &mut Scene) {
     const CHANGES_MAX: u64 = 2;
     let changes = |scene: &Scene| {

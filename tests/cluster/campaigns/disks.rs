@@ -1,4 +1,4 @@
-//! F6, F7 and F8: disks whose syncs fail, that are full, or that take long.
+//! F6, F7 and F8: failing syncs, full disks and slow disks.
 
 use cmsl_harness::{free_addresses, until};
 use std::fs::File;
@@ -12,11 +12,11 @@ use super::super::tracer::{self, Tracer};
 use super::{Reached, Scene, pick, work_for};
 
 const HOSTS: usize = 3;
-/// Enough in flight that there is something unsynced at any time.
+/// Keeps enough requests in flight that some data is always unsynced.
 const BUSY: Manner = Manner { depth: 4, ..LIGHT };
 
-/// F6: a sync fails once, early or late, of the leader or another. The kernel ends with a line that
-/// says so; what was not synced is lost, as when the power goes, before it is started again.
+/// F6: one sync fails, on the leader or on a follower. The kernel must exit with an error that
+/// names the file. Before it restarts, the unsynced data is removed, as in a power failure.
 #[must_use]
 pub fn failing(rounds: u32, hosts: usize) -> Option<Reached> {
     if !tracer::is_available() {
@@ -28,7 +28,7 @@ pub fn failing(rounds: u32, hosts: usize) -> Option<Reached> {
     } else {
         "F6 failing sync, three hosts"
     };
-    let mut reached = Reached::new(fault, rounds, "syncs that failed");
+    let mut reached = Reached::new(fault, rounds, "failed syncs");
     scene.load(BUSY);
     for round in 0..rounds {
         let leader = scene.cluster.leader(scene.server);
@@ -92,11 +92,11 @@ pub fn slow(rounds: u32, sync: Duration) -> Option<Reached> {
     Some(reached)
 }
 
-/// A small file system of its own, gone at the end.
+/// A small tmpfs file system, which is unmounted when dropped.
 pub struct SmallDisk(PathBuf);
 
 impl SmallDisk {
-    /// None where the machine does not allow it.
+    /// Mounts the file system. Returns `None` if this machine does not permit it.
     #[must_use]
     pub fn at(folder: &Path) -> Option<Self> {
         std::fs::create_dir_all(folder).unwrap();
@@ -112,7 +112,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Its user is killed later than this; a lazy end waits for it.
+        // The host that uses the disk is killed later, so the unmount must be lazy.
         let _ = Command::new("umount").arg("-l").arg(&self.0).status();
     }
 }
@@ -124,9 +124,9 @@ fn mount(options: &str, folder: &Path) -> bool {
     output.is_ok_and(|output| output.status.success())
 }
 
-/// F7: the disk of each host in turn is full, then those of all. A host without room says so and
-/// waits; the others go on, if they are a quorum. With some room everything is there without a
-/// restart, and what is written then is there at the next start.
+/// F7: fills the disk of each host in turn, then all disks. A host with a full disk must log this
+/// and wait, while the others continue if they form a quorum. Once there is space, the host must
+/// recover without a restart, and its later writes must survive a restart.
 #[must_use]
 pub fn full(rounds: u32, hosts: usize) -> Option<Reached> {
     let name = if hosts == 1 {
@@ -134,7 +134,7 @@ pub fn full(rounds: u32, hosts: usize) -> Option<Reached> {
     } else {
         "F7 full disks, three hosts"
     };
-    let mut reached = Reached::new(name, rounds, "waits for room");
+    let mut reached = Reached::new(name, rounds, "hosts out of space");
     for round in 0..rounds {
         let which = round as usize % (hosts + 1);
         let small: Vec<usize> = (0..hosts)
@@ -150,7 +150,7 @@ pub fn full(rounds: u32, hosts: usize) -> Option<Reached> {
         scene.load(Manner { depth: 64, ..LIGHT });
         // Once a majority waits, the last host may have nothing to write.
         let expected = small.len().min(hosts - hosts / 2);
-        until("hosts without room", || {
+        until("hosts with a full disk", || {
             let waits = |host: &&usize| scene.cluster.log(**host).contains("the disk is full");
             (small.iter().filter(waits).count() >= expected).then_some(())
         });

@@ -1,6 +1,6 @@
-//! F3 and F4: the files of a host that is down are cut at their end, or changed in the middle.
+//! F3 and F4: the logs of a stopped host are truncated or corrupted.
 //!
-//! All replicas are level before the host goes down: what it forgets the others know.
+//! All replicas have caught up before the host stops, so the others have whatever it loses.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -9,26 +9,27 @@ use super::super::load::LIGHT;
 use super::{Reached, Scene, pick};
 
 const HOSTS: usize = 3;
-/// The header of a segment, and of a record.
+/// The sizes of a segment header and of a record header, in bytes.
 const SEGMENT_HEADER: usize = 56;
 const RECORD_HEADER: usize = 24;
-/// Beside a log, and where in it stands up to which record the log was durable.
+/// The file next to a log that holds the number of the last synced record, and the offset of that
+/// number in the file.
 const MARK: &str = "durable";
 const MARKED: usize = 40;
-/// A log is cut in one of so many records.
+/// A log is truncated within this many records of its end.
 const CUT_IN_LAST: usize = 3;
 
-/// A record in the file of a log.
+/// The position and header of a record in a log file.
 #[derive(Clone, Copy, Debug)]
 struct Record {
     from: usize,
     to: usize,
     number: u64,
-    /// How far the log was durable when it was written.
+    /// The number of the last synced record when this one was written.
     durable: u64,
 }
 
-/// The records in the bytes of a log, of which all are good.
+/// Parses the records of an intact log.
 fn records(bytes: &[u8]) -> Vec<Record> {
     let u64_at = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().unwrap());
     let mut records = Vec::new();
@@ -44,11 +45,12 @@ fn records(bytes: &[u8]) -> Vec<Record> {
         });
         from = to;
     }
-    assert_eq!(from, bytes.len(), "whole records");
+    assert_eq!(from, bytes.len(), "the log ends within a record");
     records
 }
 
-/// What has a name that begins so, in order; nothing if the folder is not there.
+/// Returns the sorted entries of a folder whose names start with `begin`. A missing folder has
+/// none.
 fn named(folder: &Path, begin: &str) -> Vec<PathBuf> {
     let all = fs::read_dir(folder).into_iter().flatten();
     let all = all.map(|file| file.unwrap());
@@ -58,7 +60,7 @@ fn named(folder: &Path, begin: &str) -> Vec<PathBuf> {
     all
 }
 
-/// The logs of a host: the directory's and the ledger's, each the last of its files.
+/// Returns the last log segment of each server on a host: the directory and the ledger.
 fn logs(data: &Path) -> Vec<PathBuf> {
     let servers = named(data, "server-").into_iter();
     servers
@@ -66,8 +68,8 @@ fn logs(data: &Path) -> Vec<PathBuf> {
         .collect()
 }
 
-/// Makes a few commands that all hosts have, and takes one host down; gives the log whose turn it
-/// is.
+/// Replicates a few commands to all hosts, kills one host, and returns the log to damage in this
+/// round.
 fn take_down(scene: &mut Scene, round: u32) -> PathBuf {
     let host = round as usize % HOSTS;
     (0..3).for_each(|_| scene.probe.append_and_count());
@@ -78,12 +80,12 @@ fn take_down(scene: &mut Scene, round: u32) -> PathBuf {
     logs.swap_remove(turn)
 }
 
-/// F3: the last records of a log are cut at any byte; the host starts without a word, and the
-/// others tell it what it forgot.
+/// F3: truncates a log at an arbitrary byte of its last records. The host must start without
+/// reporting damage, and fetch the missing commands from the others.
 #[must_use]
 pub fn cut(rounds: u32) -> Reached {
     let mut scene = Scene::on_loopback(HOSTS);
-    let mut reached = Reached::new("F3 log cut at its end", rounds, "bytes cut off");
+    let mut reached = Reached::new("F3 truncated log", rounds, "bytes removed");
     for round in 0..rounds {
         let host = round as usize % HOSTS;
         let log = take_down(&mut scene, round);
@@ -93,8 +95,8 @@ pub fn cut(rounds: u32) -> Reached {
         let length = first + pick(round, bytes.len() - first);
         let file = File::options().write(true).open(&log).unwrap();
         file.set_len(length as u64).unwrap();
-        // As if they had not been synced: neither a mark nor the log that the replicas share says
-        // that they were.
+        // Pretend that the records were never synced: remove the evidence in the mark file and in
+        // the log that the replicas share.
         fs::remove_file(log.with_file_name(MARK)).unwrap();
         let shared = scene.cluster.data(host).join("shared");
         if let Some(log) = named(&shared, "log-").pop() {
@@ -115,13 +117,13 @@ pub fn cut(rounds: u32) -> Reached {
     reached
 }
 
-/// F4: a bit of a log is another. If something that follows says that the bit was durable, or the
-/// mark beside it, the host refuses to start, names the file and changes nothing in it; the others
-/// go on. With the bit as it was it starts.
+/// F4: flips a bit in a log. If a later record or the mark file shows that the bit was synced, the
+/// host must refuse to start, name the file and leave it unchanged, while the others continue. The
+/// host must start once the bit is restored.
 #[must_use]
 pub fn changed(rounds: u32) -> Reached {
     let mut scene = Scene::on_loopback(HOSTS);
-    let mut reached = Reached::new("F4 bits changed in a log", rounds, "refusals to start");
+    let mut reached = Reached::new("F4 bit flipped in a log", rounds, "refusals to start");
     for round in 0..rounds {
         let host = round as usize % HOSTS;
         let log = take_down(&mut scene, round);
@@ -148,17 +150,17 @@ pub fn changed(rounds: u32) -> Reached {
         scene.is_healed();
         scene.is_caught_up();
     }
-    assert!(reached.effective.0 > 0, "no change was seen");
+    assert!(reached.effective.0 > 0, "no flipped bit was detected");
     reached.answered = scene.end();
     reached
 }
 
-/// Whether what stands at this byte was durable, as something behind it says, or the mark, up to
-/// that number.
+/// Whether a later record or the mark file shows that the byte at `at` was synced. `marked` is the
+/// record number in the mark file.
 fn is_known_durable(bytes: &[u8], at: usize, marked: u64) -> bool {
     let records = records(bytes);
     let Some(changed) = records.iter().find(|one| (one.from..one.to).contains(&at)) else {
-        // The header was, before any record.
+        // The segment header is synced before any record is written.
         return !records.is_empty();
     };
     if changed.number <= marked {

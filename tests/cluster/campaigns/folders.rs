@@ -1,6 +1,6 @@
-//! F22: a host loses its data folder under load, and starts with an empty one.
+//! F22: a host loses its data folder under load, and restarts with an empty one.
 //!
-//! It stays out, so each round has a cluster of its own.
+//! The host stays excluded, so each round uses a new cluster.
 
 use cmsl_harness::until;
 use std::fs;
@@ -12,13 +12,14 @@ use super::super::load::LIGHT;
 use super::{Reached, Scene, work_for};
 
 const HOSTS: usize = 3;
-/// Clients work for so long before and after the loss.
+/// The time for which clients work before and after the loss.
 const WORK: Duration = Duration::from_millis(500);
 
-/// Each host has its turn; none where the machine has no network namespaces.
+/// Deletes the folder of each host in turn. Returns `None` if this machine cannot create network
+/// namespaces.
 #[must_use]
 pub fn lost(rounds: u32) -> Option<Reached> {
-    let mut reached = Reached::new("F22 data folder lost", rounds, "leaders without one");
+    let mut reached = Reached::new("F22 data folder lost", rounds, "leaders affected");
     for round in 0..rounds {
         let host = round as usize % HOSTS;
         let mut scene = Scene::on_network(HOSTS, 0)?;
@@ -29,7 +30,7 @@ pub fn lost(rounds: u32) -> Option<Reached> {
         fs::remove_dir_all(scene.cluster.data(host)).unwrap();
         scene.cluster.restart(host);
         reached.away.push(scene.time_to_answer());
-        let why = until("a host that takes no part", || {
+        let why = until("an excluded host", || {
             let address = &scene.cluster.addresses[host..=host];
             let mut absent = status::ask(address).ok()?.absent;
             absent

@@ -1,4 +1,4 @@
-//! F14: the leader stands still while others lead, and goes on.
+//! F14: the leader is paused, replaced, and then resumed.
 
 use std::time::Duration;
 
@@ -8,25 +8,21 @@ use super::super::load::{LIGHT, Recorder};
 use super::{Reached, Scene, pick, work_for};
 
 const HOSTS: usize = 3;
-/// Counts that wait at the door of the leader of old.
+/// The number of reads that are queued at the paused leader.
 const COUNTS: usize = 20;
 
-/// Stops the leader for a while each round. Clients count what is there while it stands still, and
-/// right after. In every other round nobody asks it to change anything: then it has nothing
-/// unissued, and could answer what counts.
+/// Pauses the leader in each round. Clients read during the pause and right after it. In every
+/// other round the leader receives no writes, so it has no uncommitted commands and could wrongly
+/// answer reads.
 #[must_use]
 pub fn run(rounds: u32, stands_still: &[Duration]) -> Reached {
     let mut scene = Scene::on_loopback(HOSTS);
-    // Others answered meanwhile, or there would be no end of the round.
-    let mut reached = Reached::new(
-        "F14 leader stands still",
-        rounds,
-        "leaders replaced meanwhile",
-    );
+    // A round ends only after other hosts have answered, so every round replaces a leader.
+    let mut reached = Reached::new("F14 paused leader", rounds, "leaders replaced");
     for round in 0..rounds {
         let is_quiet = round % 2 == 1;
         let leader = scene.cluster.leader(scene.server);
-        // It knows this leader, and asks it while it stands still and when it goes on.
+        // This client has only the leader's address, and sends requests to it during the pause.
         let mut devoted = Recorder::new(&scene.cluster.addresses[leader..=leader], scene.server);
         devoted.append_and_count();
         if is_quiet {

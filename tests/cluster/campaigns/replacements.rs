@@ -1,4 +1,4 @@
-//! F18: each host in turn is lost with its data, and another takes its place, under load.
+//! F18: each host in turn is lost with its data and replaced, under load.
 
 use cmsl_harness::until;
 use std::time::{Duration, Instant};
@@ -8,14 +8,14 @@ use super::super::load::LIGHT;
 use super::{Reached, Scene, work_for};
 
 const HOSTS: usize = 3;
-/// Clients work for so long before each loss.
+/// The time for which clients work before each loss.
 const WORK: Duration = Duration::from_secs(1);
 
-/// Each host has its turn, round after round, in one cluster; none where the machine has no network
-/// namespaces.
+/// Replaces one host per round, all in the same cluster. Returns `None` if this machine cannot
+/// create network namespaces.
 #[must_use]
 pub fn replaced(rounds: u32) -> Option<Reached> {
-    let mut reached = Reached::new("F18 host replaced", rounds, "of them led");
+    let mut reached = Reached::new("F18 host replaced", rounds, "leaders replaced");
     let mut scene = Scene::on_network(HOSTS, 0)?;
     for round in 0..rounds {
         let host = round as usize % HOSTS;
@@ -25,7 +25,7 @@ pub fn replaced(rounds: u32) -> Option<Reached> {
         let lost = Instant::now();
         scene.cluster.replace(host);
         reached.away.push(scene.time_to_answer());
-        until("a replica with a vote in its place", || {
+        until("the replacement to become a voter", || {
             let view = scene.cluster.view(scene.server)?;
             let votes = view.replicas.iter().filter(|(_, replica)| replica.votes);
             (votes.count() == HOSTS && view.replicas.len() == HOSTS).then_some(())
@@ -35,16 +35,14 @@ pub fn replaced(rounds: u32) -> Option<Reached> {
         let history = scene.stop_load();
         let [usual, meanwhile] =
             [(lost - WORK, lost), (lost, whole)].map(|within| slowest(&history, within));
-        eprintln!(
-            "99 of 100 answered within {usual:?}, and {meanwhile:?} while a host is replaced"
-        );
+        eprintln!("p99 latency: {usual:?} normally, {meanwhile:?} while a host is replaced");
         scene.ends(history);
     }
     reached.answered = scene.end();
     Some(reached)
 }
 
-/// In which time 99 of 100 requests were answered that were made then.
+/// Returns the 99th percentile of the latency of the requests that started in this interval.
 fn slowest(history: &History, (from, to): (Instant, Instant)) -> Duration {
     let then = history
         .0

@@ -1,4 +1,4 @@
-//! F16 and F21: a host behind a slow link, and more work than there is time for.
+//! F16 and F21: a host behind a slow link, and overload.
 
 use cmsl_harness::until;
 use std::time::{Duration, Instant};
@@ -7,14 +7,14 @@ use super::super::load::{LIGHT, Load, Manner};
 use super::{Reached, Scene, timed, work_for};
 
 const HOSTS: usize = 3;
-/// What goes through the link of the slow host.
+/// The bandwidth of the slow link, in kbit/s.
 const KILOBITS: u32 = 64;
-/// Requests of one measurement, and how long after one the next is due, whether or not that is
-/// answered.
+/// The number of requests in a measurement, and the interval at which they are due, whether or not
+/// earlier ones have been answered.
 const MEASURED: u32 = 200;
 const PACE: Duration = Duration::from_millis(5);
-/// A measurement ends after this time; what was not asked by then is late by what it would have
-/// waited.
+/// The time limit of a measurement. Requests that are unsent by then count with the delay that they
+/// have accumulated.
 const MEASURED_FOR: Duration = Duration::from_secs(5);
 
 /// F16: a follower and the leader are put behind a slow link in turn. A slow leader must be
@@ -24,7 +24,7 @@ const MEASURED_FOR: Duration = Duration::from_secs(5);
 pub fn slow_link(rounds: u32) -> Option<Reached> {
     let mut scene = Scene::on_network(HOSTS, 0)?;
     let name = "F16 one host behind 64 kbit/s";
-    let mut reached = Reached::new(name, rounds, "packets held back");
+    let mut reached = Reached::new(name, rounds, "packets delayed");
     let mut healthy = Vec::new();
     let mut beside = [Vec::new(), Vec::new()];
     for round in 0..rounds {
@@ -41,7 +41,7 @@ pub fn slow_link(rounds: u32) -> Option<Reached> {
         let slowest = slowest_but_one_in_a_hundred(&mut scene);
         beside[usize::from(is_leader)].push(slowest);
         let waited = scene.network().quicken(slow);
-        assert!(waited > 0, "nothing met the slow link");
+        assert!(waited > 0, "the slow link delayed no packets");
         reached.effective.0 += waited;
         scene.is_healed();
         scene.is_caught_up();
@@ -53,13 +53,13 @@ pub fn slow_link(rounds: u32) -> Option<Reached> {
         middle(&mut leaders),
     );
     eprintln!(
-        "99 % of requests within {healthy:?}, {others:?} beside a slow host, {leaders:?} after it led"
+        "p99 latency: {healthy:?} healthy, {others:?} slow follower, {leaders:?} slow ex-leader"
     );
     reached.answered = scene.end();
     Some(reached)
 }
 
-/// So many requests follow one upon the other where nobody else asks.
+/// The number of sequential requests in a measurement without other load.
 const ALONE: usize = 300;
 
 /// F16, at rest: a follower is behind a slow link, and a single client sends requests. Reports the
@@ -68,7 +68,7 @@ const ALONE: usize = 300;
 pub fn slow_link_at_rest(rounds: u32) -> Option<Reached> {
     let mut scene = Scene::on_network(HOSTS, 0)?;
     let name = "F16 one host behind 64 kbit/s, at rest";
-    let mut reached = Reached::new(name, rounds, "packets held back");
+    let mut reached = Reached::new(name, rounds, "packets delayed");
     let (mut healthy, mut beside) = (Vec::new(), Vec::new());
     for round in 0..rounds {
         let leader = scene.cluster.leader(scene.server);
@@ -78,17 +78,17 @@ pub fn slow_link_at_rest(rounds: u32) -> Option<Reached> {
         beside.push(one_after_the_other(&mut scene));
         reached.away.push(scene.time_to_answer());
         let waited = scene.network().quicken(slow);
-        assert!(waited > 0, "nothing met the slow link");
+        assert!(waited > 0, "the slow link delayed no packets");
         reached.effective.0 += waited;
         scene.is_caught_up();
     }
     let (healthy, beside) = (middle(&mut healthy), middle(&mut beside));
-    eprintln!("99 % of requests within {healthy:?}, and {beside:?} beside a slow host");
+    eprintln!("p99 latency: {healthy:?} healthy, {beside:?} with a slow follower");
     reached.answered = scene.end();
     Some(reached)
 }
 
-/// The slowest but one in a hundred of requests that follow one upon the other.
+/// Returns the 99th percentile of the latency of sequential requests.
 fn one_after_the_other(scene: &mut Scene) -> Duration {
     let ask = |_| {
         let begun = Instant::now();
@@ -109,7 +109,7 @@ fn middle(durations: &mut [Duration]) -> Duration {
         .unwrap_or_default()
 }
 
-/// How long it takes until another host leads and answers.
+/// Returns the time until another host leads and answers.
 fn bypassed(scene: &mut Scene, slow: usize) -> Duration {
     timed(|| {
         until("another leader", || {
@@ -137,15 +137,16 @@ fn slowest_but_one_in_a_hundred(scene: &mut Scene) -> Duration {
 }
 
 const WINDOW: Duration = Duration::from_millis(500);
-/// So many windows are measured before there is too much to do.
+/// The number of windows that are measured before the overload.
 const WINDOWS: usize = 6;
 
-/// So many requests of each client are in flight then: together far more than a leader lets wait.
+/// Requests in flight per client during the overload. The total far exceeds the leader's queue
+/// capacity.
 const CROWDED: usize = 1_000;
 
-/// F21: ten times the clients, and more in flight than a leader lets wait, for a while, in which
-/// the service does not break down. Then they leave without waiting for answers, and as much is
-/// answered as before.
+/// F21: overloads the leader with ten times as many clients for the time `lasts`, during which
+/// throughput must stay above 25% of normal. These clients then leave without waiting for replies,
+/// and throughput must return to 90% within `again_within`.
 #[must_use]
 pub fn overload(rounds: u32, lasts: Duration, again_within: Duration) -> Reached {
     let usual = Manner {
@@ -154,7 +155,11 @@ pub fn overload(rounds: u32, lasts: Duration, again_within: Duration) -> Reached
         pause: Duration::ZERO,
         ..LIGHT
     };
-    let mut reached = Reached::new("F21 ten times the clients", rounds, "requests meanwhile");
+    let mut reached = Reached::new(
+        "F21 ten times the clients",
+        rounds,
+        "requests during overload",
+    );
     for _ in 0..rounds {
         let mut scene = Scene::on_loopback(HOSTS);
         scene.load(usual);
@@ -173,7 +178,7 @@ pub fn overload(rounds: u32, lasts: Duration, again_within: Duration) -> Reached
         let windows = lasts.div_duration_f64(WINDOW);
         assert!(
             meanwhile as f64 >= before as f64 * windows / 4.0,
-            "{before} requests in {WINDOW:?} before, {meanwhile} in {lasts:?} of too much"
+            "{before} requests per {WINDOW:?} before, {meanwhile} in {lasts:?} of overload"
         );
         reached.effective.0 += meanwhile;
         scene.ends(crowd.leave());
@@ -193,7 +198,7 @@ pub fn overload(rounds: u32, lasts: Duration, again_within: Duration) -> Reached
     reached
 }
 
-/// How much is answered in a moment.
+/// Returns the number of requests that are answered in one window.
 fn goodput(scene: &Scene) -> u64 {
     let before = scene.answered();
     work_for(WINDOW);

@@ -1,4 +1,4 @@
-//! F1 and F20: hosts are killed, one or all at once, in the middle of work.
+//! F1 and F20: one host or all hosts are killed under load.
 
 use std::time::Duration;
 
@@ -7,8 +7,8 @@ use super::{Reached, Scene, pick, timed, work_for};
 
 const HOSTS: usize = 3;
 
-/// F1: kills the leader in most rounds, any host in the others, under load; restarts it before the
-/// next one.
+/// F1: kills a host under load, and restarts it before the next round. The host is the leader in
+/// most rounds, and an arbitrary one in the others.
 #[must_use]
 pub fn kills(rounds: u32) -> Reached {
     let mut scene = Scene::on_loopback(HOSTS);
@@ -21,7 +21,7 @@ pub fn kills(rounds: u32) -> Reached {
         } else {
             leader
         };
-        // Somewhere in the middle of what it does for its clients.
+        // Vary the point in a request at which the host is killed.
         work_for(Duration::from_micros(pick(round, 40_000) as u64));
         scene.cluster.kill(host);
         reached.away.push(scene.time_to_answer());
@@ -56,7 +56,7 @@ pub fn restarts(rounds: u32) -> Reached {
     }
     assert!(
         reached.effective.0 > 0,
-        "nobody worked when all were killed"
+        "no request was answered before any of the kills"
     );
     reached.answered = scene.end();
     reached

@@ -1,9 +1,9 @@
 #!/bin/sh
-# A machine with ssh and nothing else, in the network namespace that this is started in.
+# Simulates a machine that runs only an ssh server, in the current network namespace.
 #
 #   machine.sh FOLDER TOOLS     FOLDER holds its disk and its log; TOOLS has `systemctl`
 #
-# What it installs goes to FOLDER: this machine's own users, services and programs stay as they are.
+# Everything is installed under FOLDER, so the real machine's users, services and programs are unchanged.
 set -eu
 folder=$1
 tools=$2
