@@ -1,7 +1,7 @@
 //! Recordings in the forms that users have: other encodings, spreadsheet exports, archives and
 //! truncated files.
 
-use crate::harness::{Account, program, turn};
+use crate::harness::{Audit, program, turn};
 use crate::scene::{TICKS, lines, play, recording, sbs};
 use cmsl_tests::Cmsl;
 use std::process::Command;
@@ -193,7 +193,7 @@ fn all_sensors_of_a_cluster_read_a_pipe() {
             .into_command();
         command.stdin(output);
         assert_eq!(
-            Account::of(&cmsl_tests::run(command).expect_status(0)).text("track_hash"),
+            Audit::of(&cmsl_tests::run(command).expect_status(0)).text("track_hash"),
             clean
         );
     }

@@ -38,7 +38,7 @@ pub fn alone<S: AsRef<std::ffi::OsStr>>(words: impl IntoIterator<Item = S>) -> O
 
 /// Runs the program on the sample with `cmsl run`, and prints the longest service gap. `flags` go
 /// to `cmsl run`, and `words` to the program.
-pub fn cluster(flags: &[&str], words: &[&str]) -> Account {
+pub fn cluster(flags: &[&str], words: &[&str]) -> Audit {
     let _turn = turn();
     let data = tempfile::tempdir().unwrap();
     let outcome = Cmsl::new(["run"])
@@ -53,25 +53,25 @@ pub fn cluster(flags: &[&str], words: &[&str]) -> Account {
         .args(words)
         .run()
         .expect_status(0);
-    let account = Account::of(&outcome);
+    let account = Audit::of(&outcome);
     eprintln!("{flags:?}: the longest gap was {} s", account.gap_s());
     account
 }
 
 /// Returns the audit of a fault-free run of the sample.
-pub fn undisturbed() -> &'static Account {
-    static ACCOUNT: OnceLock<Account> = OnceLock::new();
+pub fn undisturbed() -> &'static Audit {
+    static ACCOUNT: OnceLock<Audit> = OnceLock::new();
     ACCOUNT.get_or_init(|| cluster(&[], &["--speed", "max"]))
 }
 
 /// The audit that the program prints as a JSON object at the end of a run.
 #[derive(Debug, Clone)]
-pub struct Account {
+pub struct Audit {
     object: Value,
     all: String,
 }
 
-impl Account {
+impl Audit {
     /// Parses the last line of standard output.
     pub fn of(outcome: &Outcome) -> Self {
         let last = outcome.stdout.lines().last().unwrap_or_default();

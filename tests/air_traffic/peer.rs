@@ -1,7 +1,7 @@
 //! Live feeds from other processes: the example's own `--replay`, and Debian's
 //! `dump1090-mutability`.
 
-use crate::harness::{Account, program, sample};
+use crate::harness::{Audit, program, sample};
 use cmsl_harness::{Process, free_addresses, until};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
@@ -9,11 +9,11 @@ use std::time::Duration;
 
 /// Runs the unreplicated program on a live feed and returns its audit. `words` must make the run
 /// stop, with `--once` or `--seconds`.
-fn heard(words: &[&str]) -> Account {
+fn heard(words: &[&str]) -> Audit {
     let mut command = Command::new(program());
     command.args(["--", "--unreplicated", "--json"]).args(words);
     let outcome = cmsl_tests::run(command).expect_status(0);
-    Account::of(&outcome)
+    Audit::of(&outcome)
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Runs without host failures, and invalid input.
 
-use crate::harness::{Account, alone, cluster, sample, undisturbed};
+use crate::harness::{Audit, alone, cluster, sample, undisturbed};
 use flate2::read::GzDecoder;
 use std::io::{Read, Write};
 
@@ -43,7 +43,7 @@ fn the_unreplicated_program_finds_the_same_tracks() {
         "--json",
     ])
     .expect_status(0);
-    Account::of(&outcome).assert_undisturbed_tracks();
+    Audit::of(&outcome).assert_undisturbed_tracks();
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn corrupt_lines_are_counted_skipped_and_reported_once() {
         .collect();
     assert_eq!(told.len(), 1, "{}", outcome.stderr);
     assert!(told[0].contains("3 of 32520"), "{}", told[0]);
-    Account::of(&outcome).assert_undisturbed_tracks();
+    Audit::of(&outcome).assert_undisturbed_tracks();
 }
 
 #[test]

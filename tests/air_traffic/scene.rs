@@ -2,7 +2,7 @@
 //! feed.
 
 use crate::frame::{Format, Frame, Item, Message, Splitter, Stamp};
-use crate::harness::{Account, alone};
+use crate::harness::{Audit, alone};
 use cmsl_tests::{Outcome, repository};
 use serde_json::Value;
 
@@ -86,11 +86,11 @@ impl Seen {
     }
 
     pub fn fixes(&self) -> i64 {
-        Account::of(&self.outcome).number("fixes")
+        Audit::of(&self.outcome).number("fixes")
     }
 
     pub fn hash(&self) -> String {
-        Account::of(&self.outcome).text("track_hash").to_owned()
+        Audit::of(&self.outcome).text("track_hash").to_owned()
     }
 
     pub fn aircraft(&self, hex: &str) -> &Value {

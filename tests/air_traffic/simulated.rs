@@ -1,6 +1,6 @@
 //! Runs the example in the simulator. Its Rust code must do all I/O through the simulated hosts.
 
-use crate::harness::{Account, alone, sample};
+use crate::harness::{Audit, alone, sample};
 use cmsl_tests::{Cmsl, Outcome, repository};
 use flate2::read::GzDecoder;
 
@@ -17,10 +17,10 @@ fn simulate(words: &[&str]) -> Outcome {
 }
 
 /// Parses the audit, skipping the lines that the simulator prints.
-fn account(outcome: &Outcome) -> Account {
+fn account(outcome: &Outcome) -> Audit {
     let lines: Vec<&str> = outcome.stdout.lines().collect();
     let of_program = lines.into_iter().filter(|line| !line.starts_with("-- "));
-    Account::of(&Outcome {
+    Audit::of(&Outcome {
         stdout: of_program.collect::<Vec<_>>().join("\n"),
         stderr: outcome.stderr.clone(),
         status: outcome.status,
@@ -37,7 +37,7 @@ fn the_same_seed_gives_the_same_run_and_each_run_the_same_tracks() {
         "--unreplicated",
         "--json",
     ];
-    let unreplicated = Account::of(&alone([&words[..], &["--speed", "max"]].concat()));
+    let unreplicated = Audit::of(&alone([&words[..], &["--speed", "max"]].concat()));
     let one = simulate(&["--seed", "1"]);
     assert_eq!(one.stdout, simulate(&["--seed", "1"]).stdout);
     // With seven hosts, the simulator can fail some without exceeding a tolerance.

@@ -1,7 +1,7 @@
 //! A `main` dies, and its orphaned sensors keep reading a live feed alongside the sensors of the
 //! next `main`.
 
-use crate::harness::{Account, alone, program, sample, turn};
+use crate::harness::{Audit, alone, program, sample, turn};
 use cmsl_harness::{Process, until};
 use cmsl_tests::programs::start_hosts;
 use flate2::read::GzDecoder;
@@ -47,7 +47,7 @@ fn orphaned_sensors_do_not_consume_their_successors_sequence_numbers() {
     let file = folder.path().join("feed");
     fs::write(&file, lines.concat()).unwrap();
     let words = ["--unreplicated", "--json", "--speed", "max", "--feed"];
-    let expected = Account::of(&alone(words.into_iter().chain(file.to_str())));
+    let expected = Audit::of(&alone(words.into_iter().chain(file.to_str())));
 
     let _turn = turn();
     let hosts = start_hosts(&program(), &[]);
@@ -73,7 +73,7 @@ fn orphaned_sensors_do_not_consume_their_successors_sequence_numbers() {
         have_ended(&folder.path().join("lost")).then_some(())
     });
     play(successors, &lines);
-    let account = Account::of(&next.join().unwrap());
+    let account = Audit::of(&next.join().unwrap());
     let hash = expected.text("track_hash");
     assert_eq!(account.text("track_hash"), hash, "{}", account.all());
     assert_eq!(account.number("lost"), 0, "{}", account.all());

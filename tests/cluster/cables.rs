@@ -19,7 +19,7 @@ fn a_disconnected_leader_is_replaced_and_catches_up() {
     for _ in 0..3 {
         let leader = cluster.leader(server);
         // The client must not connect through the host that will be disconnected.
-        let mut client = cluster.client_beside(leader);
+        let mut client = cluster.client_avoiding(leader);
         for _ in 0..20 {
             append(&mut client, server, next);
             next += 1;

@@ -1,12 +1,12 @@
 //! Short runs of the fault campaigns, with a few rounds each.
 
 use crate::campaigns::{
-    Reached, cuts, disks, files, folders, pauses, replacements, slowness, storms,
+    CampaignResults, cuts, disks, files, folders, pauses, replacements, slowness, storms,
 };
 use std::time::Duration;
 
 /// Prints the results of a campaign. Panics if the campaign could not run on this machine.
-fn shown(reached: Option<Reached>) {
+fn shown(reached: Option<CampaignResults>) {
     let reached = reached.expect("this fault needs root, nftables, tc and strace");
     eprintln!("{reached}");
 }

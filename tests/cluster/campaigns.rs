@@ -9,7 +9,7 @@
 //! - New requests are answered once the fault is removed.
 //! - The fault had an effect, for example that a partition dropped packets.
 //!
-//! Times are measured and reported in [`Reached`], never asserted: they depend on the machine.
+//! Times are measured and reported in [`CampaignResults`], never asserted: they depend on the machine.
 
 pub mod cuts;
 pub mod disks;
@@ -28,7 +28,7 @@ use cmsl_runtime::identity::ServerId;
 
 use super::harness::{Cluster, all, ledger};
 use super::history::History;
-use super::load::{Load, Manner, Recorder};
+use super::load::{Load, LoadOptions, Recorder};
 use super::network::Network;
 use crate::Dice;
 
@@ -37,7 +37,7 @@ const NEW_REQUESTS: usize = 10;
 
 /// The results of one campaign.
 #[derive(Debug)]
-pub struct Reached {
+pub struct CampaignResults {
     /// The name of the fault.
     pub fault: &'static str,
     /// The number of times that the fault was injected.
@@ -50,7 +50,7 @@ pub struct Reached {
     pub away: Vec<Duration>,
 }
 
-impl Reached {
+impl CampaignResults {
     /// Creates empty results. `counted` is the label of `effective`.
     #[must_use]
     pub fn new(fault: &'static str, rounds: u32, counted: &'static str) -> Self {
@@ -64,7 +64,7 @@ impl Reached {
     }
 }
 
-impl fmt::Display for Reached {
+impl fmt::Display for CampaignResults {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (count, what) = self.effective;
         let mut away = self.away.clone();
@@ -139,14 +139,14 @@ impl Scene {
     }
 
     /// Starts clients that can reach all hosts.
-    pub fn load(&mut self, manner: Manner) {
+    pub fn load(&mut self, manner: LoadOptions) {
         let load = Load::start(&self.cluster.addresses, self.server, None, manner);
         self.loads.push(load);
     }
 
     /// Starts clients in the namespace of a network node.
     #[must_use]
-    pub fn load_at(&self, node: usize, manner: Manner) -> Load {
+    pub fn load_at(&self, node: usize, manner: LoadOptions) -> Load {
         let namespace = self.network().namespace(node);
         Load::start(
             &self.cluster.addresses,
@@ -159,7 +159,7 @@ impl Scene {
     /// Waits until a host other than `host` leads, and returns a new session that does not connect
     /// to `host`.
     #[must_use]
-    pub fn newcomer_beside(&self, host: usize) -> Recorder {
+    pub fn new_session_avoiding(&self, host: usize) -> Recorder {
         until("another leader", || {
             let leader = self.cluster.view(self.server)?.leader?;
             (usize::from(leader.0) != host).then_some(())
@@ -198,14 +198,14 @@ impl Scene {
     }
 
     /// Checks that new requests are answered after a fault is removed.
-    pub fn is_healed(&mut self) {
+    pub fn assert_recovered(&mut self) {
         (0..NEW_REQUESTS).for_each(|_| self.probe.append_and_count());
         // The next partition needs live connections to affect.
-        self.cluster.all_hear();
+        self.cluster.wait_until_connected();
     }
 
     /// Stops the clients, and waits until all replicas have the same state.
-    pub fn is_caught_up(&mut self) {
+    pub fn wait_until_caught_up(&mut self) {
         self.unload();
         self.cluster.converged(self.server, self.hosts);
     }
@@ -213,7 +213,7 @@ impl Scene {
     /// Runs the final checks, and returns the number of answered requests.
     #[must_use]
     pub fn end(mut self) -> usize {
-        self.is_healed();
+        self.assert_recovered();
         self.end_without(0)
     }
 

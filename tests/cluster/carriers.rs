@@ -104,7 +104,7 @@ fn network() -> Network {
 /// Starts hosts, and waits until they all use multicast.
 fn started(network: &Network) -> (Cluster, Caller) {
     let cluster = Cluster::start_in(network.addresses(HOSTS), network.namespaces(HOSTS));
-    cluster.all_hear();
+    cluster.wait_until_connected();
     let mut caller = Caller::new(cluster.client());
     caller.until_served(asking(&cluster), |_, _| Multicast);
     (cluster, caller)

@@ -7,12 +7,12 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use cmsl_tests::cluster::campaigns::{
-    Reached, cuts, disks, files, folders, pauses, replacements, slowness, storms,
+    CampaignResults, cuts, disks, files, folders, pauses, replacements, slowness, storms,
 };
 use cmsl_tests::same_executable;
 
 /// Runs a campaign for a number of rounds. Returns `None` if this machine cannot inject the fault.
-type Campaign = fn(u32) -> Option<Reached>;
+type Campaign = fn(u32) -> Option<CampaignResults>;
 
 /// The durations for which leaders are paused.
 const PAUSES: [Duration; 5] = [

@@ -25,7 +25,7 @@ fn restart_with_reserve(cluster: &mut Cluster, hosts: &[usize], mib: &str) {
         cluster.kill(*host);
         cluster.restart(*host);
     }
-    cluster.all_hear();
+    cluster.wait_until_connected();
 }
 
 /// The count that `add` has returned, or the message of its exception.
@@ -53,7 +53,7 @@ fn await_log(cluster: &Cluster, host: usize, line: &str) {
 #[test]
 fn changes_are_refused_while_too_few_hosts_have_their_disk_reserve() {
     let mut cluster = Cluster::start(HOSTS);
-    cluster.all_hear();
+    cluster.wait_until_connected();
     let mut client = cluster.client();
     let servers = PROTOCOLS.map(|protocol| client.create(&greedy(3, protocol)).unwrap()[0]);
     let numbers = client.create(&ledger(3)).unwrap()[0];
@@ -107,7 +107,7 @@ fn with_small_disks(hosts: usize) -> (Cluster, Vec<SmallDisk>) {
     let disks: Vec<SmallDisk> = (0..hosts).map(disk).collect();
     disks.iter().for_each(|disk| disk.resize("8m"));
     (0..hosts).for_each(|host| cluster.restart(host));
-    cluster.all_hear();
+    cluster.wait_until_connected();
     (cluster, disks)
 }
 

@@ -93,7 +93,7 @@ pub fn is_closed(mut stream: TcpStream) {
 }
 
 /// Returns invalid inputs, each with a phrase that the receiving kernel must log.
-fn mischief(known: &Known) -> Vec<(Vec<u8>, &'static str)> {
+fn invalid_inputs(known: &Known) -> Vec<(Vec<u8>, &'static str)> {
     let kernel = |host| hello(PROTOCOL_VERSION, known, KERNEL, host);
     let client = || hello(PROTOCOL_VERSION, known, CLIENT, "client");
     let other = Known(known.0 ^ 1, known.1.clone(), known.2);
@@ -142,8 +142,8 @@ fn mischief(known: &Known) -> Vec<(Vec<u8>, &'static str)> {
 #[test]
 fn invalid_peers_are_rejected_without_affecting_others() {
     let mut cluster = Cluster::start(3);
-    cluster.all_hear();
-    let mut client = cluster.client_beside(1);
+    cluster.wait_until_connected();
+    let mut client = cluster.client_avoiding(1);
     let server = client.create(&ledger(3)).unwrap()[0];
     let target = cluster.addresses[0];
     let known = known(target);
@@ -157,7 +157,7 @@ fn invalid_peers_are_rejected_without_affecting_others() {
         stream
     });
     let mut next = 0;
-    for (bytes, why) in mischief(&known) {
+    for (bytes, why) in invalid_inputs(&known) {
         let lines = |text: String| text.lines().filter(|line| line.contains(why)).count();
         let before = lines(cluster.log(0));
         let mut stream = connect(target);
@@ -193,7 +193,7 @@ fn garbage_at_every_host_at_once_stops_nothing() {
     let server = client.create(&ledger(3)).unwrap()[0];
     append(&mut client, server, 1);
     let known = known(cluster.addresses[0]);
-    for (bytes, _) in mischief(&known) {
+    for (bytes, _) in invalid_inputs(&known) {
         let streams: Vec<TcpStream> = cluster
             .addresses
             .iter()

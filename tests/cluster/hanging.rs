@@ -26,7 +26,7 @@ fn hang(cluster: &Cluster, server: ServerId) -> Client {
 /// works, and that the hanging servers can be deleted.
 fn others_go_on(hanging: &ServerSpec) {
     let cluster = Cluster::start(hanging.replicas as usize);
-    cluster.all_hear();
+    cluster.wait_until_connected();
     let mut creator = cluster.client();
     let servers = creator.create(hanging).unwrap();
     let _callers: Vec<Client> = servers.iter().map(|one| hang(&cluster, *one)).collect();

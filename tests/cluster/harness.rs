@@ -170,14 +170,14 @@ impl Cluster {
     }
 
     /// Connects a client to any host except this one.
-    pub fn client_beside(&self, host: usize) -> Client {
+    pub fn client_avoiding(&self, host: usize) -> Client {
         let mut addresses = self.addresses.clone();
         addresses.remove(host);
         Client::connect(&addresses).unwrap()
     }
 
     /// Waits until each host can reach all others.
-    pub fn all_hear(&self) {
+    pub fn wait_until_connected(&self) {
         for address in &self.addresses {
             until("a host that reaches all others", || {
                 let mut client = Client::connect(&[*address]).ok()?;
@@ -235,7 +235,7 @@ pub fn ledger(replicas: u32) -> ServerSpec {
 /// Starts three hosts, and creates a ledger with a replica on each.
 pub fn with_ledger() -> (Cluster, Client, ServerId) {
     let cluster = Cluster::start(3);
-    cluster.all_hear();
+    cluster.wait_until_connected();
     let mut client = cluster.client();
     let server = client.create(&ledger(3)).unwrap()[0];
     cluster.converged(server, 3);

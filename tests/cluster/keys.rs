@@ -133,7 +133,7 @@ fn only_authorized_keys_can_access_a_cluster() {
     let (namespace, data) = (hosts.network.namespace(1), hosts.at("second"));
     let second = start_host_in(&namespace, &again, &data, elsewhere);
     until("a refusal", || {
-        second.log().contains("does not count").then_some(())
+        second.log().contains("is not valid").then_some(())
     });
     drop(second);
 

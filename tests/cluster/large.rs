@@ -15,7 +15,7 @@ const COMMANDS: usize = 6;
 #[test]
 fn a_state_larger_than_any_message_is_transferred_and_shown() {
     let mut cluster = Cluster::start(3);
-    let mut client = cluster.client_beside(0);
+    let mut client = cluster.client_avoiding(0);
     let server = client.create(&ledger(3)).unwrap()[0];
     append(&mut client, server, 1);
     cluster.converged(server, 3);

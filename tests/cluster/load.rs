@@ -117,7 +117,7 @@ impl Recorder {
 
 /// The parameters of a load.
 #[derive(Clone, Copy, Debug)]
-pub struct Manner {
+pub struct LoadOptions {
     /// The number of clients.
     pub clients: usize,
     /// Requests in flight per client.
@@ -129,7 +129,7 @@ pub struct Manner {
 }
 
 /// A light load.
-pub const LIGHT: Manner = Manner {
+pub const LIGHT: LoadOptions = LoadOptions {
     clients: 3,
     depth: 1,
     counts_in: 4,
@@ -137,14 +137,14 @@ pub const LIGHT: Manner = Manner {
 };
 
 /// A read-only load.
-pub const READERS: Manner = Manner {
+pub const READERS: LoadOptions = LoadOptions {
     counts_in: 1,
     ..LIGHT
 };
 
 /// Flags that stop the client threads.
 #[derive(Default)]
-struct Told {
+struct StopFlags {
     /// Send no more requests.
     stop: AtomicBool,
     /// Do not wait for outstanding replies either.
@@ -153,7 +153,7 @@ struct Told {
 
 /// A group of running clients.
 pub struct Load {
-    told: Arc<Told>,
+    told: Arc<StopFlags>,
     answered: Arc<AtomicU64>,
     threads: Vec<JoinHandle<History>>,
 }
@@ -166,9 +166,9 @@ impl Load {
         addresses: &[SocketAddr],
         server: ServerId,
         namespace: Option<&str>,
-        manner: Manner,
+        manner: LoadOptions,
     ) -> Self {
-        let (told, answered) = (Arc::<Told>::default(), Arc::<AtomicU64>::default());
+        let (told, answered) = (Arc::<StopFlags>::default(), Arc::<AtomicU64>::default());
         let (ready, started) = channel();
         let all_ready = Arc::new(Barrier::new(manner.clients));
         let threads = (0..manner.clients)
@@ -249,7 +249,7 @@ pub fn enter(namespace: &str) {
     .unwrap();
 }
 
-fn work(recorder: &mut Recorder, manner: Manner, told: &Told, answered: &AtomicU64) {
+fn work(recorder: &mut Recorder, manner: LoadOptions, told: &StopFlags, answered: &AtomicU64) {
     let mut asked = 0_u64;
     while !told.leave.load(Ordering::Relaxed) {
         let stops = told.stop.load(Ordering::Relaxed);

@@ -9,7 +9,7 @@ use cmsl_harness::{free_addresses, until};
 use cmsl_runtime::call::method;
 use cmsl_runtime::client::{CallError, ServerSpec};
 use cmsl_runtime::identity::{Replication, ServerId};
-use cmsl_tests::cluster::load::{LIGHT, Load, Manner};
+use cmsl_tests::cluster::load::{LIGHT, Load, LoadOptions};
 use rustix::process::Signal;
 use std::fs;
 use std::time::Duration;
@@ -28,7 +28,7 @@ fn spec() -> ServerSpec {
 
 fn start(spec: &ServerSpec) -> (Cluster, ServerId) {
     let cluster = Cluster::start(3);
-    cluster.all_hear();
+    cluster.wait_until_connected();
     let server = cluster.client().create(spec).unwrap()[0];
     (cluster, server)
 }
@@ -52,7 +52,7 @@ fn under_load(spec: &ServerSpec, faults: impl FnOnce(&mut Cluster, ServerId)) {
         &cluster.addresses,
         server,
         None,
-        Manner { depth: 4, ..LIGHT },
+        LoadOptions { depth: 4, ..LIGHT },
     );
     work_for(Duration::from_millis(100));
     faults(&mut cluster, server);
@@ -75,7 +75,7 @@ fn a_spare_takes_the_place_of_each_member_that_is_killed() {
                 cluster.kill(host);
                 assert!(!members(cluster, server, 2).contains(&host));
                 cluster.restart(host);
-                cluster.all_hear();
+                cluster.wait_until_connected();
             }
         });
     }
@@ -194,11 +194,11 @@ fn a_diverged_replica_is_reported_and_adopts_the_majority_state() {
 fn a_host_that_is_removed_gives_its_replica_to_another() {
     let (cluster, server) = start(&spec());
     let host = members(&cluster, server, 2)[1];
-    let mut client = cluster.client_beside(host);
+    let mut client = cluster.client_avoiding(host);
     append(&mut client, server, 1);
     client.remove_host(&format!("host{}", host + 1)).unwrap();
     until("two hosts", || {
-        (cluster.client_beside(host).hosts().unwrap().len() == 2).then_some(())
+        (cluster.client_avoiding(host).hosts().unwrap().len() == 2).then_some(())
     });
     assert!(!members(&cluster, server, 2).contains(&host));
     assert_eq!(all(&mut client, server), [1]);

@@ -45,7 +45,7 @@ fn a_host_with_an_empty_folder_does_not_vote() {
     let why = absence(&cluster, 1);
     assert!(why.contains("its data folder is empty"), "{why}");
     assert!(cluster.log(1).contains(&why), "{}", cluster.log(1));
-    let mut client = cluster.client_beside(1);
+    let mut client = cluster.client_avoiding(1);
     append(&mut client, server, 100);
     assert_eq!(all(&mut client, server), (0..=100).collect::<Vec<_>>());
     // Without its original folder, the host stays excluded after another restart.
@@ -148,7 +148,7 @@ fn a_cluster_bootstraps_only_when_all_its_hosts_are_up() {
     cluster.kill(0);
     cluster.restart(1);
     cluster.restart(0);
-    cluster.all_hear();
+    cluster.wait_until_connected();
     let mut client = cluster.client();
     let server = client.create(&ledger(3)).unwrap()[0];
     append(&mut client, server, 7);

@@ -99,7 +99,7 @@ fn a_paused_leader_returns_no_stale_reads() {
         cluster.converged(server, 3);
         let leader = cluster.leader(server);
         let mut reader = Client::connect(&cluster.addresses[leader..=leader]).unwrap();
-        let mut writer = cluster.client_beside(leader);
+        let mut writer = cluster.client_avoiding(leader);
         append(&mut writer, server, next);
         next += 1;
         assert_eq!(all(&mut reader, server), (0..next).collect::<Vec<_>>());

@@ -48,7 +48,7 @@ fn a_server_that_was_emptied_gives_its_disk_space_back() {
 #[test]
 fn compact_erases_removed_data_on_all_hosts_and_keeps_the_rest() {
     let mut cluster = Cluster::start(3);
-    cluster.all_hear();
+    cluster.wait_until_connected();
     let mut client = cluster.client();
     let servers = PROTOCOLS.map(|protocol| client.create(&greedy(3, protocol)).unwrap()[0]);
     let mut secret = Writer::new();

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use std::process::Command;
 
 /// The output and exit status of a simulated run of the ledger program.
-struct Showed {
+struct LedgerRun {
     stdout: String,
     stderr: String,
     status: Option<i32>,
 }
 
-impl Showed {
+impl LedgerRun {
     /// Returns the violation that the simulator reported, if any.
     fn found(&self) -> Option<&str> {
         let line = self
@@ -51,16 +51,16 @@ impl Showed {
 
 /// Books 3200 numbers, eight at a time. `main` fails if an acknowledged number is missing or
 /// duplicated.
-fn book(seed: u64, words: &[&str]) -> Showed {
+fn book(seed: u64, words: &[&str]) -> LedgerRun {
     book_under("executive", seed, words)
 }
 
-fn book_under(protocol: &str, seed: u64, words: &[&str]) -> Showed {
+fn book_under(protocol: &str, seed: u64, words: &[&str]) -> LedgerRun {
     let mut command = Command::new(env!("CARGO_BIN_EXE_cluster-program"));
     command.args(["sim", "--seed", &seed.to_string(), "--seconds", "600"]);
     command.args(words).args(["--", "book", "400", protocol]);
     let outcome = run(command);
-    Showed {
+    LedgerRun {
         stdout: outcome.stdout,
         stderr: outcome.stderr,
         status: outcome.status,
@@ -68,7 +68,7 @@ fn book_under(protocol: &str, seed: u64, words: &[&str]) -> Showed {
 }
 
 /// Runs with the given fault schedule instead of random faults.
-fn with_faults(seed: u64, faults: &str, words: &[&str]) -> Showed {
+fn with_faults(seed: u64, faults: &str, words: &[&str]) -> LedgerRun {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("given.faults");
     std::fs::write(&file, faults).unwrap();
@@ -121,7 +121,7 @@ fn program_survives_a_damaged_or_lost_disk() {
     }
 }
 
-fn comes_to_its_end(seeds: std::ops::Range<u64>) {
+fn assert_completes(seeds: std::ops::Range<u64>) {
     for seed in seeds {
         let showed = book(seed, &[]);
         showed.holds(&format!("seed {seed}"));
@@ -141,13 +141,13 @@ fn ledger_with_two_logical_replicas_completes_under_faults() {
 
 #[test]
 fn program_completes_under_tolerated_faults() {
-    comes_to_its_end(0..2);
+    assert_completes(0..2);
 }
 
 #[test]
 #[ignore = "takes long"]
 fn program_completes_under_tolerated_faults_with_more_seeds() {
-    comes_to_its_end(2..12);
+    assert_completes(2..12);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use std::sync::Once;
 use std::time::{Duration, Instant};
 
 /// Timeout for a command. It allows for a first build of the runtime on a slow machine.
-const WITHIN: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Cargo settings for the test programs and their runtime. An unoptimised build takes a fifth of
 /// the time, and few tests are CPU-bound.
@@ -127,14 +127,14 @@ pub fn run(mut command: Command) -> Outcome {
         .unwrap_or_else(|why| panic!("cannot start {command:?}: {why}"));
     let stdout = reader(child.stdout.take());
     let stderr = reader(child.stderr.take());
-    let deadline = Instant::now() + WITHIN;
+    let deadline = Instant::now() + TIMEOUT;
     let status: ExitStatus = loop {
         if let Some(status) = child.try_wait().unwrap() {
             break status;
         }
         if Instant::now() > deadline {
             let _ = child.kill();
-            panic!("{command:?} did not exit within {} s", WITHIN.as_secs());
+            panic!("{command:?} did not exit within {} s", TIMEOUT.as_secs());
         }
         std::thread::sleep(Duration::from_millis(5));
     };

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use super::super::load::{LIGHT, READERS};
-use super::{Reached, Scene, pick, work_for};
+use super::{CampaignResults, Scene, pick, work_for};
 
 /// The kind of partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ const CUT_FOR: Duration = Duration::from_millis(700);
 /// every other round there are no writes when the partition starts, so the leader has no
 /// uncommitted commands and could wrongly answer reads.
 #[must_use]
-pub fn sides(rounds: u32) -> Option<Reached> {
+pub fn sides(rounds: u32) -> Option<CampaignResults> {
     const HOSTS: usize = 5;
     const CUTS: [Cut; 5] = [
         Cut::LeaderAlone,
@@ -40,7 +40,7 @@ pub fn sides(rounds: u32) -> Option<Reached> {
         Cut::FollowerAlone,
     ];
     let mut scene = Scene::on_network(HOSTS, 1)?;
-    let mut reached = Reached::new("F11 partition, five hosts", rounds, "packets dropped");
+    let mut reached = CampaignResults::new("F11 partition, five hosts", rounds, "packets dropped");
     for (round, cut) in (0..rounds).zip(CUTS.into_iter().cycle()) {
         let leader = scene.cluster.leader(scene.server);
         let other = (leader + 1 + pick(round, HOSTS - 1)) % HOSTS;
@@ -73,7 +73,7 @@ pub fn sides(rounds: u32) -> Option<Reached> {
         let answered = history.answered_within(begun, ended);
         assert_eq!(answered, 0, "the minority answered requests during {cut:?}");
         scene.ends(history);
-        scene.is_healed();
+        scene.assert_recovered();
     }
     reached.answered = scene.end();
     Some(reached)
@@ -104,35 +104,35 @@ enum Shape {
     /// Hosts can reach only one follower, the hub. The leader is alive but has lost its quorum.
     Star,
     /// Like `Star`, but the hub lags behind and the leader is isolated completely.
-    StarOfTheLate,
+    StarWithLaggingHub,
     /// The hosts form a line with the leader at one end, and each reaches only its neighbours.
     Chain,
 }
 
 /// F12: partial partitions, in which each host can reach only some of the others.
 #[must_use]
-pub fn partial(rounds: u32, hosts: usize) -> Option<Reached> {
-    const SHAPES: [Shape; 3] = [Shape::Star, Shape::StarOfTheLate, Shape::Chain];
+pub fn partial(rounds: u32, hosts: usize) -> Option<CampaignResults> {
+    const SHAPES: [Shape; 3] = [Shape::Star, Shape::StarWithLaggingHub, Shape::Chain];
     let mut scene = Scene::on_network(hosts, 0)?;
     let fault = if hosts == 3 {
         "F12 partial partition, three hosts"
     } else {
         "F12 partial partition, five hosts"
     };
-    let mut reached = Reached::new(fault, rounds, "packets dropped");
+    let mut reached = CampaignResults::new(fault, rounds, "packets dropped");
     scene.load(LIGHT);
     for (round, shape) in (0..rounds).zip(SHAPES.into_iter().cycle()) {
         let leader = scene.cluster.leader(scene.server);
         let row: Vec<usize> = (0..hosts).map(|step| (leader + step) % hosts).collect();
         let hub = row[1 + pick(round, hosts - 1)];
-        if shape == Shape::StarOfTheLate {
+        if shape == Shape::StarWithLaggingHub {
             scene.network().cut(&around(hub, hosts));
             work_for(CUT_FOR);
             scene.network().heal();
         }
         let hears = |one: usize, other: usize| match shape {
             Shape::Star => one == hub || other == hub,
-            Shape::StarOfTheLate => {
+            Shape::StarWithLaggingHub => {
                 (one == hub || other == hub) && one != leader && other != leader
             }
             Shape::Chain => {
@@ -146,11 +146,11 @@ pub fn partial(rounds: u32, hosts: usize) -> Option<Reached> {
             .collect();
         scene.network().cut(&all);
         reached.away.push(scene.time_to_answer());
-        is_calm(&mut scene);
+        assert_elections_stop(&mut scene);
         let dropped = scene.network().heal();
         assert!(dropped > 0, "{shape:?} dropped no packets");
         reached.effective.0 += dropped;
-        scene.is_healed();
+        scene.assert_recovered();
     }
     reached.answered = scene.end();
     Some(reached)
@@ -165,7 +165,7 @@ fn around(host: usize, hosts: usize) -> Vec<(usize, usize)> {
 }
 
 /// Asserts that elections stop once there is a leader.
-fn is_calm(scene: &mut Scene) {
+fn assert_elections_stop(scene: &mut Scene) {
     const CHANGES_MAX: u64 = 2;
     let changes = |scene: &Scene| {
         until("status", || {

@@ -7,18 +7,18 @@ use std::process::Command;
 use std::time::Duration;
 
 use super::super::harness::Cluster;
-use super::super::load::{LIGHT, Manner};
+use super::super::load::{LIGHT, LoadOptions};
 use super::super::tracer::{self, Tracer};
-use super::{Reached, Scene, pick, work_for};
+use super::{CampaignResults, Scene, pick, work_for};
 
 const HOSTS: usize = 3;
 /// Keeps enough requests in flight that some data is always unsynced.
-const BUSY: Manner = Manner { depth: 4, ..LIGHT };
+const BUSY: LoadOptions = LoadOptions { depth: 4, ..LIGHT };
 
 /// F6: one sync fails, on the leader or on a follower. The kernel must exit with an error that
 /// names the file. Before it restarts, the unsynced data is removed, as in a power failure.
 #[must_use]
-pub fn failing(rounds: u32, hosts: usize) -> Option<Reached> {
+pub fn failing(rounds: u32, hosts: usize) -> Option<CampaignResults> {
     if !tracer::is_available() {
         return None;
     }
@@ -28,7 +28,7 @@ pub fn failing(rounds: u32, hosts: usize) -> Option<Reached> {
     } else {
         "F6 failing sync, three hosts"
     };
-    let mut reached = Reached::new(fault, rounds, "failed syncs");
+    let mut reached = CampaignResults::new(fault, rounds, "failed syncs");
     scene.load(BUSY);
     for round in 0..rounds {
         let leader = scene.cluster.leader(scene.server);
@@ -51,7 +51,7 @@ pub fn failing(rounds: u32, hosts: usize) -> Option<Reached> {
             reached.away.push(scene.time_to_answer());
         }
         scene.cluster.restart(host);
-        scene.is_healed();
+        scene.assert_recovered();
     }
     assert_eq!(reached.effective.0, u64::from(rounds));
     reached.answered = scene.end();
@@ -61,12 +61,12 @@ pub fn failing(rounds: u32, hosts: usize) -> Option<Reached> {
 /// F8: each sync on the leader's disk, or on a follower's, is delayed by `sync`. Requests do not
 /// wait for that disk.
 #[must_use]
-pub fn slow(rounds: u32, sync: Duration) -> Option<Reached> {
+pub fn slow(rounds: u32, sync: Duration) -> Option<CampaignResults> {
     if !tracer::is_available() {
         return None;
     }
     let mut scene = Scene::on_loopback(HOSTS);
-    let mut reached = Reached::new("F8 slow syncs", rounds, "syncs delayed");
+    let mut reached = CampaignResults::new("F8 slow syncs", rounds, "syncs delayed");
     scene.load(BUSY);
     for round in 0..rounds {
         let leader = scene.cluster.leader(scene.server);
@@ -86,7 +86,7 @@ pub fn slow(rounds: u32, sync: Duration) -> Option<Reached> {
         until("a delayed sync", || (tracer.injected() > 0).then_some(()));
         tracer.detach();
         reached.effective.0 += tracer.injected();
-        scene.is_healed();
+        scene.assert_recovered();
     }
     reached.answered = scene.end();
     Some(reached)
@@ -128,13 +128,13 @@ fn mount(options: &str, folder: &Path) -> bool {
 /// and wait, while the others continue if they form a quorum. Once there is space, the host must
 /// recover without a restart, and its later writes must survive a restart.
 #[must_use]
-pub fn full(rounds: u32, hosts: usize) -> Option<Reached> {
+pub fn full(rounds: u32, hosts: usize) -> Option<CampaignResults> {
     let name = if hosts == 1 {
         "F7 full disk, one host"
     } else {
         "F7 full disks, three hosts"
     };
-    let mut reached = Reached::new(name, rounds, "hosts out of space");
+    let mut reached = CampaignResults::new(name, rounds, "hosts out of space");
     for round in 0..rounds {
         let which = round as usize % (hosts + 1);
         let small: Vec<usize> = (0..hosts)
@@ -147,7 +147,7 @@ pub fn full(rounds: u32, hosts: usize) -> Option<Reached> {
         cluster.set_variable("CMSL_DISK_RESERVE_MIB", "0");
         (0..hosts).for_each(|host| cluster.restart(host));
         let mut scene = Scene::with(cluster, None, hosts);
-        scene.load(Manner { depth: 64, ..LIGHT });
+        scene.load(LoadOptions { depth: 64, ..LIGHT });
         // Once a majority waits, the last host may have nothing to write.
         let expected = small.len().min(hosts - hosts / 2);
         until("hosts with a full disk", || {
@@ -160,7 +160,7 @@ pub fn full(rounds: u32, hosts: usize) -> Option<Reached> {
         }
         disks.iter().for_each(|disk| disk.resize("64m"));
         assert!((0..hosts).all(|host| scene.cluster.is_running(host)));
-        scene.is_healed();
+        scene.assert_recovered();
         small.iter().for_each(|host| scene.cluster.kill(*host));
         small.iter().for_each(|host| scene.cluster.restart(*host));
         reached.answered += scene.end();

@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use super::super::load::LIGHT;
-use super::{Reached, Scene, pick};
+use super::{CampaignResults, Scene, pick};
 
 const HOSTS: usize = 3;
 /// The sizes of a segment header and of a record header, in bytes.
@@ -73,7 +73,7 @@ fn logs(data: &Path) -> Vec<PathBuf> {
 fn take_down(scene: &mut Scene, round: u32) -> PathBuf {
     let host = round as usize % HOSTS;
     (0..3).for_each(|_| scene.probe.append_and_count());
-    scene.is_caught_up();
+    scene.wait_until_caught_up();
     scene.cluster.kill(host);
     let mut logs = logs(&scene.cluster.data(host));
     let turn = round as usize / HOSTS % logs.len();
@@ -83,9 +83,9 @@ fn take_down(scene: &mut Scene, round: u32) -> PathBuf {
 /// F3: truncates a log at an arbitrary byte of its last records. The host must start without
 /// reporting damage, and fetch the missing commands from the others.
 #[must_use]
-pub fn cut(rounds: u32) -> Reached {
+pub fn cut(rounds: u32) -> CampaignResults {
     let mut scene = Scene::on_loopback(HOSTS);
-    let mut reached = Reached::new("F3 truncated log", rounds, "bytes removed");
+    let mut reached = CampaignResults::new("F3 truncated log", rounds, "bytes removed");
     for round in 0..rounds {
         let host = round as usize % HOSTS;
         let log = take_down(&mut scene, round);
@@ -108,8 +108,8 @@ pub fn cut(rounds: u32) -> Reached {
         reached.away.push(scene.time_to_answer());
         let said = scene.cluster.log(host);
         scene.cluster.restart(host);
-        scene.is_healed();
-        scene.is_caught_up();
+        scene.assert_recovered();
+        scene.wait_until_caught_up();
         let says = scene.cluster.log(host);
         assert!(!says[said.len()..].contains("damaged"), "{says}");
     }
@@ -121,9 +121,9 @@ pub fn cut(rounds: u32) -> Reached {
 /// host must refuse to start, name the file and leave it unchanged, while the others continue. The
 /// host must start once the bit is restored.
 #[must_use]
-pub fn changed(rounds: u32) -> Reached {
+pub fn changed(rounds: u32) -> CampaignResults {
     let mut scene = Scene::on_loopback(HOSTS);
-    let mut reached = Reached::new("F4 bit flipped in a log", rounds, "refusals to start");
+    let mut reached = CampaignResults::new("F4 bit flipped in a log", rounds, "refusals to start");
     for round in 0..rounds {
         let host = round as usize % HOSTS;
         let log = take_down(&mut scene, round);
@@ -147,8 +147,8 @@ pub fn changed(rounds: u32) -> Reached {
         }
         reached.away.push(scene.time_to_answer());
         scene.cluster.restart(host);
-        scene.is_healed();
-        scene.is_caught_up();
+        scene.assert_recovered();
+        scene.wait_until_caught_up();
     }
     assert!(reached.effective.0 > 0, "no flipped bit was detected");
     reached.answered = scene.end();

@@ -9,7 +9,7 @@ use std::time::Duration;
 use cmsl_runtime::status;
 
 use super::super::load::LIGHT;
-use super::{Reached, Scene, work_for};
+use super::{CampaignResults, Scene, work_for};
 
 const HOSTS: usize = 3;
 /// The time for which clients work before and after the loss.
@@ -18,8 +18,8 @@ const WORK: Duration = Duration::from_millis(500);
 /// Deletes the folder of each host in turn. Returns `None` if this machine cannot create network
 /// namespaces.
 #[must_use]
-pub fn lost(rounds: u32) -> Option<Reached> {
-    let mut reached = Reached::new("F22 data folder lost", rounds, "leaders affected");
+pub fn lost(rounds: u32) -> Option<CampaignResults> {
+    let mut reached = CampaignResults::new("F22 data folder lost", rounds, "leaders affected");
     for round in 0..rounds {
         let host = round as usize % HOSTS;
         let mut scene = Scene::on_network(HOSTS, 0)?;

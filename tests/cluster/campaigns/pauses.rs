@@ -5,7 +5,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use super::super::load::{LIGHT, Recorder};
-use super::{Reached, Scene, pick, work_for};
+use super::{CampaignResults, Scene, pick, work_for};
 
 const HOSTS: usize = 3;
 /// The number of reads that are queued at the paused leader.
@@ -15,10 +15,10 @@ const COUNTS: usize = 20;
 /// other round the leader receives no writes, so it has no uncommitted commands and could wrongly
 /// answer reads.
 #[must_use]
-pub fn run(rounds: u32, stands_still: &[Duration]) -> Reached {
+pub fn run(rounds: u32, stands_still: &[Duration]) -> CampaignResults {
     let mut scene = Scene::on_loopback(HOSTS);
     // A round ends only after other hosts have answered, so every round replaces a leader.
-    let mut reached = Reached::new("F14 paused leader", rounds, "leaders replaced");
+    let mut reached = CampaignResults::new("F14 paused leader", rounds, "leaders replaced");
     for round in 0..rounds {
         let is_quiet = round % 2 == 1;
         let leader = scene.cluster.leader(scene.server);
@@ -26,13 +26,13 @@ pub fn run(rounds: u32, stands_still: &[Duration]) -> Reached {
         let mut devoted = Recorder::new(&scene.cluster.addresses[leader..=leader], scene.server);
         devoted.append_and_count();
         if is_quiet {
-            scene.is_caught_up();
+            scene.wait_until_caught_up();
         } else {
             scene.load(LIGHT);
         }
         scene.cluster.signal(leader, Signal::STOP);
         if is_quiet {
-            let mut newcomer = scene.newcomer_beside(leader);
+            let mut newcomer = scene.new_session_avoiding(leader);
             newcomer.append_and_count();
             scene.ends(newcomer.end());
         } else {
@@ -45,7 +45,7 @@ pub fn run(rounds: u32, stands_still: &[Duration]) -> Reached {
             devoted.hear(None);
         }
         scene.ends(devoted.end());
-        scene.is_healed();
+        scene.assert_recovered();
     }
     reached.effective.0 = u64::from(rounds);
     reached.answered = scene.end();

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::super::history::History;
 use super::super::load::LIGHT;
-use super::{Reached, Scene, work_for};
+use super::{CampaignResults, Scene, work_for};
 
 const HOSTS: usize = 3;
 /// The time for which clients work before each loss.
@@ -14,8 +14,8 @@ const WORK: Duration = Duration::from_secs(1);
 /// Replaces one host per round, all in the same cluster. Returns `None` if this machine cannot
 /// create network namespaces.
 #[must_use]
-pub fn replaced(rounds: u32) -> Option<Reached> {
-    let mut reached = Reached::new("F18 host replaced", rounds, "leaders replaced");
+pub fn replaced(rounds: u32) -> Option<CampaignResults> {
+    let mut reached = CampaignResults::new("F18 host replaced", rounds, "leaders replaced");
     let mut scene = Scene::on_network(HOSTS, 0)?;
     for round in 0..rounds {
         let host = round as usize % HOSTS;

@@ -3,8 +3,8 @@
 use cmsl_harness::until;
 use std::time::{Duration, Instant};
 
-use super::super::load::{LIGHT, Load, Manner};
-use super::{Reached, Scene, timed, work_for};
+use super::super::load::{LIGHT, Load, LoadOptions};
+use super::{CampaignResults, Scene, timed, work_for};
 
 const HOSTS: usize = 3;
 /// The bandwidth of the slow link, in kbit/s.
@@ -21,10 +21,10 @@ const MEASURED_FOR: Duration = Duration::from_secs(5);
 /// replaced. Reports the 99th percentile of the latency; the goal is at most twice that of a
 /// healthy cluster.
 #[must_use]
-pub fn slow_link(rounds: u32) -> Option<Reached> {
+pub fn slow_link(rounds: u32) -> Option<CampaignResults> {
     let mut scene = Scene::on_network(HOSTS, 0)?;
     let name = "F16 one host behind 64 kbit/s";
-    let mut reached = Reached::new(name, rounds, "packets delayed");
+    let mut reached = CampaignResults::new(name, rounds, "packets delayed");
     let mut healthy = Vec::new();
     let mut beside = [Vec::new(), Vec::new()];
     for round in 0..rounds {
@@ -33,18 +33,18 @@ pub fn slow_link(rounds: u32) -> Option<Reached> {
         let is_leader = round % 2 == 1;
         let other = 1 + round as usize / 2 % (HOSTS - 1);
         let slow = (leader + if is_leader { 0 } else { other }) % HOSTS;
-        healthy.push(slowest_but_one_in_a_hundred(&mut scene));
+        healthy.push(paced_p99_latency(&mut scene));
         scene.network().slow(slow, KILOBITS);
         if is_leader {
             reached.away.push(bypassed(&mut scene, slow));
         }
-        let slowest = slowest_but_one_in_a_hundred(&mut scene);
+        let slowest = paced_p99_latency(&mut scene);
         beside[usize::from(is_leader)].push(slowest);
         let waited = scene.network().quicken(slow);
         assert!(waited > 0, "the slow link delayed no packets");
         reached.effective.0 += waited;
-        scene.is_healed();
-        scene.is_caught_up();
+        scene.assert_recovered();
+        scene.wait_until_caught_up();
     }
     let [mut others, mut leaders] = beside;
     let (healthy, others, leaders) = (
@@ -65,22 +65,22 @@ const ALONE: usize = 300;
 /// F16, at rest: a follower is behind a slow link, and a single client sends requests. Reports the
 /// 99th percentile of the latency, with the same goal as [`slow_link`].
 #[must_use]
-pub fn slow_link_at_rest(rounds: u32) -> Option<Reached> {
+pub fn slow_link_at_rest(rounds: u32) -> Option<CampaignResults> {
     let mut scene = Scene::on_network(HOSTS, 0)?;
     let name = "F16 one host behind 64 kbit/s, at rest";
-    let mut reached = Reached::new(name, rounds, "packets delayed");
+    let mut reached = CampaignResults::new(name, rounds, "packets delayed");
     let (mut healthy, mut beside) = (Vec::new(), Vec::new());
     for round in 0..rounds {
         let leader = scene.cluster.leader(scene.server);
         let slow = (leader + 1 + round as usize % (HOSTS - 1)) % HOSTS;
-        healthy.push(one_after_the_other(&mut scene));
+        healthy.push(sequential_p99_latency(&mut scene));
         scene.network().slow(slow, KILOBITS);
-        beside.push(one_after_the_other(&mut scene));
+        beside.push(sequential_p99_latency(&mut scene));
         reached.away.push(scene.time_to_answer());
         let waited = scene.network().quicken(slow);
         assert!(waited > 0, "the slow link delayed no packets");
         reached.effective.0 += waited;
-        scene.is_caught_up();
+        scene.wait_until_caught_up();
     }
     let (healthy, beside) = (middle(&mut healthy), middle(&mut beside));
     eprintln!("p99 latency: {healthy:?} healthy, {beside:?} with a slow follower");
@@ -89,7 +89,7 @@ pub fn slow_link_at_rest(rounds: u32) -> Option<Reached> {
 }
 
 /// Returns the 99th percentile of the latency of sequential requests.
-fn one_after_the_other(scene: &mut Scene) -> Duration {
+fn sequential_p99_latency(scene: &mut Scene) -> Duration {
     let ask = |_| {
         let begun = Instant::now();
         scene.probe.ask(false);
@@ -120,7 +120,7 @@ fn bypassed(scene: &mut Scene, slow: usize) -> Duration {
     })
 }
 
-fn slowest_but_one_in_a_hundred(scene: &mut Scene) -> Duration {
+fn paced_p99_latency(scene: &mut Scene) -> Duration {
     let begun = Instant::now();
     let took = (0..MEASURED).map(|number| {
         let due = begun + PACE * number;
@@ -148,14 +148,14 @@ const CROWDED: usize = 1_000;
 /// throughput must stay above 25% of normal. These clients then leave without waiting for replies,
 /// and throughput must return to 90% within `again_within`.
 #[must_use]
-pub fn overload(rounds: u32, lasts: Duration, again_within: Duration) -> Reached {
-    let usual = Manner {
+pub fn overload(rounds: u32, lasts: Duration, again_within: Duration) -> CampaignResults {
+    let usual = LoadOptions {
         clients: 3,
         depth: 4,
         pause: Duration::ZERO,
         ..LIGHT
     };
-    let mut reached = Reached::new(
+    let mut reached = CampaignResults::new(
         "F21 ten times the clients",
         rounds,
         "requests during overload",
@@ -166,7 +166,7 @@ pub fn overload(rounds: u32, lasts: Duration, again_within: Duration) -> Reached
         let mut before: Vec<u64> = (0..WINDOWS).map(|_| goodput(&scene)).collect();
         before.sort_unstable();
         let before = before[WINDOWS / 2];
-        let manner = Manner {
+        let manner = LoadOptions {
             clients: 10 * usual.clients,
             depth: CROWDED,
             ..usual

@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-use super::super::load::{LIGHT, Manner};
-use super::{Reached, Scene, pick, timed, work_for};
+use super::super::load::{LIGHT, LoadOptions};
+use super::{CampaignResults, Scene, pick, timed, work_for};
 
 const HOSTS: usize = 3;
 
 /// F1: kills a host under load, and restarts it before the next round. The host is the leader in
 /// most rounds, and an arbitrary one in the others.
 #[must_use]
-pub fn kills(rounds: u32) -> Reached {
+pub fn kills(rounds: u32) -> CampaignResults {
     let mut scene = Scene::on_loopback(HOSTS);
-    let mut reached = Reached::new("F1 SIGKILL of one host", rounds, "leaders killed");
+    let mut reached = CampaignResults::new("F1 SIGKILL of one host", rounds, "leaders killed");
     for round in 0..rounds {
-        scene.load(Manner { depth: 4, ..LIGHT });
+        scene.load(LoadOptions { depth: 4, ..LIGHT });
         let leader = scene.cluster.leader(scene.server);
         let host = if round % 5 == 4 {
             pick(round, HOSTS)
@@ -27,8 +27,8 @@ pub fn kills(rounds: u32) -> Reached {
         reached.away.push(scene.time_to_answer());
         reached.effective.0 += u64::from(host == leader);
         scene.cluster.restart(host);
-        scene.is_healed();
-        scene.is_caught_up();
+        scene.assert_recovered();
+        scene.wait_until_caught_up();
     }
     assert!(reached.effective.0 > 0, "no leader was killed");
     reached.answered = scene.end();
@@ -37,10 +37,11 @@ pub fn kills(rounds: u32) -> Reached {
 
 /// F20: kills all hosts at once and restarts them in any order.
 #[must_use]
-pub fn restarts(rounds: u32) -> Reached {
+pub fn restarts(rounds: u32) -> CampaignResults {
     let mut scene = Scene::on_loopback(HOSTS);
-    let mut reached = Reached::new("F20 all hosts killed together", rounds, "kills under load");
-    scene.load(Manner { depth: 4, ..LIGHT });
+    let mut reached =
+        CampaignResults::new("F20 all hosts killed together", rounds, "kills under load");
+    scene.load(LoadOptions { depth: 4, ..LIGHT });
     for round in 0..rounds {
         let before = scene.answered();
         work_for(Duration::from_millis(20 + pick(round, 50) as u64));
