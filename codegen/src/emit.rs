@@ -1,12 +1,15 @@
-//! IR → Rust: one file a construct, one entry function.
+//! Translates the intermediate representation (IR) to Rust, with one file per construct.
 //!
-//! Emission decides nothing about meaning; it writes down what the IR says in the Rust that an
-//! engineer would have written. Printed code takes the **context last** everywhere
-//! (`Track::add_point(&this, point, cx)`), so that arguments may use it before the call does; state
-//! is read through `this.read(cx)?.field` and changed through
-//! `this.set(Track::CALLSIGN, value, cx)?` and
-//! `this.edit(Track::POINTS, ListEdit::Append(point), cx)?`, which log what a command did. It uses
-//! the runtime's prelude and nothing else of it.
+//! The code is built with `quote!`, and the `print` module turns it into text. Emission makes no
+//! semantic decisions: it writes the IR as the Rust that an engineer would have written. Generated
+//! code uses the runtime only through its prelude, and follows these conventions:
+//!
+//! - The context is always the **last** argument (`Track::add_point(&this, point, cx)`), so that
+//!   the other arguments can use it before the call borrows it.
+//! - State is read through `this.read(cx)?.field`.
+//! - State is modified through `this.set(Track::CALLSIGN, value, cx)?` and
+//!   `this.edit(Track::POINTS, ListEdit::Append(point), cx)?`, which record the changes of a
+//!   command.
 
 mod arguments;
 mod attempt;
@@ -48,37 +51,40 @@ use name::Names;
 pub use embed::embed;
 pub use service::{Derives, raised_by_servers, service};
 
-/// How many types may stand in one another where Rust is told nothing.
+/// Deepest nesting of types for which rustc's default recursion limit suffices.
 const RUST_TYPES_MAX: usize = 6;
-/// How many bases a class may have there, one above another.
+/// Longest chain of base classes for which rustc's default recursion limit suffices.
 const RUST_BASES_MAX: usize = 60;
 
 struct Emitter<'a> {
     program: &'a Program,
     names: Names,
-    /// What stands in each module.
+    /// The items of each module, indexed by `ModuleId`.
     contents: Vec<Contents>,
-    /// The path of the module that the program becomes; none if it is a crate.
+    /// Path of the Rust module that holds the program, or `None` if the program is a whole crate.
     module: Option<Tokens>,
-    /// What its enumerations and plain structs derive.
+    /// Traits that the program's enumerations derive.
     derives: Derives,
 }
 
-/// The Rust files of a program, by their names in `src/`.
+/// The generated Rust files of a program. Each field is named after its file in `src/`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Emitted {
     /// The program itself.
     pub main: String,
-    /// The plain structs for embedding Rust code, if there is such code; `externs.rs` must stand
-    /// beside it.
+    /// The plain structs for the Rust code behind `extern` declarations, if the program has any.
+    /// The crate then also needs `externs.rs`.
     pub data: Option<String>,
-    /// Where the lines of the program come from, as Rust.
+    /// The source map as a Rust table, for the runtime.
     pub positions: String,
-    /// The same, for tools.
+    /// The source map of `main`, for tools.
     pub map: SourceMap,
 }
 
-/// Prints a program. `name` is for logs.
+/// Generates the Rust files of a program. `name` identifies the program in logs.
+///
+/// # Errors
+/// Fails only if the compiler has a bug.
 #[must_use]
 pub fn emit(program: &Program, sources: &Sources, name: &str) -> Emitted {
     let emitter = Emitter {
@@ -97,11 +103,12 @@ pub fn emit(program: &Program, sources: &Sources, name: &str) -> Emitted {
     }
 }
 
-/// The source map as a Rust table.
+/// Returns the text of `positions.rs`. The table has an entry for every statement, so it is
+/// formatted directly, one entry per line.
 fn positions(map: &SourceMap, sources: &Sources) -> String {
     let mut text = String::from(
-        "//! Which line of `main.rs` comes from which position of the program's source.\n\n\
-         /// In ascending order of the lines; each holds up to the next.\n\
+        "//! Maps lines of `main.rs` to positions in the CMSL source.\n\n\
+         /// Sorted by line. Each entry applies up to the line of the next entry.\n\
          pub const POSITIONS: &[(u32, &str)] = &[\n",
     );
     let mut file = None;
@@ -128,7 +135,6 @@ fn positions(map: &SourceMap, sources: &Sources) -> String {
     text
 }
 
-/// Appends a number in decimal: there is one for each line of the program, so this has to be quick.
 fn push_number(text: &mut String, number: u32) {
     if number >= 10 {
         push_number(text, number / 10);
@@ -138,7 +144,7 @@ fn push_number(text: &mut String, number: u32) {
 
 impl Emitter<'_> {
     fn file(&self, name: &str) -> (String, SourceMap) {
-        let mut printer = Printer::new(&format!("The program `{name}`, as Rust."));
+        let mut printer = Printer::new(&format!("Generated from the CMSL program `{name}`."));
         printer.items(&self.head());
         let root = ModuleId::at(0);
         self.module(root, &mut printer);
@@ -153,7 +159,8 @@ impl Emitter<'_> {
         printer.finish()
     }
 
-    /// What stands before the items of the program.
+    /// Returns the crate attributes, module declarations and imports that precede the program's
+    /// items.
     fn head(&self) -> Tokens {
         let externals = self.program.has_externals();
         let externals = externals.then(|| {
@@ -162,8 +169,8 @@ impl Emitter<'_> {
                 mod externs;
             )
         });
-        // What Rust has to prove of a type, it proves of each type inside.
-        // A class holds its base.
+        // rustc proves a trait bound by recursing into every nested type, and the struct of a class
+        // contains the struct of its base.
         let mut classes = (0..self.program.classes.len()).map(ClassId::at);
         let deep = self.program.types.depth_max() > RUST_TYPES_MAX
             || classes.any(|id| self.program.ancestry(id).nth(RUST_BASES_MAX).is_some());
@@ -177,7 +184,7 @@ impl Emitter<'_> {
         }
     }
 
-    /// What the runtime must know of the program.
+    /// Returns the statics that describe the program to the runtime.
     fn tables(&self, name: &str) -> Tokens {
         let root = ModuleId::at(0);
         let all = (0..self.program.classes.len()).map(ClassId::at);
@@ -189,13 +196,13 @@ impl Emitter<'_> {
         let servers = commas(servers.map(|id| self.registration(id)));
         let (name, fingerprint) = (string(name), string(&self.interface()));
         rust! {
-            /// What the runtime knows of this code.
+            /// The classes and source positions of the program, for the runtime.
             static CODE: Code = Code {
                 classes: &[#classes],
                 positions: positions::POSITIONS,
             };
 
-            /// What the runtime knows of this program.
+            /// The server classes and entry point of the program, for the runtime.
             static PROGRAM: Program = Program {
                 name: #name,
                 fingerprint: #fingerprint,

@@ -1,12 +1,12 @@
-//! What a call carries: a tuple, or pairs of them, because the runtime knows tuples of twelve at
-//! most.
+//! Packs the arguments of a remote call into a tuple. The runtime implements its traits for tuples
+//! of up to twelve elements, so longer lists become nested `Many` pairs of tuples.
 
 use crate::format::{Append, Tokens, rust, tuple};
 
-/// The most that one tuple holds.
+/// Maximum number of elements in one tuple.
 const TUPLE_MAX: usize = 12;
 
-/// The values, or the names that take them.
+/// Packs expressions, or the patterns that bind them.
 pub(super) fn values<T: Append>(items: impl IntoIterator<Item = T>) -> Tokens {
     grouped(
         items.into_iter().collect(),
@@ -14,7 +14,7 @@ pub(super) fn values<T: Append>(items: impl IntoIterator<Item = T>) -> Tokens {
     )
 }
 
-/// Their types.
+/// Packs types in the same shape as `values`.
 pub(super) fn types<T: Append>(items: impl IntoIterator<Item = T>) -> Tokens {
     grouped(
         items.into_iter().collect(),
@@ -22,7 +22,7 @@ pub(super) fn types<T: Append>(items: impl IntoIterator<Item = T>) -> Tokens {
     )
 }
 
-/// By halves, so that no number of them makes a type deep.
+/// Splits the list in halves, so that the depth of the type grows only logarithmically.
 fn grouped<T: Append>(mut items: Vec<T>, both: &impl Fn(Tokens, Tokens) -> Tokens) -> Tokens {
     if items.len() <= TUPLE_MAX {
         return tuple(items.into_iter());

@@ -1,4 +1,5 @@
-//! `try`: the body becomes a closure, so that `?` in it leads to the catches.
+//! `try` statements. The body becomes a closure, so that a `?` inside it leads to the `catch`
+//! clauses.
 
 use super::body::{Attempt, BodyEmitter, Scope};
 use crate::format::{Tokens, rust};
@@ -17,7 +18,8 @@ impl BodyEmitter<'_> {
         self.scopes.pop();
         let catching = self.catches(catches);
         if !crossed {
-            // Nothing in it may tell the type, but `Ok(())` does.
+            // A body that never completes has no final `Ok(())` from which rustc could infer the
+            // closure's type.
             let ty = self.never_ends(body).then(|| rust!(-> Outcome<()>));
             return rust!(
                 if let Err(raised) = attempt(|| #ty { #code }) {
@@ -71,11 +73,11 @@ impl BodyEmitter<'_> {
     }
 }
 
-/// How code leaves a `try`'s body other than by its end or by an exception.
+/// The `return`, `break` and `continue` statements that leave the body of a `try`.
 #[derive(Default)]
 struct Jumps {
     returns: bool,
-    /// Labels outside the body, and whether it is `break` or `continue`.
+    /// Jump targets outside the body, each with `true` for `break` and `false` for `continue`.
     labels: Vec<(Label, bool)>,
 }
 
@@ -112,8 +114,8 @@ impl Jumps {
     }
 }
 
-/// Shows the blocks directly inside a statement, each with the label of the loop or switch that it
-/// is the body of.
+/// Visits the blocks directly inside a statement. The body of a loop or `switch` is passed with its
+/// label.
 pub(super) fn for_each_block(stmt: &Stmt, each: &mut dyn FnMut(Option<Label>, &Block)) {
     stmt.expressions(&mut |expr| for_each_timeout(expr, each));
     if let StmtKind::For { init, step, .. } = &stmt.kind {
@@ -161,7 +163,7 @@ pub(super) fn for_each_block(stmt: &Stmt, each: &mut dyn FnMut(Option<Label>, &B
     }
 }
 
-/// The same for the blocks of timeouts in an expression.
+/// Visits the timeout blocks inside an expression.
 fn for_each_timeout(expr: &Expr, each: &mut dyn FnMut(Option<Label>, &Block)) {
     expr.operands(&mut |operand| for_each_timeout(operand, each));
     if let ExprKind::Accept(accept) = &expr.kind

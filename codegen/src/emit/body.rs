@@ -1,5 +1,5 @@
-//! The state of emission inside one body: names of its variables, and how control leaves the
-//! closures of `try`.
+//! The emitter's state within one body: the names of its variables, and the enclosing loops and
+//! closures that a jump may have to leave.
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -9,51 +9,49 @@ use super::name;
 use crate::format::{Name, Position, Tokens, rust};
 use crate::ir::{self, ClassId, Label, ModuleId, Type};
 
-/// Prints one body.
+/// Generates the code of one body.
 pub(super) struct BodyEmitter<'a> {
     pub emitter: &'a Emitter<'a>,
-    /// The module in which the code stands.
+    /// The module that contains the body.
     pub here: ModuleId,
     pub locals: Vec<Name>,
-    /// The names of these without the `_` before, once they were asked for.
+    /// The names in `locals` without leading underscores, computed on first use.
     pub local_names: OnceCell<BTreeSet<String>>,
     pub body: &'a ir::Body,
-    /// What the body gives.
+    /// The return type.
     pub result: Type,
-    /// The loops, switches and closures around the code, the innermost last.
+    /// The enclosing loops, switches and closures, innermost last.
     pub scopes: Vec<Scope>,
 }
 
-/// What `break`, `continue` and `return` lead out of.
+/// A construct that `break`, `continue` or `return` can leave.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
-    /// A loop.
     Loop {
         label: Label,
-        /// The body is a block of its own, which `continue` leaves, because something follows in
-        /// each round.
+        /// Whether the body is a labelled block that `continue` breaks out of. This is needed when
+        /// a step or condition runs after each iteration.
         has_rounds: bool,
-        /// Printed code names the loop.
+        /// Whether a generated jump refers to the loop's label.
         is_named: bool,
     },
-    /// A `switch`.
     Switch {
         label: Label,
-        /// Printed code names it.
+        /// Whether a generated jump refers to the switch's label.
         is_named: bool,
     },
     /// A closure.
     Attempt(Attempt),
 }
 
-/// The closure around a `try`'s body, or around a whole body that is followed by postconditions.
+/// The kind of closure that wraps the body of a `try`, or a whole body that has postconditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Attempt {
-    /// Code in it leaves by `return` or jumps: it gives a `Flow`.
+    /// A `return`, `break` or `continue` leaves the closure, so it returns a `Flow`.
     Crossed,
-    /// Code in it runs to its end or raises.
+    /// The closure either runs to its end or raises an exception.
     Straight,
-    /// It is the whole body: `return` is its own.
+    /// The closure is the whole body, so `return` simply returns from it.
     Body,
 }
 
@@ -83,7 +81,7 @@ impl<'a> BodyEmitter<'a> {
         self.emitter.ty(ty, self.here)
     }
 
-    /// The struct of a class type.
+    /// Returns the path of the struct for a class type.
     pub(super) fn class_of(&self, ty: Type) -> Tokens {
         match ty {
             Type::Class(id) => self.emitter.class_path(id, self.here),
@@ -91,7 +89,7 @@ impl<'a> BodyEmitter<'a> {
         }
     }
 
-    /// `a: A, b: B,` for the parameters.
+    /// Returns the parameter list, as `a: A, b: B,`.
     pub(super) fn parameters(&self) -> Tokens {
         let parameters = self.body.parameter_ids().map(|id| {
             let local = &self.body.locals[id.index()];
@@ -103,13 +101,13 @@ impl<'a> BodyEmitter<'a> {
         parameters.collect()
     }
 
-    /// Whether a local may be moved out where it is last read: not out of a closure that only
-    /// borrows it.
+    /// Whether a local may be moved at its last use. It cannot be moved inside a closure, which
+    /// only borrows it.
     pub(super) fn may_move(&self) -> bool {
         self.attempt_around().is_none()
     }
 
-    /// The innermost closure around the code.
+    /// Returns the innermost enclosing closure.
     pub(super) fn attempt_around(&self) -> Option<Attempt> {
         self.scopes.iter().rev().find_map(|scope| match scope {
             Scope::Attempt(attempt) => Some(*attempt),
@@ -117,7 +115,6 @@ impl<'a> BodyEmitter<'a> {
         })
     }
 
-    /// The marker that maps the next lines to the source.
     pub(super) fn position(&self, span: cmsl_parser::Span) -> Position {
         Position(span)
     }

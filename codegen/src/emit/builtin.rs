@@ -18,7 +18,8 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// Functions with arguments, and methods: the first argument is the object.
+    /// Generates a built-in function that has arguments, or a built-in method. For a method, the
+    /// first argument is the receiver.
     fn of_a_value(&mut self, builtin: Builtin, object: &Expr, rest: &[Expr]) -> Code {
         use Builtin as B;
         match builtin {
@@ -45,8 +46,8 @@ impl BodyEmitter<'_> {
             B::ToString => {
                 let value = self.borrowed(object);
                 let (cx, value) = (value.cx, value.value());
-                // `format!` ends the loan of a place in the heap; a temporary would keep it to the
-                // end of the statement.
+                // `format!` releases its borrow of the heap at once; a temporary would hold the
+                // borrow until the end of the statement.
                 let template = string("{}");
                 Code::atom(rust!(Text::from(format!(#template, show(#value)))), cx)
             }
@@ -55,7 +56,8 @@ impl BodyEmitter<'_> {
                 let (cx, value) = (value.cx, value.value());
                 Code::fallible(rust!(int::abs(#value)), cx)
             }
-            // As functions of their type: a literal alone does not say which it is.
+            // Called as `f64::abs(x)`, because a method call on a float literal has an ambiguous
+            // type.
             B::Abs | B::IsNan => {
                 let value = self.owned(object);
                 let (cx, value) = (value.cx, value.value());
@@ -151,8 +153,8 @@ enum Takes {
     Value,
 }
 
-/// The Rust method behind a method of a predefined type, how it takes its arguments, and whether it
-/// may raise.
+/// Returns the name of the Rust method that implements a built-in method, how it takes its
+/// arguments, and whether it can raise an exception.
 fn method(builtin: Builtin) -> Option<(&'static str, Takes, bool)> {
     use Builtin as B;
     use Takes::{Reference, Str, Value};
@@ -189,7 +191,7 @@ fn method(builtin: Builtin) -> Option<(&'static str, Takes, bool)> {
     })
 }
 
-/// The function of the prelude's `math` behind a numeric function.
+/// Returns the function in the prelude's `math` module that implements a numeric built-in.
 fn mathematics(builtin: Builtin) -> Option<&'static str> {
     use Builtin as B;
     Some(match builtin {

@@ -1,5 +1,5 @@
-//! Calls of functions, methods and constructors, and templates. The context is the last argument
-//! everywhere.
+//! Calls of functions, methods and constructors, and format templates. The context is always the
+//! last argument.
 
 use super::body::BodyEmitter;
 use super::code::{Code, Cx};
@@ -9,7 +9,7 @@ use crate::ir::{
     TemplatePiece, Type,
 };
 
-/// The most values that one `format!` shows.
+/// Maximum number of values in one `format!`.
 const FORMATTED_MAX: usize = 64;
 
 impl BodyEmitter<'_> {
@@ -43,7 +43,7 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// Whether a variable of this body may stand before a function of its name.
+    /// Whether a variable of this body may shadow the function.
     fn hides(&self, function: &Name) -> bool {
         let plain = |name: &Name| name.as_str().trim_start_matches('_').to_owned();
         let names = || self.locals.iter().map(plain).collect();
@@ -52,7 +52,8 @@ impl BodyEmitter<'_> {
             || self.local_names.get_or_init(names).contains(&plain)
     }
 
-    /// The object of a call as `&Ref<the method's class>`: one object, which is there.
+    /// Generates the receiver of a call as a `&Ref` to `class`. The code checks that the reference
+    /// denotes exactly one object.
     pub(super) fn object_for(&mut self, object: &Expr, class: ClassId) -> Code {
         let place = match object.kind {
             ExprKind::This if object.ty == Type::Class(class) => {
@@ -145,7 +146,8 @@ impl BodyEmitter<'_> {
         Code::fallible(outcome, Cx::Writes)
     }
 
-    /// `new exception ()` and `new exception (message)`, and the errors likewise.
+    /// Generates `new exception ()` or `new exception (message)`, also for the other predefined
+    /// exception classes.
     fn predefined_exception(&mut self, class: Tokens, arguments: &[Expr]) -> Code {
         match arguments {
             [] => Code::fallible(rust!(#class::new(cx)), Cx::Writes),
@@ -187,8 +189,8 @@ impl BodyEmitter<'_> {
         pieces: &[TemplatePiece],
         arguments: &[Expr],
     ) -> Code {
-        // Arguments are evaluated left to right; one inside the heap is copied when a later one may
-        // change it.
+        // Arguments are evaluated left to right. An argument that lives in the heap is copied if a
+        // later argument may modify the heap.
         let mut later = Cx::Unused;
         let mut shown = Vec::new();
         for argument in arguments.iter().rev() {
@@ -198,8 +200,8 @@ impl BodyEmitter<'_> {
                 self.place(argument)
             };
             let cx = code.cx;
-            // A reference to a number inside the heap would keep the context borrowed; its value
-            // does not.
+            // A reference to a number in the heap would keep the context borrowed, so the block
+            // copies the number.
             let value = if later == Cx::Writes && super::ty::is_copy(argument.ty) {
                 let tokens = code.value();
                 rust!(&{ #tokens })
@@ -219,8 +221,8 @@ impl BodyEmitter<'_> {
     }
 }
 
-/// The text that a template gives. One with very many values is put together of several, each of
-/// them short enough for the Rust compiler, which takes the square of the time for a long one.
+/// Generates the string that a template produces. rustc takes quadratic time in the number of
+/// arguments of a `format!`, so a long template is concatenated from several short ones.
 fn formatted(pieces: &[TemplatePiece], values: Vec<Tokens>) -> Tokens {
     if values.is_empty() {
         return string(&pieces.iter().map(text_of).collect::<String>());

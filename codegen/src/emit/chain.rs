@@ -1,9 +1,10 @@
-//! Long chains of operators: statements that go on with what was computed so far.
+//! Long operator chains, generated as statements that update an accumulator. A *link* is one
+//! operator with its right operand.
 //!
-//! An expression of many thousand operands would be a tree that the Rust compiler cannot walk, and
-//! a function of as many statements would take it long. So the links stand in closures of a bounded
-//! size, one after the other; those whose operands nobody can watch being evaluated (literals,
-//! variables) go through a loop over an array.
+//! rustc overflows its stack on an expression with thousands of operands, and is slow on a function
+//! with thousands of statements. The links are therefore split into consecutive closures of bounded
+//! size. A run of operands without side effects (literals and variables) becomes a loop over an
+//! array.
 
 use super::body::{Attempt, BodyEmitter, Scope};
 use super::code::{Code, Cx, Level};
@@ -12,24 +13,26 @@ use super::ty::is_copy;
 use crate::format::{Tokens, commas, rust, string};
 use crate::ir::{Conversion, Expr, ExprKind, Link, LinkOp, Literal, Type};
 
-/// The most statements in a closure.
+/// Maximum number of statements in one closure.
 const LINKS_MAX: usize = 128;
-/// The fewest operands that stand in an array, and the most: they may stand on the stack.
+/// Minimum and maximum number of operands in one array. There is a maximum because the array may be
+/// on the stack.
 const ARRAY_MIN: usize = 8;
 const ARRAY_MAX: usize = 4096;
 
-/// Some links of a chain.
+/// Consecutive links that are generated together.
 enum Part<'a> {
-    /// Some of one operator, whose operands are literals or variables of one type.
+    /// Links with the same operator whose operands are literals or variables of one type.
     Array(&'a [Link]),
-    /// Any others.
+    /// Any other links that can go into a closure.
     Links(&'a [Link]),
-    /// One that cannot stand in a closure, for statements in it may leave the function.
+    /// A link that cannot go into a closure, because its operand contains statements that may leave
+    /// the function.
     Open(&'a Link),
 }
 
 impl BodyEmitter<'_> {
-    /// A block that computes a chain of values of a type.
+    /// Generates a block that evaluates a chain of type `ty`.
     pub(super) fn chain(&mut self, first: &Expr, links: &[Link], ty: Type) -> Code {
         let is_text = ty == Type::String;
         let start = self.owned(first);
@@ -80,7 +83,7 @@ impl BodyEmitter<'_> {
         Code::new(code, Level::Block, cx)
     }
 
-    /// One link as a statement.
+    /// Generates the statement for one link.
     fn link(&mut self, link: &Link, ty: Type) -> (Tokens, Cx) {
         if ty == Type::String {
             if let ExprKind::Literal(Literal::String(text)) = &link.operand.kind {
@@ -96,7 +99,7 @@ impl BodyEmitter<'_> {
         (self.linked(link.op, ty, operand, link.operand.ty), cx)
     }
 
-    /// A loop over the operands.
+    /// Generates a loop over an array of the links' operands.
     fn array(&mut self, links: &[Link], ty: Type) -> Tokens {
         let Some(first) = links.first() else {
             return rust!();
@@ -106,14 +109,14 @@ impl BodyEmitter<'_> {
         let term = Code::atom(rust!(term), Cx::Unused);
         let step = self.linked(first.op, ty, term, first.operand.ty);
         if links.iter().all(|link| is_literal(&link.operand)) {
-            // Behind a reference, literals are data of the program; else code would have to put
-            // each into its place.
+            // A borrowed array of literals is promoted to static data. Without the borrow, rustc
+            // generates code to store each element.
             return rust!(for &term in &[#operands] { #step });
         }
         rust!(for term in [#operands] { #step })
     }
 
-    /// The change of `value` by a link.
+    /// Generates the statement that applies a link to the accumulator `value`.
     fn linked(&mut self, op: LinkOp, ty: Type, operand: Code, operand_ty: Type) -> Tokens {
         let value = Code::atom(rust!(value), Cx::Unused);
         let value = match op {
@@ -169,7 +172,7 @@ fn parts(links: &[Link]) -> Vec<Part<'_>> {
     parts
 }
 
-/// How many links an array can stand for, up to the most that it may.
+/// Counts the leading links that fit into one array, up to `ARRAY_MAX`.
 fn run(links: &[Link]) -> usize {
     let Some(first) = links.first() else {
         return 0;
@@ -184,8 +187,8 @@ fn run(links: &[Link]) -> usize {
     links.take_while(is_alike).count()
 }
 
-/// Whether evaluating does nothing, cannot fail, and gives the same before and after the operands
-/// around it.
+/// Whether an operand has no side effects, cannot fail, and has the same value before and after its
+/// neighbours are evaluated.
 fn is_simple(expr: &Expr) -> bool {
     match &expr.kind {
         ExprKind::Literal(_) | ExprKind::Local(_) => is_copy(expr.ty),
@@ -202,7 +205,7 @@ fn is_literal(expr: &Expr) -> bool {
     }
 }
 
-/// Whether statements stand in an expression.
+/// Whether an expression contains statements.
 fn has_block(expr: &Expr) -> bool {
     expr.any(&|expr| match &expr.kind {
         ExprKind::Accept(accept) => accept.timeout.as_ref().is_some_and(|t| t.block.is_some()),

@@ -1,8 +1,8 @@
-//! Classes: the struct of state variables, what the heap must know of it, constructors and methods.
+//! Classes: the struct of state variables, its `Class` implementation, constructors and methods.
 //!
-//! A method that may run elsewhere than in its own body, because a derived class overrides it or
-//! the object may be a running server, is printed twice: the *entry* under its name decides, the
-//! *exact* one runs this body.
+//! A method needs dispatch if a derived class overrides it or if the object may be a running
+//! server. Such a method becomes two functions: the *entry*, which has the method's name and
+//! dispatches the call, and the *exact* function, which runs the body.
 
 use super::Emitter;
 use super::arguments::values;
@@ -24,7 +24,7 @@ impl Emitter<'_> {
         let base_path = class.base.map(|base| self.class_path(base, here));
         let base_field = base_path.map(|path| {
             rust! {
-                /// The class it derives from.
+                /// The state of the base class.
                 pub base: #path,
             }
         });
@@ -72,7 +72,7 @@ impl Emitter<'_> {
         }
     }
 
-    /// What the heap must know.
+    /// Generates the items of the `Class` implementation, through which the heap accesses objects.
     fn description(&self, id: ClassId) -> Tokens {
         let class = self.program.class(id);
         let base = class.base.map(|_| {
@@ -106,7 +106,8 @@ impl Emitter<'_> {
         }
     }
 
-    /// A constant for each state variable, and one for each call that a server of the class takes.
+    /// Generates a constant for each state variable, and one for each call that a server of the
+    /// class accepts.
     fn constants(&self, class: &Class, name: &Name) -> Tokens {
         let inherited: usize = class.base.map_or(0, |base| {
             self.program
@@ -167,7 +168,7 @@ impl Emitter<'_> {
         rust!(#constructors #methods)
     }
 
-    /// What stands for a constructor in calls.
+    /// Returns the signature that identifies a constructor in remote calls.
     pub(super) fn constructor_signature(&self, id: ConstructorId) -> String {
         let constructor = self.program.constructor(id);
         let class = self.program.stored_class_name(constructor.class);
@@ -175,9 +176,9 @@ impl Emitter<'_> {
         format!("{name}({})", self.parameter_types(&constructor.body))
     }
 
-    /// What stands for a method in calls: that of the first declaration. It is unlike that of all
-    /// other public methods of the class. And whether the method, and whatever overrides it, only
-    /// reads.
+    /// Returns the signature that identifies a method in remote calls, and whether the method and
+    /// all its overrides are read-only. An override has the signature of the original declaration.
+    /// The signature is unique among the public methods of the class.
     pub(super) fn method_signature(&self, id: MethodId) -> (String, bool) {
         let declared = std::iter::successors(Some(id), |&id| self.program.method(id).overrides);
         let first = self.program.method(declared.last().unwrap_or(id));
@@ -196,18 +197,19 @@ impl Emitter<'_> {
         types.join(", ")
     }
 
-    /// The constant that names a constructor's call.
+    /// Returns the name of the constant that holds a constructor's call number.
     pub(super) fn constructor_call(&self, id: ConstructorId) -> Name {
         let (new, _) = &self.names.constructors[id.index()];
         constant("CALL", new)
     }
 
-    /// The constant that names a method's call.
+    /// Returns the name of the constant that holds a method's call number.
     pub(super) fn method_call(&self, id: MethodId) -> Name {
         constant("CALL", self.names.method(id))
     }
 
-    /// Whether objects of the class begin with anything but zeros.
+    /// Whether any state variable of the class, inherited ones included, has an initial value or an
+    /// array length.
     fn has_initial(&self, id: ClassId) -> bool {
         self.program.ancestry(id).any(|id| {
             self.program.class(id).fields.iter().any(|&id| {
@@ -217,7 +219,7 @@ impl Emitter<'_> {
         })
     }
 
-    /// The object before its constructor runs.
+    /// Generates the value of an object before its constructor runs.
     fn blank(&self, id: ClassId, here: ModuleId) -> Tokens {
         let path = self.class_path(id, here);
         if self.has_initial(id) {
@@ -239,7 +241,8 @@ impl Emitter<'_> {
             let value = self.initial_value(id, here);
             let init = self.program.field(id).init.as_ref();
             match init.filter(|_| value.mentions("?")) {
-                // On a line of its own, which leads to its place in the source.
+                // An initialiser that can raise gets its own statement, so that the source map can
+                // point to it.
                 Some(init) => {
                     let position = Position(init.span);
                     let local = &super::name::ident(&format!("initial_{number}"));
@@ -251,7 +254,7 @@ impl Emitter<'_> {
         }
         let base = class.base.map(|base| self.blank(base, here));
         let base = match base {
-            // What the base raises comes first.
+            // An exception from the initialisers of the base takes precedence.
             Some(blank) if !first.is_empty() && blank.mentions("?") => {
                 first = rust!(let initial_base = #blank; #first);
                 Some(rust!(base: initial_base))
@@ -262,7 +265,7 @@ impl Emitter<'_> {
         let code = rust!(#first Ok(Self { #fields }));
         let cx = cx_of(&code);
         rust! {
-            /// The object before its constructor runs.
+            /// Returns the object as it is before its constructor runs.
             fn initial(#cx: &mut Context) -> Outcome<Self> {
                 #code
             }
@@ -322,14 +325,14 @@ impl Emitter<'_> {
                 Ok(this)
             }
 
-            /// Runs the constructor for an object of this class or of one derived from it.
+            /// Runs the constructor on an object of this class or of a derived class.
             pub fn #construct(#this: &Ref<#class_name>, #parameters #cx: &mut Context) -> Outcome<()> {
                 #code
             }
         }
     }
 
-    /// Whether a method has an entry beside its exact form.
+    /// Whether a method needs an entry function in addition to its exact function.
     pub(super) fn has_entry(&self, id: MethodId) -> bool {
         let method = self.program.method(id);
         method.is_overridden || (method.is_public && self.program.class(method.class).may_be_server)
@@ -366,7 +369,10 @@ impl Emitter<'_> {
                 rust!(#name: #ty,)
             })
             .collect();
-        let note = format!("Runs `{}` of this very class, here.", method.name);
+        let note = format!(
+            "Runs this class's own `{}` locally, without dispatch.",
+            method.name
+        );
         let note = crate::format::documentation([note.as_str()]);
         rust! {
             #docs
@@ -381,7 +387,8 @@ impl Emitter<'_> {
         }
     }
 
-    /// Finds where a method is to run: at a server, in a derived class, or here.
+    /// Generates the body of the entry function, which dispatches to a server, to a derived class,
+    /// or to the exact function.
     fn entry(&self, class: &Class, id: MethodId, body: &BodyEmitter<'_>) -> Tokens {
         let method = self.program.method(id);
         let names: Vec<Name> = method
@@ -404,7 +411,8 @@ impl Emitter<'_> {
             .into_iter()
             .map(|(derived, own)| {
                 let path = self.class_path(derived, class.module);
-                // Where others override it again, its entry goes on looking.
+                // If the method is overridden again further down, the override's entry continues
+                // the dispatch.
                 let target = if self.has_entry(own) && !self.program.method(own).is_overridden {
                     self.names.exact(own)
                 } else {
@@ -427,7 +435,8 @@ impl Emitter<'_> {
         }
     }
 
-    /// The classes below one that override a method, without those below them.
+    /// Returns the nearest derived class that overrides `method` on each branch of the hierarchy,
+    /// with the override.
     fn next_overriders(&self, class: ClassId, method: MethodId) -> Vec<(ClassId, MethodId)> {
         let mut found = Vec::new();
         let mut below: Vec<ClassId> = self.program.class(class).derived.clone();
@@ -462,7 +471,7 @@ impl Emitter<'_> {
         let code = rust!(#base #checks);
         let (this, cx) = (this_of(&code), cx_of(&code));
         rust! {
-            /// Checks what must hold between method calls.
+            /// Checks the invariants of the class, which must hold between method calls.
             pub fn check_invariants(#this: &Ref<#name>, #cx: &mut Context) -> Outcome<()> {
                 #code
                 Ok(())
@@ -470,7 +479,7 @@ impl Emitter<'_> {
         }
     }
 
-    /// The struct of a class.
+    /// Returns the name of the struct for a class.
     pub(super) fn name_of(&self, class: &Class) -> &Name {
         let position = self
             .program
@@ -493,7 +502,8 @@ fn constant(prefix: &str, name: &Name) -> Name {
     super::name::ident(&format!("{prefix}_{}", name.trim_start_matches("R#")))
 }
 
-/// A parameter's name where it is used whether or not the body uses it.
+/// Returns the name of a parameter in the entry function. The entry uses every parameter, so the
+/// underscore that marks an unused one is removed.
 fn argument(name: &Name) -> Name {
     match name.as_str().strip_prefix('_') {
         Some(plain) if !plain.is_empty() => super::name::ident(plain),

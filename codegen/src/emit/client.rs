@@ -1,9 +1,9 @@
-//! The clients of release 0.1.0, which programs written against it go on getting.
+//! The client API of release 0.1.0, which is still generated for programs written against it.
 //!
-//! A client's method takes and gives what Rust has: strings, vectors, numbers, plain copies of
-//! objects, other clients. It runs the class's own method on a thread of the cluster's sessions.
-//! What Rust has nothing for (hosts, futures, objects of the embedding code) has no place in a
-//! signature: methods with such are left out, and the client's documentation says which.
+//! A client method takes and returns ordinary Rust types: strings, vectors, numbers, plain copies
+//! of objects, and other clients. It runs the generated method of the class on one of the cluster's
+//! session threads. Hosts, futures and `extern` objects have no Rust equivalent, so methods that
+//! use them are omitted and listed in the client's documentation.
 
 use std::collections::BTreeSet;
 
@@ -14,25 +14,25 @@ use super::name::{ident, snake};
 use crate::format::{Name, Printer, Tokens, commas, documentation, rust};
 use crate::ir::{Body, ClassId, ClassKind, ConstructorId, MethodId, Type};
 
-/// The functions that each client has.
+/// Names of the functions that every client has.
 const OWN: &[&str] = &["create", "find", "delete", "clone", "of"];
-/// What the printed bodies name themselves.
+/// Names that the generated bodies use for their own variables.
 const LOCALS: &[&str] = &["cluster", "options", "cx", "this", "value"];
 
-/// Parameters of a client's function.
+/// The parameters of a client function.
 #[derive(Default)]
 struct Parameters {
-    /// As they are declared.
+    /// The declarations in the signature.
     declared: Vec<Tokens>,
-    /// What makes them ready to be sent to another thread.
+    /// Statements that turn the arguments into owned values that can be sent to the session thread.
     before: Tokens,
-    /// What makes them the program's values there.
+    /// Statements that convert those values to the program's types on the session thread.
     converted: Tokens,
     names: Vec<Name>,
 }
 
 impl Emitter<'_> {
-    /// The module of all clients.
+    /// Prints the `client` module.
     pub(super) fn client_module(&self, printer: &mut Printer) {
         printer.begin_module(&rust! {
             /// Asynchronous clients of the server classes.
@@ -49,16 +49,16 @@ impl Emitter<'_> {
             pub use cmsl_runtime::embed::Model;
             use cmsl_runtime::prelude::*;
 
-            /// Runs this process as a host of the program if it was started as one (`kernel …`),
-            /// and then does not return. Belongs at the beginning of `main`: the executable is its
-            /// own hosts.
+            /// Runs this process as a host if it was started as `BIN kernel …`, and in that case
+            /// does not return. Call this at the start of `main`, because the hosts run the same
+            /// executable.
             pub fn host_if_asked() {
                 embed::host_if_asked(&#root PROGRAM);
             }
 
-            /// Connects to the cluster that `CMSL_CLUSTER` names; without that, starts one on
-            /// loopback addresses, which ends with this process. What is to be otherwise goes
-            /// before `.await`.
+            /// Connects to the cluster in `CMSL_CLUSTER`. If that variable is not set, starts a
+            /// cluster on loopback addresses that stops with this process. Set options on the
+            /// result before `.await`.
             pub fn cluster() -> Connect {
                 Connect::new(&#root CODE)
             }
@@ -69,7 +69,7 @@ impl Emitter<'_> {
         printer.end_module();
     }
 
-    /// Adds the classes whose objects go through clients as plain copies.
+    /// Adds the classes whose objects clients pass as plain copies.
     pub(super) fn want_of_clients(&self, wanted: &mut BTreeSet<ClassId>) {
         for id in self.server_classes() {
             for method in self.client_methods(id) {
@@ -126,12 +126,12 @@ impl Emitter<'_> {
         parameters.all(|local| self.is_native(local.ty))
     }
 
-    /// Whether Rust has something for a type.
+    /// Whether a type has a Rust equivalent in client signatures.
     fn is_native(&self, ty: Type) -> bool {
         self.served_class(ty).is_some() || (self.is_plain(ty) && !self.holds_server(ty))
     }
 
-    /// Whether values of a type consist of servers, as far as its elements say.
+    /// Whether a type is a server class, or a possibly nested collection of servers.
     pub(super) fn holds_server(&self, ty: Type) -> bool {
         match self.program.types.element(ty) {
             Some(inner) => self.holds_server(inner),
@@ -139,7 +139,7 @@ impl Emitter<'_> {
         }
     }
 
-    /// The class, if the type is that of a server class.
+    /// Returns the class if the type is a server class.
     fn served_class(&self, ty: Type) -> Option<ClassId> {
         match ty {
             Type::Class(id) if self.program.class(id).kind == ClassKind::Server => Some(id),
@@ -187,12 +187,12 @@ impl Emitter<'_> {
             impl #name {
                 #created
 
-                /// The running server that was created with this name, if there is one.
+                /// Finds the running server that was created with this name.
                 pub async fn find(cluster: &Cluster, name: impl AsRef<str>) -> Result<Option<Self>, Failure> {
                     embed::find(cluster, name.as_ref()).await
                 }
 
-                /// Stops the server; calls to it fail from then on.
+                /// Deletes the server. Later calls to it fail.
                 pub async fn delete(self) -> Result<(), Failure> {
                     self.cluster.run(move |cx| delete(&self.server, cx)).await
                 }
@@ -202,14 +202,14 @@ impl Emitter<'_> {
         }
     }
 
-    /// What stands before a client.
+    /// Generates the doc comment of a client.
     fn about_client(&self, id: ClassId) -> Tokens {
         let class = self.program.class(id);
         let mut lines = class.documentation.clone();
         if !lines.is_empty() {
             lines.push(String::new());
         }
-        lines.push(format!("A client of a server of class `{}`.", class.name));
+        lines.push(format!("A client for a server of class `{}`.", class.name));
         let missing: Vec<String> = self
             .program
             .public_methods(id)
@@ -220,7 +220,7 @@ impl Emitter<'_> {
         if !missing.is_empty() {
             lines.push(String::new());
             lines.push(format!(
-                "Not here, because Rust has nothing for some of their types: {}.",
+                "These methods are omitted because they use types without a Rust equivalent: {}.",
                 missing.join(", ")
             ));
         }
@@ -248,7 +248,7 @@ impl Emitter<'_> {
         let arguments = values(&names);
         let declared = commas([rust!(cluster: &Cluster)].into_iter().chain(declared));
         rust! {
-            /// Creates a server; its properties go before `.await`.
+            /// Creates a server. Set its properties on the result before `.await`.
             #docs
             pub fn #name(#declared) -> Creation<Self> {
                 #before
@@ -295,7 +295,8 @@ impl Emitter<'_> {
         }
     }
 
-    /// Of a call with this result: what it needs before, its Rust type, and the end of the closure.
+    /// Returns three pieces of a client method with result type `ty`: the statements before the
+    /// closure, the Rust result type, and the end of the closure.
     fn client_answer(&self, ty: Type, call: Tokens) -> (Tokens, Tokens, Tokens) {
         match ty {
             Type::Void => (rust!(), rust!(()), call),
@@ -326,7 +327,7 @@ impl Emitter<'_> {
         }
     }
 
-    /// Whether values need no conversion.
+    /// Whether values of the type need no conversion.
     fn is_same_in_rust(&self, ty: Type) -> bool {
         ty.is_number() || matches!(ty, Type::Boolean | Type::Char | Type::Enum(_))
     }
@@ -382,7 +383,7 @@ impl Emitter<'_> {
     }
 }
 
-/// The name, or with an underscore or more behind it.
+/// Appends underscores to `name` until it is not in `taken`, and adds the result to `taken`.
 pub(super) fn unique(name: &str, taken: &mut Vec<String>) -> String {
     let mut name = name.to_owned();
     while taken.contains(&name) {

@@ -1,9 +1,8 @@
-//! A printed expression and what its surroundings must know of it.
+//! A generated expression, with the properties that the enclosing code depends on.
 
 use crate::format::{Token, Tokens, rust};
 
-/// How tightly an expression binds; an operand that binds less tightly than its operator gets
-/// parentheses.
+/// Operator precedence. An operand with lower precedence than its operator is parenthesised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Level {
     /// A block, `if`, `match`, or `as`.
@@ -20,27 +19,26 @@ pub(super) enum Level {
     Atom,
 }
 
-/// What evaluating an expression does with the context.
+/// The way an expression uses the context.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Cx {
-    /// Nothing.
     Unused,
-    /// Borrows it shared.
+    /// Takes a shared borrow.
     Reads,
-    /// Borrows it mutably: nothing borrowed from it before can be used after.
+    /// Takes a mutable borrow, which invalidates all earlier borrows from the context.
     Writes,
 }
 
-/// A printed expression.
+/// A generated expression.
 #[derive(Debug)]
 pub(super) struct Code {
-    /// Without the `?` that belongs behind it.
+    /// The expression without its trailing `?`.
     tokens: Tokens,
-    /// It gives an `Outcome`, and a `?` belongs behind it.
+    /// Whether `tokens` evaluates to an `Outcome` and needs a trailing `?`.
     is_fallible: bool,
     pub level: Level,
     pub cx: Cx,
-    /// The value is a place inside the context's heap, not an owned value.
+    /// Whether the expression is a place in the context's heap rather than an owned value.
     pub borrows: bool,
 }
 
@@ -59,7 +57,7 @@ impl Code {
         Code::new(tokens, Level::Atom, cx)
     }
 
-    /// An expression that gives an `Outcome`.
+    /// Creates an expression that evaluates to an `Outcome`.
     pub(super) fn fallible(outcome: Tokens, cx: Cx) -> Code {
         Code {
             is_fallible: true,
@@ -67,12 +65,12 @@ impl Code {
         }
     }
 
-    /// Whether the value is a place inside the context's heap.
+    /// Sets whether the expression is a place in the context's heap.
     pub(super) fn borrowing(self, borrows: bool) -> Code {
         Code { borrows, ..self }
     }
 
-    /// The value of the expression.
+    /// Returns the expression, followed by `?` if it is fallible.
     pub(super) fn value(self) -> Tokens {
         let tokens = self.tokens;
         if self.is_fallible {
@@ -82,12 +80,11 @@ impl Code {
         }
     }
 
-    /// Whether a `?` ends the expression.
     pub(super) fn is_fallible(&self) -> bool {
         self.is_fallible
     }
 
-    /// The expression as an `Outcome`.
+    /// Returns the expression as an `Outcome`.
     pub(super) fn outcome(self) -> Tokens {
         let tokens = self.tokens;
         if self.is_fallible {
@@ -97,26 +94,26 @@ impl Code {
         }
     }
 
-    /// The expression as an operand of an operator of this level.
+    /// Returns the expression, in parentheses if its precedence is below `level`.
     pub(super) fn at_least(self, level: Level) -> Tokens {
         let is_looser = self.level < level;
         let tokens = self.value();
         if is_looser { rust!((#tokens)) } else { tokens }
     }
 
-    /// The expression before a `.`
+    /// Returns the expression in a form that can precede a `.`.
     pub(super) fn receiver(self) -> Tokens {
         self.at_least(Level::Atom)
     }
 
-    /// The expression behind `&`.
+    /// Returns a shared reference to the expression.
     pub(super) fn reference(self) -> Tokens {
         let operand = self.at_least(Level::Unary);
         rust!(&#operand)
     }
 }
 
-/// The name of the context as a parameter of code.
+/// Returns the name of the context parameter: `cx`, or `_cx` if `code` does not use it.
 pub(super) fn cx_of(code: &Tokens) -> &'static Token {
     if code.mentions("cx") {
         const { &Token::of("cx") }
@@ -125,7 +122,7 @@ pub(super) fn cx_of(code: &Tokens) -> &'static Token {
     }
 }
 
-/// The name of the object as a parameter of code.
+/// Returns the name of the object parameter: `this`, or `_this` if `code` does not use it.
 pub(super) fn this_of(code: &Tokens) -> &'static Token {
     if code.mentions("this") {
         const { &Token::of("this") }

@@ -1,4 +1,5 @@
-//! Servers: creation, `find`, `invoke`, `accept`, replies.
+//! Expressions that communicate with servers: creation, `find`, `invoke`, `accept` and the results
+//! of futures.
 
 use super::arguments::{types, values};
 use super::body::BodyEmitter;
@@ -68,7 +69,7 @@ impl BodyEmitter<'_> {
         }
         match creation.protocol {
             None | Some(Protocol::Executive) => {}
-            // By its path, so that programs may have a type of this name.
+            // The full path lets programs have their own type named `Replication`.
             Some(Protocol::Logical) => {
                 option("protocol", rust!(cmsl_runtime::embed::Replication::Logical));
             }
@@ -94,7 +95,7 @@ impl BodyEmitter<'_> {
         )
     }
 
-    /// The types of the constructor's arguments, or `_` if Rust can tell them from the values.
+    /// Generates the types of the constructor's arguments, or `_` if rustc can infer them.
     fn argument_types(&self, creation: &ServerCreation) -> Tokens {
         if !creation.arguments.iter().any(needs_type) {
             return rust!(_);
@@ -140,7 +141,7 @@ impl BodyEmitter<'_> {
             Some(block) => {
                 let nobody = (!self.never_ends(block)).then(|| rust!(-1));
                 let block = self.block(block);
-                // What follows is the expression that this stands in, again.
+                // Maps the lines after the block back to the enclosing expression.
                 let position = self.position(accept.count.span);
                 Code::new(
                     rust!(match #within? {
@@ -159,7 +160,7 @@ impl BodyEmitter<'_> {
     }
 }
 
-/// Whether the Rust of a value gets its type only from the place where it stands.
+/// Whether rustc can infer the type of the generated value only from its context.
 fn needs_type(value: &Expr) -> bool {
     match &value.kind {
         ExprKind::Literal(Literal::Null) | ExprKind::Convert(Conversion::ArrayUpcast, _) => true,

@@ -1,4 +1,5 @@
-//! What runs around a body: the call of the base's constructor, and the conditions of a contract.
+//! The code around a body: the call of the base constructor, and the checks of preconditions,
+//! postconditions and invariants.
 
 use super::body::{Attempt, BodyEmitter, Scope};
 use cmsl_parser::Span;
@@ -8,7 +9,7 @@ use crate::ir::{
     Class, ClassKind, Condition, Constructor, ConstructorId, Expr, Function, Method, Type,
 };
 
-/// The code of a function outside a class, with its contract.
+/// Generates the body of a free function, including its contract.
 pub(super) fn function_code(body: &mut BodyEmitter<'_>, function: &Function) -> Tokens {
     let owner = format!("function {}", function.name);
     let pre = conditions(body, &function.pre, "precondition", &owner);
@@ -18,18 +19,18 @@ pub(super) fn function_code(body: &mut BodyEmitter<'_>, function: &Function) -> 
     rust!(#descent #pre #code)
 }
 
-/// A body that may run again before it ends looks how much of the stack is used.
+/// Generates the stack depth check for a body that may recurse.
 fn descent(body: &BodyEmitter<'_>, span: Span) -> Option<Tokens> {
     let position = body.position(span);
     body.body.recurses.then(|| rust!(#position cx.descend()?;))
 }
 
-/// How messages name a class.
+/// Returns the description of a class in the messages of contract violations.
 pub(super) fn of_class(class: &Class) -> String {
     format!("class {}", class.name)
 }
 
-/// Conditions in order, each raising if it does not hold.
+/// Generates checks, in order, that each raise an exception if their condition is false.
 pub(super) fn conditions(
     body: &mut BodyEmitter<'_>,
     conditions: &[Condition],
@@ -100,7 +101,7 @@ pub(super) fn method_code(body: &mut BodyEmitter<'_>, class: &Class, method: &Me
     rust!(#descent #pre #code)
 }
 
-/// What is checked when a body has run.
+/// Generates the checks that run after a body.
 fn after(
     body: &mut BodyEmitter<'_>,
     class: &Class,
@@ -111,7 +112,7 @@ fn after(
     rust!(#post #invariants)
 }
 
-/// What must hold of an object as one of a class.
+/// Generates the check of the invariants of `class`.
 fn invariants_of(body: &BodyEmitter<'_>, class: &Class) -> Tokens {
     if !body.emitter.has_invariants(class) {
         return rust!();
@@ -120,10 +121,10 @@ fn invariants_of(body: &BodyEmitter<'_>, class: &Class) -> Tokens {
     rust!(#name::check_invariants(this, cx)?;)
 }
 
-/// What must hold of the object that a method ran for, which may be one of a derived class.
+/// Generates the invariant check after a method, whose object may belong to a derived class.
 fn invariants_of_object(body: &BodyEmitter<'_>, class: &Class, method: &Method) -> Tokens {
     let mut tokens = invariants_of(body, class);
-    // The most derived class is asked for first.
+    // The most derived class is tested first.
     for &derived in body.program().family(method.class).iter().skip(1) {
         if body.program().class(derived).invariants.is_empty() {
             continue;
@@ -140,8 +141,8 @@ fn invariants_of_object(body: &BodyEmitter<'_>, class: &Class, method: &Method) 
     tokens
 }
 
-/// A body with something to check behind it: then it runs as a closure, so that each `return` comes
-/// to the check.
+/// Generates a body followed by the checks in `after`. If there are any, the body runs in a
+/// closure, so that every `return` reaches them.
 fn guarded(body: &mut BodyEmitter<'_>, after: Tokens) -> Tokens {
     if after.is_empty() {
         return body.whole();

@@ -1,5 +1,5 @@
-//! A program as one file that a Rust project includes: a module with the program, plain structs,
-//! and clients.
+//! Generates a program as a single file for a Rust project to include, with the API of release
+//! 0.1.0: one module that contains the program, its plain structs and its clients.
 
 use cmsl_parser::Sources;
 
@@ -11,7 +11,10 @@ use super::{Derives, Emitter};
 use crate::format::{Printer, SourceMap, Tokens, documentation, rust, string};
 use crate::ir::{ClassId, ModuleId, Program};
 
-/// Prints a program that becomes the module `name` at the root of a crate.
+/// Generates the program as the module `name`, which must be included at the root of a crate.
+///
+/// # Errors
+/// Fails only if the compiler has a bug.
 #[must_use]
 pub fn embed(program: &Program, sources: &Sources, name: &str) -> String {
     let module = ident(name);
@@ -22,7 +25,7 @@ pub fn embed(program: &Program, sources: &Sources, name: &str) -> String {
         module: Some(rust!(#module)),
         derives: Derives::Standard,
     };
-    let about = format!("The program `{name}`; its asynchronous clients are in `{name}::client`.");
+    let about = format!("The program `{name}`. Its asynchronous clients are in `{name}::client`.");
     let about = documentation([about.as_str()]);
     let mut printer = begin(name, about);
     let positions = emitter.included(name, sources, &mut printer);
@@ -35,10 +38,10 @@ pub fn embed(program: &Program, sources: &Sources, name: &str) -> String {
     printer.finish().0
 }
 
-/// A file that has begun the module `name`.
+/// Starts a file and opens the module `name` in it.
 pub(super) fn begin(name: &str, about: Tokens) -> Printer {
     let module = ident(name);
-    let mut printer = Printer::included(&format!("The program `{name}`, as Rust."));
+    let mut printer = Printer::included(&format!("Generated from the CMSL program `{name}`."));
     printer.begin_module(&rust! {
         #about
         #[allow(
@@ -55,14 +58,15 @@ pub(super) fn begin(name: &str, about: Tokens) -> Printer {
             clippy::nursery,
             clippy::pedantic,
             clippy::restriction,
-            reason = "printed code, in the style of the program's author"
+            reason = "generated code follows the style of the CMSL source"
         )]
         pub mod #module
     });
     printer
 }
 
-/// The source map up to a line; what stands behind comes from nowhere.
+/// Generates the `positions` module. A final empty entry marks the lines after `end` as having no
+/// source position.
 fn positions(map: &SourceMap, end: u32, sources: &Sources) -> Tokens {
     let entries = map.entries.iter().map(|entry| {
         let source = sources.source(entry.span.file);
@@ -80,15 +84,14 @@ fn positions(map: &SourceMap, end: u32, sources: &Sources) -> Tokens {
         .collect();
     rust! {
         mod positions {
-            /// Which line of this file comes from which position of the source, in ascending order
-            /// of the lines.
+            /// Maps lines of this file to positions in the CMSL source, sorted by line.
             pub const POSITIONS: &[(u32, &str)] = &[#(#entries,)*];
         }
     }
 }
 
 impl Emitter<'_> {
-    /// Prints the program itself, and gives the module of its positions.
+    /// Prints the program's own items. Returns the `positions` module, which the caller must print.
     pub(super) fn included(&self, name: &str, sources: &Sources, printer: &mut Printer) -> Tokens {
         printer.items(&rust!(
             use cmsl_runtime::prelude::*;
@@ -100,10 +103,11 @@ impl Emitter<'_> {
         positions(printer.map(), printer.line(), sources)
     }
 
-    /// The plain structs of what clients and embedding code pass.
+    /// Prints the `data` module, with the plain structs that clients and `extern` code exchange
+    /// with the program.
     pub(super) fn data_module(&self, wanted: BTreeSet<ClassId>, printer: &mut Printer) {
         printer.begin_module(&rust! {
-            /// Plain copies of objects: what clients take and give.
+            /// Plain copies of objects, used as the arguments and results of clients.
             pub mod data
         });
         printer.items(&rust!(

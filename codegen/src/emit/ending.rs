@@ -1,5 +1,5 @@
-//! The end of a body or of a `try`'s closure: its last statement gives the value, as an expression,
-//! instead of returning it.
+//! The end of a body or of a `try` closure, where the last statement becomes a tail expression
+//! instead of a `return`.
 
 use super::attempt::for_each_block;
 use super::body::{Attempt, BodyEmitter, Scope};
@@ -7,12 +7,12 @@ use crate::format::{Tokens, rust};
 use crate::ir::{Block, Expr, ExprKind, Label, Literal, Stmt, StmtKind, SwitchCase, Type};
 
 impl BodyEmitter<'_> {
-    /// The statements of a whole body, its result included.
+    /// Generates the statements of a whole body, including its result.
     pub(super) fn whole(&mut self) -> Tokens {
         self.ending(&self.body.block.statements)
     }
 
-    /// Statements that end a body or closure.
+    /// Generates statements that are in tail position of a body or closure.
     pub(super) fn ending(&mut self, statements: &[Stmt]) -> Tokens {
         let Some((last, before)) = statements.split_last() else {
             return self.no_more();
@@ -71,7 +71,7 @@ impl BodyEmitter<'_> {
         self.ending(&block.statements)
     }
 
-    /// What `return value` gives to what is around the code.
+    /// Generates the value that `return value` yields from the enclosing function or closure.
     fn returned(&mut self, value: Option<&Expr>) -> Tokens {
         match self.attempt_around() {
             None | Some(Attempt::Body) => self.result_of(value),
@@ -85,18 +85,19 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// `return`.
+    /// Generates a `return` statement.
     pub(super) fn leave(&mut self, value: Option<&Expr>) -> Tokens {
         let value = self.returned(value);
         rust!(return #value;)
     }
 
-    /// Whether the end of the code is that of a body with a result: then no control comes there.
+    /// Whether the code is in a body with a non-void result, so that control cannot fall off its
+    /// end.
     fn gives_a_result(&self) -> bool {
         self.result != Type::Void && matches!(self.attempt_around(), None | Some(Attempt::Body))
     }
 
-    /// What stands at the end of a body without a result, or where control does not come.
+    /// Generates the tail expression for code that ends without a `return`.
     fn no_more(&self) -> Tokens {
         match self.attempt_around() {
             None | Some(Attempt::Body) if self.result == Type::Void => rust!(Ok(())),
@@ -106,7 +107,7 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// Whether a jump to a loop or switch leads out of a closure.
+    /// Whether a jump to the loop or switch `to` leaves a closure.
     fn crosses(&self, to: Label) -> bool {
         for scope in self.scopes.iter().rev() {
             match scope {
@@ -120,12 +121,12 @@ impl BodyEmitter<'_> {
         false
     }
 
-    /// Whether Rust sees that control does not come to the end of a block.
+    /// Whether rustc can tell that control never reaches the end of a block.
     pub(super) fn never_ends(&self, block: &Block) -> bool {
         block.statements.iter().any(|stmt| self.diverges(stmt))
     }
 
-    /// Whether Rust sees that control does not come to the end of a statement.
+    /// Whether rustc can tell that control never reaches the end of a statement.
     fn diverges(&self, stmt: &Stmt) -> bool {
         match &stmt.kind {
             StmtKind::Return(_)
@@ -172,7 +173,7 @@ fn is_true(expr: &Expr) -> bool {
     matches!(expr.kind, ExprKind::Literal(Literal::Boolean(true)))
 }
 
-/// Whether a block leaves the loop or switch with this label.
+/// Whether a block contains a `break` out of the loop or switch with this label.
 fn breaks(block: &Block, label: Label) -> bool {
     block.statements.iter().any(|stmt| {
         let mut found = matches!(stmt.kind, StmtKind::Break(target) if target == label);

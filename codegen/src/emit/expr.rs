@@ -1,5 +1,5 @@
-//! Expressions. Each is printed either as an owned value or as a *place*: a variable, or a state
-//! variable inside the heap, that can be looked at without copying it.
+//! Expressions. Each is generated either as an owned value or as a *place*: a local variable, or a
+//! state variable in the heap, that can be read without copying it.
 
 use super::body::BodyEmitter;
 use super::code::{Code, Cx, Level};
@@ -10,7 +10,7 @@ use crate::ir::{
 };
 
 impl BodyEmitter<'_> {
-    /// The expression as a value of its own.
+    /// Generates the expression as an owned value.
     pub(super) fn owned(&mut self, expr: &Expr) -> Code {
         match &expr.kind {
             ExprKind::Local(_) | ExprKind::This | ExprKind::Field(..) => {
@@ -72,7 +72,7 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// The expression to look at: a place if it is one, else an owned value.
+    /// Generates the expression as a place if it is one, and otherwise as an owned value.
     pub(super) fn place(&mut self, expr: &Expr) -> Code {
         match &expr.kind {
             ExprKind::Local(id) => {
@@ -85,7 +85,8 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// The expression to look at while later operands do `later` with the context.
+    /// Like `place`, but copies a place in the heap if the operands evaluated after it (`later`)
+    /// borrow the context mutably.
     pub(super) fn place_before(&mut self, expr: &Expr, later: Cx) -> Code {
         let place = self.place(expr);
         if place.borrows && later == Cx::Writes {
@@ -95,7 +96,7 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// The expression as a shared reference.
+    /// Generates the expression as a shared reference.
     pub(super) fn borrowed(&mut self, expr: &Expr) -> Code {
         if matches!(expr.kind, ExprKind::This) {
             return Code::atom(rust!(this), Cx::Unused);
@@ -105,8 +106,8 @@ impl BodyEmitter<'_> {
         Code::new(place.reference(), Level::Unary, cx).borrowing(borrows)
     }
 
-    /// The expression as a shared reference to something that is not inside the heap: an argument
-    /// before `cx`.
+    /// Generates a shared reference that does not point into the heap, as required for an argument
+    /// that is followed by `cx`.
     pub(super) fn borrowed_from_outside(&mut self, expr: &Expr) -> Code {
         let borrowed = self.borrowed(expr);
         if !borrowed.borrows {
@@ -117,7 +118,7 @@ impl BodyEmitter<'_> {
         Code::new(owned.reference(), Level::Unary, cx)
     }
 
-    /// Owned expressions in order, with commas, and what all of them do with the context.
+    /// Generates arguments as owned values, and returns their combined use of the context.
     pub(super) fn arguments(&mut self, arguments: &[Expr]) -> (Vec<Tokens>, Cx) {
         let mut cx = Cx::Unused;
         let tokens = arguments
@@ -144,7 +145,8 @@ impl BodyEmitter<'_> {
         Code::atom(rust!(#receiver.read(cx)?.#bases #name), cx).borrowing(true)
     }
 
-    /// `base.base.` from the struct of a static class to that of the class which declares a member.
+    /// Generates the `base.base.` path from the struct of the static type to the struct of the
+    /// class that declares a member.
     fn bases_between(&self, from: Type, to: crate::ir::ClassId) -> Tokens {
         let Type::Class(class) = from else {
             return rust!();
@@ -193,7 +195,7 @@ impl BodyEmitter<'_> {
         Code::fallible(rust!(#map.get(#key)), cx)
     }
 
-    /// `condition ? then : otherwise`
+    /// Generates `condition ? then : otherwise`.
     fn choice(&mut self, condition: &Expr, then: &Expr, otherwise: &Expr) -> Code {
         let condition = self.owned(condition);
         let (then, otherwise) = (self.owned(then), self.owned(otherwise));
@@ -227,7 +229,7 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// `a op b` of values of the given types.
+    /// Generates `a op b` for operands of the given types.
     pub(super) fn binary(&self, op: BinaryOp, a: (Code, Type), b: (Code, Type)) -> Code {
         let ((a, left), (b, right)) = (a, b);
         let cx = a.cx.max(b.cx);
@@ -255,13 +257,14 @@ impl BodyEmitter<'_> {
             let (a, b) = (a.value(), b.value());
             return Code::fallible(rust!(int::#function(#a, #b)), cx);
         }
-        // The right operand binds tighter: all these operators associate to the left.
+        // These operators are left-associative, so the right operand needs a higher precedence.
         let (sign, level, tighter) = sign(op);
         let (a, b) = (a.at_least(level), b.at_least(tighter));
         Code::new(rust!(#a #sign #b), level, cx)
     }
 
-    /// `!expr`; of two integers the opposite comparison.
+    /// Generates `!expr`, or the opposite comparison if `expr` is an equality test or compares
+    /// integers.
     pub(super) fn negated(&mut self, expr: &Expr) -> Tokens {
         if let ExprKind::Compare(comparison, left, right) = &expr.kind
             && (left.ty.is_integer() || is_equality(*comparison))
@@ -292,7 +295,8 @@ impl BodyEmitter<'_> {
         let cx = a.cx.max(b.cx);
         let is_state = matches!(left.kind, ExprKind::Field(..) | ExprKind::Global(_));
         if is_state && b.cx == Cx::Writes && is_compared_in_place(left.ty) {
-            // An operator borrows what it compares, even if it could be copied.
+            // The comparison operator borrows its operands even if they are `Copy`, so the left one
+            // is copied out of the heap first.
             let (a, b) = (a.value(), b.at_least(Level::BitOr));
             let compared = rust!({
                 let left = #a;
@@ -307,7 +311,7 @@ impl BodyEmitter<'_> {
     fn logical(&mut self, left: &Expr, right: &Expr, sign: &'static Token, level: Level) -> Code {
         let (a, b) = (self.owned(left), self.owned(right));
         let cx = a.cx.max(b.cx);
-        // `a && b && c` as it was written; a mixture gets its parentheses.
+        // `a && b && c` stays as written; a right operand with `&&` or `||` is parenthesised.
         let (a, b) = (a.at_least(level), b.at_least(Level::Compare));
         Code::new(rust!(#a #sign #b), level, cx)
     }
@@ -371,13 +375,12 @@ impl BodyEmitter<'_> {
     }
 }
 
-/// Whether values are copied and yet compared where they stand: those whose comparison is not
-/// Rust's own.
+/// Whether a type is `Copy` but not primitive, so that comparison operators borrow its values.
 fn is_compared_in_place(ty: Type) -> bool {
     is_copy(ty) && !ty.is_number() && !matches!(ty, Type::Boolean | Type::Char)
 }
 
-/// The operator.
+/// Returns the Rust operator for a comparison.
 pub(super) fn comparison_sign(comparison: Comparison) -> &'static Token {
     match comparison {
         Comparison::Equal => const { &Token::sign("==") },
@@ -393,8 +396,8 @@ fn is_equality(comparison: Comparison) -> bool {
     matches!(comparison, Comparison::Equal | Comparison::NotEqual)
 }
 
-/// The function of the prelude's `int` that computes with integers and raises if the result does
-/// not fit.
+/// Returns the function in the prelude's `int` module for an operation that raises an exception on
+/// overflow.
 fn checked(op: BinaryOp) -> Option<Tokens> {
     Some(match op {
         BinaryOp::Add => rust!(add),
@@ -408,7 +411,7 @@ fn checked(op: BinaryOp) -> Option<Tokens> {
     })
 }
 
-/// The operator, its level, and the level that its right operand has at least.
+/// Returns the Rust operator, its precedence, and the minimum precedence of its right operand.
 fn sign(op: BinaryOp) -> (&'static Token, Level, Level) {
     match op {
         BinaryOp::Add => (const { &Token::sign("+") }, Level::Add, Level::Multiply),
@@ -424,7 +427,7 @@ fn sign(op: BinaryOp) -> (&'static Token, Level, Level) {
     }
 }
 
-/// Whether Rust's `From` leads from one number type to the other.
+/// Whether Rust has a `From` conversion between the two numeric types.
 fn lossless(from: Type, to: Type) -> bool {
     match to {
         Type::Double => {
@@ -443,7 +446,7 @@ fn lossless(from: Type, to: Type) -> bool {
     }
 }
 
-/// The literal of a wider type.
+/// Generates a numeric literal directly in the wider type `to`.
 fn widened(literal: &Literal, to: Type) -> Option<Code> {
     match literal {
         Literal::Integer(value) if to.is_integer() => Some(integer(*value, to)),
@@ -457,7 +460,7 @@ fn widened(literal: &Literal, to: Type) -> Option<Code> {
     }
 }
 
-/// An integer literal, with its type unless it is `i32`.
+/// Generates an integer literal, with a type suffix unless it is an `i32`.
 pub(super) fn integer(value: i128, ty: Type) -> Code {
     let suffix = match ty {
         Type::Octet => "_u8",

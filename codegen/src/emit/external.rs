@@ -1,8 +1,8 @@
-//! What the embedding Rust code provides: calls into it, and the plain structs by which data goes
-//! in and out.
+//! Calls into the Rust code behind `extern` declarations, and the *plain structs* that carry
+//! objects to and from that code.
 //!
-//! Objects are copied field by field; sharing is not kept, and a cycle ends as an exception at a
-//! bounded depth.
+//! Objects are copied field by field, so sharing is not preserved. Copying a cycle raises an
+//! exception when it reaches the depth limit.
 
 use std::collections::BTreeSet;
 
@@ -17,8 +17,8 @@ use crate::ir::{
     Type, TypeId,
 };
 
-/// The plain structs stand in a module that is none of the program's: paths from there begin at the
-/// root.
+/// Returns an id that belongs to no module of the program, so that paths generated from it start at
+/// the root. It is used for code outside the program's modules, such as the plain structs.
 pub(super) fn elsewhere() -> ModuleId {
     ModuleId::at(u32::MAX as usize)
 }
@@ -69,7 +69,8 @@ impl BodyEmitter<'_> {
         finish(before, value.value())
     }
 
-    /// `let`s that evaluate and convert arguments, and what is passed.
+    /// Returns `let` statements that evaluate and convert the arguments, and the argument list of
+    /// the call.
     fn external_arguments(&mut self, target: CallTarget, arguments: &[Expr]) -> (Tokens, Tokens) {
         let mut before = rust!();
         let takes_outside = self.program().takes_outside.contains(&target);
@@ -121,7 +122,7 @@ impl BodyEmitter<'_> {
     }
 }
 
-/// A call of the embedding code, as a value.
+/// Generates a call of `extern` code through the runtime's `embedded` wrapper.
 fn embedded(function: Tokens, arguments: Tokens) -> Tokens {
     if arguments.is_empty() {
         rust!(embedded(#function)?)
@@ -139,7 +140,8 @@ fn finish(before: Tokens, value: Tokens) -> Code {
     Code::new(code, Level::Block, Cx::Writes)
 }
 
-/// The standard collection that stands for a type, given the types of its elements.
+/// Returns the standard collection that corresponds to a collection type. `inner` generates the
+/// element types.
 pub(super) fn collection(ty: Type, inner: impl Fn(TypeId) -> Tokens) -> Option<Tokens> {
     Some(match ty {
         Type::List(id) | Type::Bag(id) | Type::Array(id) => {
@@ -163,14 +165,16 @@ fn overload(name: &str, number: u32) -> Name {
 }
 
 impl Emitter<'_> {
-    /// The Rust type that stands for a type in the embedding code's results and in plain structs.
+    /// Returns the Rust type that represents `ty` in plain structs and in the results of `extern`
+    /// code.
     pub(super) fn data_type(&self, ty: Type) -> Tokens {
         let inner = |id| self.data_type(self.program.types.at(id));
         match ty {
             Type::String => rust!(String),
             Type::Timestamp | Type::Interval | Type::Time => rust!(i64),
             Type::Date => rust!(i32),
-            // Code around the program can name its types; code behind it cannot.
+            // A crate that includes the program can name its enumerations; the `extern` code of a
+            // standalone program cannot.
             Type::Enum(id) if self.module.is_some() => self.enum_path(id, elsewhere()),
             Type::Enum(_) => rust!(i32),
             Type::Class(id) if self.is_external(id) => self.class_path(id, elsewhere()),
@@ -182,8 +186,9 @@ impl Emitter<'_> {
         }
     }
 
-    /// A value on its way to Rust code, with how deep it lies in others; `level` keeps the printed
-    /// names apart.
+    /// Generates the conversion of `value` to its plain Rust type. `depth` is the expression for
+    /// the current nesting depth of objects, and `level` keeps the variable names of nested loops
+    /// distinct.
     pub(super) fn to_data(&self, ty: Type, value: Tokens, depth: Tokens, level: u32) -> Tokens {
         let item = &ident(&format!("item_{level}"));
         let inner = |id, item: Tokens| {
@@ -249,7 +254,7 @@ impl Emitter<'_> {
         }
     }
 
-    /// A value that comes from Rust code.
+    /// Generates the conversion of `value` from its plain Rust type.
     pub(super) fn of_data(&self, ty: Type, value: Tokens) -> Tokens {
         let inner = |id, item: Tokens| self.of_data(self.program.types.at(id), item);
         match ty {
@@ -302,14 +307,14 @@ impl Emitter<'_> {
         }
     }
 
-    /// Whether methods of some server may be executed again after they called servers: then they
-    /// must learn the same from Rust code.
+    /// Whether a method of some server may be executed again after it has called other servers. The
+    /// results of `extern` code must then be recorded, so that each execution gets the same values.
     fn repeats_methods(&self) -> bool {
         let mut classes = self.program.classes.iter();
         classes.any(|class| class.kind == ClassKind::Server && class.calls_servers)
     }
 
-    /// The classes that declarations of embedding code lead to.
+    /// Returns the classes that are reachable from the signatures of `extern` declarations.
     pub(super) fn external_data(&self) -> BTreeSet<ClassId> {
         let mut wanted = BTreeSet::new();
         for function in &self.program.functions {
@@ -340,7 +345,7 @@ impl Emitter<'_> {
         wanted
     }
 
-    /// The file of plain structs for embedding code.
+    /// Returns the text of `data.rs`, which holds the plain structs for `extern` code.
     pub(super) fn data_file(&self) -> String {
         let mut printer = Printer::new(
             "Plain copies of objects, for the Rust code behind `extern` declarations.",
@@ -371,7 +376,7 @@ impl Emitter<'_> {
         }
     }
 
-    /// All state variables of a class that plain structs carry, inherited ones first.
+    /// Returns the state variables that the plain struct of a class contains, inherited ones first.
     pub(super) fn all_fields(&self, id: ClassId) -> Vec<FieldId> {
         let mut classes: Vec<ClassId> = self.program.ancestry(id).collect();
         classes.reverse();
@@ -400,7 +405,8 @@ impl Emitter<'_> {
         }
     }
 
-    /// Whether Rust can order values of the type: objects and hosts count by identity.
+    /// Whether the plain Rust type can be a key of a `BTreeMap` or `BTreeSet`. Objects and hosts
+    /// cannot, because they are compared by identity.
     fn is_plain_key(&self, key: TypeId) -> bool {
         let key = self.program.types.at(key);
         self.is_plain(key)
@@ -460,7 +466,7 @@ impl Emitter<'_> {
         }
     }
 
-    /// The initialiser of a plain struct's field.
+    /// Generates the initialiser of one field of a plain struct.
     fn field_read(&self, class: ClassId, field: FieldId) -> Tokens {
         let name = &self.names.fields[field.index()];
         let field = self.program.field(field);
@@ -487,7 +493,7 @@ impl Emitter<'_> {
         })
     }
 
-    /// Statements that put a plain struct's field into the object made of it.
+    /// Generates the statements that store one field of a plain struct in the new object.
     fn field_written(&self, field: FieldId) -> Tokens {
         let name = &self.names.fields[field.index()];
         let constant = &self.names.field_constants[field.index()];

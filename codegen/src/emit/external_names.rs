@@ -1,18 +1,18 @@
-//! How declarations of embedding Rust code are named in it.
+//! The names that Rust code must use to implement `extern` declarations.
 
 use super::name::{camel, ident, snake};
 
-/// The struct of a class.
+/// Returns the name of the struct for a class.
 pub(crate) fn class(name: &str) -> String {
     ident(&camel(name)).as_str().to_owned()
 }
 
-/// A parameter.
+/// Returns the name of a parameter.
 pub(crate) fn parameter(name: &str) -> String {
     ident(&snake(name)).as_str().to_owned()
 }
 
-/// An overload of a function: the first is plain, the second has `_2` behind it.
+/// Returns the name of an overload. The first has no suffix, the second has `_2`, and so on.
 pub(crate) fn overload(name: &str, number: u32) -> String {
     let name = snake(name);
     let name = match number {

@@ -1,12 +1,13 @@
-//! Assignments that Rust's own operators make in place.
+//! Assignments that can use Rust's compound operators, such as `+=`, because they need no overflow
+//! check.
 
 use super::body::BodyEmitter;
 use crate::format::{Tokens, rust};
 use crate::ir::{AssignOp, BinaryOp, Expr, ExprKind, Literal, Place, PlaceRoot, StepOp, Type};
 
 impl BodyEmitter<'_> {
-    /// `x += y` of a local that Rust's own operators compute with: `x += y` or `x = x + y` in the
-    /// source.
+    /// Generates `x += y` for a local `x`, from either `x += y` or `x = x + y` in the source.
+    /// Returns `None` if the compound operator cannot be used.
     pub(super) fn computed_in_place(
         &mut self,
         place: &Place,
@@ -31,7 +32,7 @@ impl BodyEmitter<'_> {
         Some(rust!(#name #sign #value;))
     }
 
-    /// `x += 1.0` of a local that Rust's own operators compute with.
+    /// Generates `x += 1.0` or `x -= 1.0` for `++` or `--` on a floating-point local.
     pub(super) fn stepped_in_place(&self, op: StepOp, place: &Place) -> Option<Tokens> {
         let (PlaceRoot::Local(id), []) = (&place.root, place.steps.as_slice()) else {
             return None;
@@ -48,15 +49,15 @@ impl BodyEmitter<'_> {
     }
 }
 
-/// Whether evaluating an expression may assign to a variable: Rust's `x += y` evaluates `y` before
-/// it looks at `x`.
+/// Whether evaluating an expression may assign to a local. This matters because Rust's `x += y`
+/// evaluates `y` before it reads `x`.
 fn changes_locals(expr: &Expr) -> bool {
     let mut found = matches!(expr.kind, ExprKind::Step(..) | ExprKind::Accept(_));
     expr.operands(&mut |part| found |= changes_locals(part));
     found
 }
 
-/// The operator that assigns, where Rust's own one computes.
+/// Returns Rust's compound assignment operator, if it has the semantics of `op` for this type.
 pub(super) fn sign_in_place(op: BinaryOp, ty: Type) -> Option<Tokens> {
     let is_float = matches!(ty, Type::Float | Type::Double);
     Some(match op {

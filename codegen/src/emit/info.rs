@@ -6,7 +6,7 @@ use crate::format::{Tokens, commas, rust, string};
 use crate::ir::{Body, ClassId, ClassKind};
 
 impl Emitter<'_> {
-    /// The expression that builds the `ClassInfo`; empty lists are left out.
+    /// Generates the expression that builds the `ClassInfo`. Empty lists are omitted.
     pub(super) fn info(&self, id: ClassId) -> Tokens {
         let program = self.program;
         let class = program.class(id);
@@ -50,13 +50,13 @@ impl Emitter<'_> {
         rust!(ClassInfo::of::<#name>(#source)#lists)
     }
 
-    /// The former names of a class as string literals.
+    /// Returns the former names of a class as string literals.
     pub(super) fn former_names(&self, id: ClassId) -> Vec<Tokens> {
         let names = self.program.class(id).was.iter().map(|name| string(name));
         names.map(|name| rust!(#name)).collect()
     }
 
-    /// The constructors and public methods of a server class: the name and the number of each.
+    /// Returns the name and call number of each constructor and public method of a server class.
     fn call_names(&self, id: ClassId) -> Vec<Tokens> {
         let program = self.program;
         let class = program.class(id);
@@ -77,8 +77,9 @@ impl Emitter<'_> {
         constructors.chain(methods).collect()
     }
 
-    /// The parameter names of each call of a server class that has at least two. They are those of
-    /// the method that runs, which may differ from those of the method that it overrides.
+    /// Returns the parameter names of each call of a server class that has at least two parameters.
+    /// The names come from the override that runs, and may differ from those of the original
+    /// declaration.
     fn parameter_names(&self, id: ClassId) -> Vec<Tokens> {
         let program = self.program;
         let class = program.class(id);

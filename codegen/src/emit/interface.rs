@@ -1,11 +1,13 @@
-//! Whether two texts of a program have the same classes, attributes and calls.
+//! The fingerprint that shows whether two versions of a program have the same classes, attributes
+//! and calls.
 
 use super::Emitter;
 use crate::fingerprint::Hash;
 
 impl Emitter<'_> {
-    /// A hash of what states and messages show of the program: its classes with their attributes,
-    /// and the calls of servers. Their order is of no matter, and what methods do is no part of it.
+    /// Hashes the parts of the program that appear in stored state and in messages: the classes,
+    /// their attributes, and the calls of servers. Declaration order and method bodies do not
+    /// affect the hash.
     pub(super) fn interface(&self) -> String {
         let mut parts: Vec<String> = Vec::new();
         for id in self.program.own_classes() {

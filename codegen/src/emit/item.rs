@@ -1,4 +1,4 @@
-//! Functions, enumerations, constants and variables outside classes, and the modules around them.
+//! Modules, and the functions, enumerations, constants and variables declared outside classes.
 
 use super::Emitter;
 use super::body::BodyEmitter;
@@ -9,31 +9,31 @@ use crate::ir::{
     ClassId, ClassKind, EnumId, Enumeration, FunctionId, GlobalId, Literal, ModuleId, Program, Type,
 };
 
-/// How a constant is printed.
+/// The Rust form of a constant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ConstantKind {
     /// A Rust constant.
     Value,
-    /// A `&str`, made a text where it is used.
+    /// A `&str` constant that is converted to `Text` at each use.
     Text,
-    /// A function that computes it.
+    /// A function that computes the value.
     Computed,
 }
 
-/// What is printed in a module, kind by kind in the order of the source.
+/// The items of a module, grouped by kind and in source order.
 #[derive(Default)]
 pub(super) struct Contents {
     enums: Vec<EnumId>,
     constants: Vec<GlobalId>,
     classes: Vec<ClassId>,
-    /// Whether there are classes at all, those of the embedding Rust code included.
+    /// Whether the module has any class, including `extern` classes.
     any_class: bool,
     functions: Vec<FunctionId>,
     modules: Vec<ModuleId>,
 }
 
 impl Contents {
-    /// Of each module.
+    /// Returns the contents of every module, indexed by `ModuleId`.
     pub(super) fn of(program: &Program) -> Vec<Contents> {
         let mut all: Vec<Contents> = program
             .modules
@@ -73,13 +73,12 @@ impl Contents {
     }
 }
 
-/// `///` lines.
 pub(super) fn documentation(lines: &[String]) -> Tokens {
     crate::format::documentation(lines.iter().map(String::as_str))
 }
 
 impl Emitter<'_> {
-    /// Prints the items of a module and of those inside it.
+    /// Prints the items of a module and of its submodules.
     pub(super) fn module(&self, id: ModuleId, printer: &mut Printer) {
         let contents = &self.contents[id.index()];
         for &id in &contents.enums {
@@ -107,7 +106,8 @@ impl Emitter<'_> {
         }
     }
 
-    /// Whether anything that stands directly in a module is more than a plain constant.
+    /// Whether a module needs the prelude. It does not if it directly contains only constants of
+    /// Rust's own types or of enumerations.
     fn uses_the_prelude(&self, id: ModuleId) -> bool {
         let program = self.program;
         let is_plain = |index: usize| {
@@ -139,7 +139,7 @@ impl Emitter<'_> {
             let docs = documentation(&variant.documentation);
             let default = (position == 0).then(|| rust!(#[default]));
             let (source, number) = (string(&variant.name), variant.value);
-            // Rust orders by it, as the language does.
+            // Rust's derived `Ord` compares discriminants, which matches the order in CMSL.
             let value = (number != position).then(|| rust!(= #number));
             declared.append(rust!(#docs #default #name #value,));
             names.append(rust!(Self::#name => #source,));
@@ -175,7 +175,7 @@ impl Emitter<'_> {
         }
     }
 
-    /// The function that computes a constant.
+    /// Returns the name of the function that computes a constant.
     pub(super) fn constant_function(&self, id: GlobalId) -> Name {
         let name = self.names.global(id).as_str().to_ascii_lowercase();
         super::name::ident(&format!("constant_{name}"))
@@ -214,8 +214,7 @@ impl Emitter<'_> {
         }
     }
 
-    /// The struct of all variables outside classes, and the function that gives them their initial
-    /// values.
+    /// Generates the struct of all global variables, and the function that initialises them.
     pub(super) fn globals(&self) -> Tokens {
         let root = ModuleId::at(0);
         let variables: Vec<GlobalId> = (0..self.program.globals.len())
@@ -248,7 +247,7 @@ impl Emitter<'_> {
             .map(|name| rust!(each(&mut self.#name);))
             .collect();
         rust! {
-            /// The variables outside classes.
+            /// The global variables of the program.
             #[derive(Clone, Default)]
             pub struct Globals { #fields }
 
@@ -265,7 +264,7 @@ impl Emitter<'_> {
             impl Globals {
                 #constants
 
-                /// Gives the variables their initial values, in the order of declaration.
+                /// Initialises the variables in declaration order.
                 fn initialise(#cx: &mut Context) -> Outcome<()> {
                     #initialised
                     Ok(())
@@ -274,8 +273,8 @@ impl Emitter<'_> {
         }
     }
 
-    /// The statement that gives a variable outside classes its initial value, if that is not its
-    /// type's zero.
+    /// Generates the statement that initialises a global variable, unless it starts with the
+    /// default value of its type.
     fn initialisation(&self, id: GlobalId) -> Option<Tokens> {
         let global = self.program.global(id);
         let init = global.init.as_ref().map(|init| {
@@ -314,7 +313,7 @@ impl Emitter<'_> {
         }
     }
 
-    /// The value with which variables of a type start.
+    /// Generates the default value of a type.
     pub(super) fn zero(&self, ty: Type) -> Tokens {
         match ty {
             Type::Boolean => rust!(false),
@@ -334,7 +333,7 @@ impl Emitter<'_> {
         }
     }
 
-    /// A name as the source has it, with its modules.
+    /// Returns a CMSL name qualified with its modules.
     pub(super) fn source_name(&self, name: &str, module: ModuleId) -> String {
         self.program.qualified(name, module)
     }

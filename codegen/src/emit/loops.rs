@@ -1,4 +1,4 @@
-//! Loops, `switch`, and the ways out of them.
+//! Loops, `switch`, `break` and `continue`.
 
 use super::body::{BodyEmitter, Scope};
 use super::code::{Cx, Level};
@@ -7,8 +7,9 @@ use crate::ir::{
     Block, Conversion, Expr, ExprKind, Label, Literal, LocalId, Stmt, StmtKind, SwitchCase, Type,
 };
 
-/// The most cases that fall through of which Rust's compiler is shown which is entered. It goes
-/// from each of them through all steps behind, so that many take it minutes.
+/// Maximum number of cases in a `switch` with fall-through before the entry case is hidden from the
+/// optimiser with `black_box`. The optimiser follows each entry through all later cases, which
+/// takes minutes for a large `switch`.
 const PLAIN_CASES_MAX: usize = 64;
 
 impl BodyEmitter<'_> {
@@ -80,7 +81,7 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// `for (init; condition; step)`
+    /// Generates `for (init; condition; step)`.
     fn for_steps(
         &mut self,
         label: Label,
@@ -140,7 +141,7 @@ impl BodyEmitter<'_> {
         })
     }
 
-    /// A loop around a printed body.
+    /// Generates a loop from its head and body.
     fn repeated(
         &mut self,
         label: Label,
@@ -157,7 +158,7 @@ impl BodyEmitter<'_> {
         rust!(#name #head { in_time(); #body })
     }
 
-    /// A loop that does something after each round: `continue` goes there.
+    /// Generates a loop that runs `after` at the end of each iteration, also after a `continue`.
     fn rounds(
         &mut self,
         label: Label,
@@ -182,7 +183,7 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// Ends the innermost loop or switch; its label if printed code names it.
+    /// Pops the innermost loop or switch, and returns its label declaration if a jump refers to it.
     fn leave_scope(&mut self) -> Tokens {
         match self.scopes.pop() {
             Some(
@@ -203,7 +204,7 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// `break`, out of the loop or switch with this label.
+    /// Generates a `break` out of the loop or switch with this label.
     pub(super) fn break_out(&mut self, label: Label) -> Tokens {
         let name = leave(label);
         let mut innermost = true;
@@ -237,7 +238,7 @@ impl BodyEmitter<'_> {
         rust!()
     }
 
-    /// `continue`, with the next round of the loop with this label.
+    /// Generates a `continue` of the loop with this label.
     pub(super) fn continue_with(&mut self, label: Label) -> Tokens {
         let mut innermost = true;
         for scope in self.scopes.iter_mut().rev() {
@@ -268,7 +269,7 @@ impl BodyEmitter<'_> {
         rust!()
     }
 
-    /// The pattern that declares a local.
+    /// Generates the pattern that declares a local.
     pub(super) fn pattern(&self, local: LocalId) -> Tokens {
         let declared = &self.body.locals[local.index()];
         let name = &self.locals[local.index()];
@@ -279,7 +280,7 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// `while condition`, or `loop`.
+    /// Generates `while condition`, or `loop` if the condition is absent or `true`.
     fn head(&mut self, condition: Option<&Expr>) -> Tokens {
         match condition {
             None => rust!(loop),
@@ -299,7 +300,7 @@ impl BodyEmitter<'_> {
         self.switch_with(label, value, cases, Self::block)
     }
 
-    /// A `switch` whose cases are printed in a way.
+    /// Generates a `switch`, using `print` for the body of each case.
     pub(super) fn switch_with(
         &mut self,
         label: Label,
@@ -345,8 +346,8 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// The `match` that finds the case for a value. `arm` says what it gives for the case with a
-    /// number, and for the number behind the last where no case fits.
+    /// Generates the `match` that selects a case. `arm` generates the arm for a case index, and is
+    /// called with `cases.len()` for values that match no case.
     fn selection(
         &self,
         ty: Type,
@@ -354,8 +355,8 @@ impl BodyEmitter<'_> {
         cases: &[SwitchCase],
         mut arm: impl FnMut(usize) -> Tokens,
     ) -> Tokens {
-        // `_` takes everything, so the default goes last; nothing is left to it where the others
-        // take everything.
+        // `_` matches everything, so the default goes last. It is omitted if the other cases are
+        // exhaustive.
         let takes_all = self.takes_all(ty, cases);
         let default = cases.iter().position(|case| case.is_default);
         let others = (0..cases.len()).filter(|&number| Some(number) != default);
@@ -373,7 +374,7 @@ impl BodyEmitter<'_> {
         rust!(match #value { #arms #none })
     }
 
-    /// Whether the cases beside the default name each value of an enumeration.
+    /// Whether the cases other than the default cover every value of an enumeration.
     pub(super) fn takes_all(&self, ty: Type, cases: &[SwitchCase]) -> bool {
         let Type::Enum(id) = ty else {
             return false;
@@ -386,7 +387,7 @@ impl BodyEmitter<'_> {
         named == self.program().enums[id.index()].variants.len()
     }
 
-    /// What a `match` looks at, and what must stand before it.
+    /// Returns the statements that must precede the `match`, and its scrutinee.
     fn selector(&mut self, value: &Expr) -> (Tokens, Tokens) {
         if value.ty != Type::String {
             return (rust!(), self.owned(value).value());
@@ -414,7 +415,8 @@ impl BodyEmitter<'_> {
     }
 }
 
-/// The cases of a `switch` that fall through: each runs if it is the entry or behind it.
+/// Generates the cases of a `switch` with fall-through. A case runs if its index is at least
+/// `entry`.
 fn steps(label: Label, cases: &[SwitchCase], bodies: Vec<Tokens>) -> Tokens {
     let cases = cases.iter().zip(bodies).zip(0_usize..);
     cases
@@ -427,7 +429,7 @@ fn steps(label: Label, cases: &[SwitchCase], bodies: Vec<Tokens>) -> Tokens {
         .collect()
 }
 
-/// Whether a block goes to the next round of the loop with this label.
+/// Whether a block contains a `continue` of the loop with this label.
 fn continues(block: &Block, label: Label) -> bool {
     block.statements.iter().any(|stmt| {
         let mut found = matches!(stmt.kind, StmtKind::Continue(target) if target == label);
@@ -438,12 +440,12 @@ fn continues(block: &Block, label: Label) -> bool {
     })
 }
 
-/// The Rust label of a loop or switch.
+/// Returns the Rust label of a loop or switch.
 fn leave(label: Label) -> Tokens {
     lifetime(&format!("leave_{}", label.0))
 }
 
-/// The Rust label of one round of a loop.
+/// Returns the Rust label of the block that holds one iteration of a loop.
 fn round(label: Label) -> Tokens {
     lifetime(&format!("round_{}", label.0))
 }

@@ -1,5 +1,5 @@
-//! Which Rust name each item gets: in Rust's style, unique in its scope, never a keyword or a name
-//! of the prelude.
+//! Chooses the Rust name of each item. A name follows Rust's conventions, is unique in its scope,
+//! and never clashes with a keyword or with the prelude.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,11 +7,11 @@ use super::reserved::{FUNCTIONS, TYPES, is_keyword, is_printed_local};
 use crate::format::Name;
 use crate::ir::{self, ClassId, ClassKind, EnumId, FunctionId, GlobalId, MethodId, ModuleId};
 
-/// The Rust names of a program's items, by their ids.
+/// The Rust names of a program's items, indexed by their ids.
 pub(super) struct Names {
     pub modules: Vec<Name>,
     pub classes: Vec<Name>,
-    /// The plain structs of classes, which all stand in one module.
+    /// Names of the plain structs, which all share one module.
     plain: Vec<Name>,
     pub enums: Vec<Name>,
     pub variants: Vec<Vec<Name>>,
@@ -20,11 +20,11 @@ pub(super) struct Names {
     pub fields: Vec<Name>,
     pub field_constants: Vec<Name>,
     pub methods: Vec<Name>,
-    /// `new` and `construct` of each constructor.
+    /// The `new` and `construct` functions of each constructor.
     pub constructors: Vec<(Name, Name)>,
 }
 
-/// An identifier; a keyword is escaped.
+/// Escapes a name if it is a Rust keyword.
 pub(super) fn ident(name: &str) -> Name {
     match name {
         "self" | "super" | "crate" | "Self" | "_" => Name::new(&format!("{name}_")),
@@ -33,7 +33,7 @@ pub(super) fn ident(name: &str) -> Name {
     }
 }
 
-/// `flightPlan`, `Flight_Plan` → `flight_plan`.
+/// Converts `flightPlan` or `Flight_Plan` to `flight_plan`.
 pub(super) fn snake(name: &str) -> String {
     let mut out = String::with_capacity(name.len() + 4);
     let mut after_lower = false;
@@ -51,8 +51,8 @@ pub(super) fn snake(name: &str) -> String {
     out
 }
 
-/// A name in snake case as Rust has it: one underscore between words, and none of the words that
-/// cannot be escaped.
+/// Converts to snake case, collapses repeated underscores between words, and renames the keywords
+/// that cannot be raw identifiers.
 fn snaked(name: &str) -> String {
     let mut out = snake(name);
     while let Some(at) = out.trim_start_matches('_').find("__") {
@@ -68,13 +68,13 @@ fn snaked(name: &str) -> String {
     }
 }
 
-/// `flight_plan` → `FlightPlan`.
+/// Converts `flight_plan` to `FlightPlan`.
 pub(super) fn camel(name: &str) -> String {
     let mut out = String::with_capacity(name.len());
     let mut up = true;
     for char in name.chars() {
         if char == '_' {
-            // Two digits that an underscore parts would run together.
+            // Keeps an underscore after a digit, so that two numbers do not merge.
             if out.ends_with(|last: char| last.is_ascii_digit()) {
                 out.push('_');
             }
@@ -94,16 +94,16 @@ pub(super) fn camel(name: &str) -> String {
     }
 }
 
-/// A name with a number behind it.
+/// Appends a numeric suffix to a name.
 fn numbered(name: &str, number: u32) -> String {
     format!("{}_{number}", name.trim_end_matches('_'))
 }
 
-/// Names that are taken in one scope.
+/// The names in use in one scope.
 struct Scope {
     reserved: &'static [&'static str],
     taken: BTreeSet<String>,
-    /// The next number to try behind a name that is taken.
+    /// The next suffix to try for each name that is already taken.
     next: BTreeMap<String, u32>,
 }
 
@@ -116,7 +116,7 @@ impl Scope {
         }
     }
 
-    /// The name, or with the next free number behind it.
+    /// Reserves and returns `name`, with a numeric suffix if it is already taken.
     fn unique(&mut self, name: &str) -> String {
         if !self.reserved.contains(&name) && self.taken.insert(name.to_owned()) {
             return name.to_owned();
@@ -166,7 +166,7 @@ impl Names {
         names
     }
 
-    /// The names of one class's members; what is printed for each class is reserved.
+    /// Names the members of one class, avoiding the names that are generated for every class.
     fn members(&mut self, program: &ir::Program, class: &ir::Class) {
         let mut fields = Scope::with(&["base", "cx", "this"]);
         let mut constants = Scope::with(&["INFO"]);
@@ -208,7 +208,7 @@ impl Names {
         &self.classes[id.index()]
     }
 
-    /// The plain struct of a class.
+    /// Returns the name of the plain struct for a class.
     pub(super) fn plain(&self, id: ClassId) -> &Name {
         &self.plain[id.index()]
     }
@@ -225,7 +225,7 @@ impl Names {
         &self.globals[id.index()]
     }
 
-    /// The field of the variable in the struct of all variables.
+    /// Returns the name of a variable's field in the `Globals` struct.
     pub(super) fn global_field(&self, id: GlobalId) -> Name {
         ident(&self.globals[id.index()].as_str().to_ascii_lowercase())
     }
@@ -234,7 +234,7 @@ impl Names {
         &self.methods[id.index()]
     }
 
-    /// The function that runs exactly this method, without looking at the dynamic class.
+    /// Returns the name of the function that runs this method without dynamic dispatch.
     pub(super) fn exact(&self, id: MethodId) -> Name {
         let name = self.methods[id.index()].as_str();
         ident(&exact_name(name.trim_start_matches("r#")))
@@ -248,7 +248,7 @@ fn module_names(program: &ir::Program, values: &mut [Scope]) -> Vec<Name> {
             return Name::new("crate");
         };
         let name = match snaked(&module.name) {
-            // Clients stand in a module of this name.
+            // The generated clients are in a module named `client`.
             name if name == "client" => "client_module".to_owned(),
             name => name,
         };
@@ -260,7 +260,7 @@ fn module_names(program: &ir::Program, values: &mut [Scope]) -> Vec<Name> {
 fn class_names(program: &ir::Program, types: &mut [Scope]) -> Vec<Name> {
     let name = |class: &ir::Class| match class.kind {
         ClassKind::Predefined(_) => ident(&camel(&class.name)),
-        // The embedding Rust code fixes the name.
+        // The name must match the user's Rust code.
         ClassKind::External => ident(&camel(&class.name)),
         _ => unique_type(&mut types[class.module.index()], &class.name),
     };
@@ -282,7 +282,7 @@ fn variant_names(item: &ir::Enumeration) -> Vec<Name> {
 
 fn function_names(program: &ir::Program, values: &mut [Scope]) -> Vec<Name> {
     let name = |function: &ir::Function| {
-        // `main` of the program stands beside Rust's.
+        // The generated crate has its own `main`.
         let name = match snaked(&function.name) {
             name if name == "main" => "program_main".to_owned(),
             name => name,
@@ -292,7 +292,8 @@ fn function_names(program: &ir::Program, values: &mut [Scope]) -> Vec<Name> {
     program.functions.iter().map(name).collect()
 }
 
-/// Variables of all modules are fields of one struct.
+/// Names the globals. They share one scope, because the variables of all modules are fields of one
+/// struct.
 fn global_names(program: &ir::Program) -> Vec<Name> {
     let mut constants = Scope::with(&["PROGRAM", "CODE", "INFO"]);
     let name = |global: &ir::Global| {
@@ -314,13 +315,13 @@ fn unique_type(scope: &mut Scope, name: &str) -> Name {
     ident(&scope.unique(&name))
 }
 
-/// A name without the `_` that is put before it if nothing uses it.
+/// Strips the leading underscores that mark a variable as unused.
 fn plain(name: &str) -> &str {
     name.trim_start_matches('_')
 }
 
-/// The Rust name of each variable of a body: in lower case, one for each name in the source, so
-/// that shadowing stays.
+/// Returns the Rust name of each local of a body. Locals with the same name in the source get the
+/// same Rust name, which preserves shadowing.
 pub(super) fn locals(body: &ir::Body) -> Vec<Name> {
     let mut chosen: BTreeMap<&str, String> = BTreeMap::new();
     let mut taken = BTreeSet::new();
@@ -339,8 +340,8 @@ pub(super) fn locals(body: &ir::Body) -> Vec<Name> {
         .collect()
 }
 
-/// The name, or with the next free number behind it; `taken` holds the names without their leading
-/// `_`.
+/// Returns `name`, with a numeric suffix if it is taken. `taken` holds names without their leading
+/// underscores.
 fn unique_local(name: String, taken: &mut BTreeSet<String>) -> String {
     let numbered = (2..).map(|number| numbered(&name, number));
     let mut names = std::iter::once(name.clone()).chain(numbered);

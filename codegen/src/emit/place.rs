@@ -1,8 +1,8 @@
-//! Assignments and changes in place: of variables, of state, and of parts of either.
+//! Assignments to, and mutations of, variables, state and their parts.
 //!
-//! State changes through `set` and `edit`, which log what a change did; a change deep inside a
-//! state variable takes the element out, changes it, and puts it back, so that what is logged is
-//! that element alone.
+//! State is modified through `set` and `edit`, which record the change. To modify something deep
+//! inside a state variable, the code takes the element out, changes it and puts it back, so that
+//! only that element is recorded.
 
 use super::body::BodyEmitter;
 use super::code::{Code, Cx, Level};
@@ -13,13 +13,13 @@ use crate::ir::{
     StepOp, Type,
 };
 
-/// A place whose objects and indexes have been evaluated.
+/// A place whose object and indexes have been evaluated.
 struct Prepared {
-    /// `let`s that evaluate them.
+    /// The `let` statements that evaluate the object and the indexes.
     before: Tokens,
-    /// The reference to the object that holds the state variable, for `root.set(…)`.
+    /// The reference to the object that holds the state variable, as in `object.set(…)`.
     object: Tokens,
-    /// The index or key of each step; empty for parts of an `error`.
+    /// The index or key of each step. It is empty for the code or message of an `error`.
     steps: Vec<Tokens>,
 }
 
@@ -48,7 +48,7 @@ impl BodyEmitter<'_> {
         scoped(prepared.before, write)
     }
 
-    /// `place op value`, in the place's type.
+    /// Generates `place op value`, converted to the type of the place.
     fn computed(
         &mut self,
         place: &Place,
@@ -69,7 +69,7 @@ impl BodyEmitter<'_> {
         rust!(cast::<#narrow>(#computed)?)
     }
 
-    /// `++` and `--` as a statement.
+    /// Generates `++` or `--` as a statement.
     pub(super) fn step_stmt(&mut self, op: StepOp, place: &Place) -> Tokens {
         if let Some(stepped) = self.stepped_in_place(op, place) {
             return stepped;
@@ -80,7 +80,7 @@ impl BodyEmitter<'_> {
         scoped(prepared.before, write)
     }
 
-    /// `++` and `--` as a value.
+    /// Generates `++` or `--` as an expression.
     pub(super) fn step_value(&mut self, op: StepOp, place: &Place) -> Code {
         let prepared = self.prepare(place);
         let new = self.stepped(op, place, &prepared);
@@ -137,7 +137,7 @@ impl BodyEmitter<'_> {
         scoped(prepared.before, write)
     }
 
-    /// Evaluates the object and the indexes of a place.
+    /// Generates the evaluation of the object and the indexes of a place.
     fn prepare(&mut self, place: &Place) -> Prepared {
         let mut before = rust!();
         let object = match &place.root {
@@ -208,12 +208,12 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// The value of a prepared place.
+    /// Generates a read of a prepared place.
     fn read(&self, place: &Place, prepared: &Prepared) -> Tokens {
         self.read_steps(place, prepared, place.steps.len())
     }
 
-    /// The value of a prepared place's first `count` steps.
+    /// Generates a read of a prepared place, following only its first `count` steps.
     fn read_steps(&self, place: &Place, prepared: &Prepared, count: usize) -> Tokens {
         let root = match &place.root {
             PlaceRoot::Local(id) => {
@@ -240,7 +240,8 @@ impl BodyEmitter<'_> {
             };
             ty = step.ty;
         }
-        // `at` and `get` give copies; a variable, a state variable and a message are places.
+        // `at` and `get` return copies. A variable, a state variable or a message is a place and
+        // must be cloned.
         let is_place = match place
             .steps
             .iter()
@@ -259,7 +260,7 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// Statements that put `new` into a prepared place.
+    /// Generates the statements that store `new` in a prepared place.
     fn write(&mut self, place: &Place, prepared: &Prepared, new: Tokens) -> Tokens {
         match (&place.root, place.steps.as_slice()) {
             (PlaceRoot::Local(id), []) => {
@@ -306,7 +307,7 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// `Track::CALLSIGN`
+    /// Returns the path of a field's constant, such as `Track::CALLSIGN`.
     fn field_constant(&self, field: FieldId) -> Tokens {
         let class = self
             .emitter
@@ -315,13 +316,14 @@ impl BodyEmitter<'_> {
         rust!(#class::#name)
     }
 
-    /// Changes a part of a variable: level by level the part is taken out, changed and put back.
+    /// Generates a change to a nested part of a variable. Each level is taken out, changed and put
+    /// back.
     fn change(&mut self, place: &Place, prepared: &Prepared, change: Change) -> Tokens {
         let depth = match &change {
             Change::Part(_) => place.steps.len(),
             Change::Call(_) => place.steps.len() + 1,
         };
-        // The holder of what changes, its holder, and so on up to the root.
+        // The variable that holds the value at each level; level 0 is the root.
         let holder = |level: usize| match (level, &place.root) {
             (0, PlaceRoot::Local(id)) => self.locals[id.index()].clone(),
             (0, _) => super::name::ident("whole"),
@@ -330,7 +332,8 @@ impl BodyEmitter<'_> {
         let mut tokens = rust!();
         if !matches!(place.root, PlaceRoot::Local(_)) {
             let (whole, value) = (holder(0), self.read_steps(place, prepared, 0));
-            // What is put back element by element is itself not changed.
+            // A collection that is updated by a recorded edit is not modified through this
+            // variable.
             let is_logged_here = matches!(place.root, PlaceRoot::Field(..))
                 && place.steps.first().is_some_and(is_logged);
             let mutable = (!is_logged_here).then(|| rust!(mut));
@@ -384,15 +387,15 @@ impl BodyEmitter<'_> {
     }
 }
 
-/// How the innermost part changes.
+/// The change to the innermost part of a place.
 enum Change {
-    /// It is replaced by this value.
+    /// Replaces the part with this value.
     Part(Tokens),
-    /// This method call, with `?` if it needs one, changes it.
+    /// Calls this method on the part. The tokens include a `?` if the call needs one.
     Call(Tokens),
 }
 
-/// A part, taken out of what holds it.
+/// Generates a copy of one part of `holder`.
 fn taken(kind: &StepKind, holder: &Name, key: &Tokens) -> Tokens {
     match kind {
         StepKind::Index(_) => rust!(#holder.at(#key)?),
@@ -402,7 +405,7 @@ fn taken(kind: &StepKind, holder: &Name, key: &Tokens) -> Tokens {
     }
 }
 
-/// The statement that puts a part back into what holds it.
+/// Generates the statement that stores a part back in `holder`.
 fn put_back(kind: &StepKind, holder: &Name, key: &Tokens, part: Tokens) -> Tokens {
     match kind {
         StepKind::Index(_) => rust!(#holder.put(#key, #part)?;),
@@ -412,7 +415,7 @@ fn put_back(kind: &StepKind, holder: &Name, key: &Tokens, part: Tokens) -> Token
     }
 }
 
-/// Statements in a scope of their own if there are variables to hide.
+/// Wraps the statements in a block if `before` declares variables, to limit their scope.
 fn scoped(before: Tokens, statements: Tokens) -> Tokens {
     if before.is_empty() {
         statements
@@ -421,12 +424,12 @@ fn scoped(before: Tokens, statements: Tokens) -> Tokens {
     }
 }
 
-/// Whether a part is changed by a logged edit of its whole.
+/// Whether the part at this step is modified by a recorded edit of its collection.
 fn is_logged(step: &PlaceStep) -> bool {
     matches!(step.kind, StepKind::Index(_) | StepKind::Key(_))
 }
 
-/// The logged edit that puts a value into a part of a collection.
+/// Generates the recorded edit that stores a value in an element of a collection.
 fn edit_of_part(step: &PlaceStep, prepared: &Prepared, new: Tokens) -> Tokens {
     let key = prepared.steps.first();
     match step.kind {
@@ -435,7 +438,7 @@ fn edit_of_part(step: &PlaceStep, prepared: &Prepared, new: Tokens) -> Tokens {
     }
 }
 
-/// A change as a logged edit.
+/// Generates a mutation as a recorded edit.
 fn edit(mutation: Mutation, arguments: Vec<Tokens>) -> Tokens {
     let name = match mutation {
         Mutation::ListAppend => rust!(ListEdit::Append),
@@ -460,7 +463,7 @@ fn edit(mutation: Mutation, arguments: Vec<Tokens>) -> Tokens {
     }
 }
 
-/// A change as a method call on the collection.
+/// Generates a mutation as a method call on the collection.
 fn change(mutation: Mutation, arguments: Vec<Code>) -> Change {
     let by_reference = matches!(
         mutation,

@@ -1,6 +1,7 @@
-//! Names that Rust, the runtime's prelude and printed code have for themselves.
+//! Names that are reserved by Rust, by the runtime's prelude, or by generated code.
 
-/// What the prelude and the printed code itself use; a type of the program gets another name.
+/// Type names used by the prelude and by generated code. A program's type with such a name is
+/// renamed.
 pub(super) const TYPES: &[&str] = &[
     "Answer",
     "Arguments",
@@ -78,7 +79,7 @@ pub(super) const TYPES: &[&str] = &[
     "Vec",
 ];
 
-/// Functions of the prelude and of the printed code.
+/// Function and module names used by the prelude and by generated code.
 pub(super) const FUNCTIONS: &[&str] = &[
     "accept",
     "accept_within",
@@ -129,12 +130,12 @@ pub(super) const FUNCTIONS: &[&str] = &[
     "within_depth",
 ];
 
-/// Names of variables that printed code uses itself.
+/// Variable names used by generated code.
 const LOCALS: &[&str] = &[
     "cx", "entry", "external", "index", "object", "raised", "this", "value", "whole",
 ];
 
-/// Functions of the prelude that bodies call by their plain names: a variable would hide them.
+/// Prelude functions that bodies call unqualified, and that a variable would therefore shadow.
 const CALLED: &[&str] = &[
     "accept",
     "accept_within",
@@ -168,10 +169,10 @@ const CALLED: &[&str] = &[
     "throw",
 ];
 
-/// The same, with a number behind each.
+/// Prefixes of the numbered variables in generated code.
 const NUMBERED_LOCALS: &[&str] = &["argument_", "item_", "items_", "key_", "part_"];
 
-/// Whether Rust has the word for itself.
+/// Whether a name is a Rust keyword that can be written as a raw identifier.
 pub(super) fn is_keyword(name: &str) -> bool {
     matches!(
         name,
@@ -227,7 +228,7 @@ pub(super) fn is_keyword(name: &str) -> bool {
     )
 }
 
-/// Whether printed code has variables of this name itself.
+/// Whether generated bodies use this name themselves, so that a local must not have it.
 pub(super) fn is_printed_local(name: &str) -> bool {
     let is_number = |text: &str| text.chars().all(|char| char.is_ascii_digit());
     LOCALS.contains(&name)

@@ -1,4 +1,5 @@
-//! Server classes: which call runs which method.
+//! Server classes: the dispatch from a call number to a constructor or method, and the registration
+//! with the runtime.
 
 use super::Emitter;
 use super::arguments::{types, values};
@@ -6,7 +7,7 @@ use crate::format::{Name, Tokens, commas, rust, string};
 use crate::ir::{Body, ClassId, MethodId, ModuleId, Type};
 
 impl Emitter<'_> {
-    /// The implementation of `Served`.
+    /// Generates the implementation of `Served`.
     pub(super) fn served(&self, id: ClassId) -> Tokens {
         let class = self.program.class(id);
         let name = self.names.class(id);
@@ -71,7 +72,7 @@ impl Emitter<'_> {
         }
     }
 
-    /// Takes the arguments of a call apart.
+    /// Returns the statement that decodes the arguments of a call, and the variables that it binds.
     fn take(&self, body: &Body, here: ModuleId) -> (Tokens, Vec<Name>) {
         let names: Vec<Name> = (1..=body.parameters)
             .map(|number| super::name::ident(&format!("argument_{number}")))
@@ -86,7 +87,7 @@ impl Emitter<'_> {
         (rust!(let #pattern: #types = call.arguments(cx)?;), names)
     }
 
-    /// The registration of a server class with the runtime.
+    /// Generates the `ServerClass` that registers a server class with the runtime.
     pub(super) fn registration(&self, id: ClassId) -> Tokens {
         let class = self.program.class(id);
         let source = string(&self.source_name(&class.name, class.module));
@@ -139,14 +140,14 @@ impl Emitter<'_> {
         }
     }
 
-    /// The constant that names a method's call, from outside all modules.
+    /// Returns the path, from the root module, of the constant that holds a method's call number.
     fn call_path(&self, id: MethodId) -> Tokens {
         let class = self.class_path(self.program.method(id).class, ModuleId::at(0));
         let call = self.method_call(id);
         rust!(#class::#call)
     }
 
-    /// Whether values of a type can hold Rust objects.
+    /// Whether values of a type can contain `extern` objects.
     fn holds_external(&self, ty: Type, depth: u32) -> bool {
         match ty {
             Type::Class(id) => self.is_external(id),
@@ -160,10 +161,10 @@ impl Emitter<'_> {
     }
 }
 
-/// In the first release, methods counted from here.
+/// The call number of the first method in release 0.1.0, which numbered methods consecutively.
 const FIRST_METHOD_CALL: usize = 1000;
 
-/// The one of these that a call is for.
+/// Generates a `match` on the call number that rejects unknown calls.
 fn chosen(arms: Tokens) -> Tokens {
     if arms.is_empty() {
         return rust!(Err(call.unknown()));

@@ -1,7 +1,8 @@
-//! The module that `cmsl_runtime::include!` gives to a Rust service: its host, a typed client and
-//! an enum of errors for each server class, and a struct for each class that these pass.
+//! Generates the module that `cmsl_runtime::include!` adds to a Rust service. It contains the
+//! functions that start a host, a typed client and an error enum for each server class, and a
+//! struct for each class that the clients pass.
 //!
-//! The program itself stands in a hidden module inside, so its names are in nobody's way.
+//! The program itself is in a hidden submodule, so that its names cannot clash with these.
 
 mod client;
 mod errors;
@@ -23,13 +24,13 @@ use crate::ir::{ClassId, EnumId, Program};
 use raises::Raises;
 pub use raises::raised_by_servers;
 
-/// Which traits the structs and enums of a module have.
+/// The traits that the generated structs and enums derive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Derives {
-    /// Those of the standard library.
+    /// Only traits of the standard library.
     #[default]
     Standard,
-    /// `Serialize` and `Deserialize`, too.
+    /// Also `Serialize` and `Deserialize`.
     Serde,
 }
 
@@ -39,19 +40,22 @@ impl Derives {
     }
 }
 
-/// What the module is printed from.
+/// The state for generating the service module.
 struct Service<'a> {
     emitter: &'a Emitter<'a>,
     program: &'a Program,
     raises: Raises,
     enums: Vec<Name>,
-    /// The struct of each class; for a server class, its client.
+    /// The name of the struct for each class, or of the client for a server class.
     classes: Vec<Name>,
-    /// The enum of each server class.
+    /// The name of the error enum for each server class.
     errors: BTreeMap<ClassId, Name>,
 }
 
-/// Prints a program that becomes the module `name` at the root of a crate.
+/// Generates the program as the module `name`, which must be included at the root of a crate.
+///
+/// # Errors
+/// Fails only if the compiler has a bug.
 #[must_use]
 pub fn service(program: &Program, sources: &Sources, name: &str, derives: Derives) -> String {
     let module = ident(name);
@@ -92,22 +96,23 @@ pub fn service(program: &Program, sources: &Sources, name: &str, derives: Derive
     printer.finish().0
 }
 
-/// The ways to a cluster.
+/// Generates the functions that start a host or connect to a cluster.
 fn entries() -> Tokens {
     rust! {
-        /// A host of the cluster that is to run in this process. Its settings follow, and then
+        /// Returns a builder for a host that runs in this process. Configure it, then call
         /// `.spawn().await`.
         pub fn host(name: impl std::convert::Into<String>) -> embed::HostBuilder {
             embed::HostBuilder::new(program::client::PROGRAM, program::client::CODE, name.into())
         }
 
-        /// Connects to hosts in other processes: those that `.at(…)` or `CMSL_CLUSTER` names.
+        /// Connects to hosts in other processes, at the addresses given by `.at(…)` or
+        /// `CMSL_CLUSTER`.
         pub fn cluster() -> embed::Connect {
             embed::Connect::new(program::client::CODE)
         }
 
-        /// If this process was started as `BIN kernel …`, for a backup or a status for example,
-        /// does that and does not return. Belongs at the beginning of `main`.
+        /// Runs the host command if this process was started as `BIN kernel …`, for example for a
+        /// backup or a status, and in that case does not return. Call this at the start of `main`.
         pub fn host_if_asked() {
             embed::host_if_asked(program::client::PROGRAM);
         }
@@ -117,7 +122,8 @@ fn entries() -> Tokens {
 }
 
 impl<'a> Service<'a> {
-    /// The program's own names go before those that are made of them.
+    /// Chooses the names. The program's own names take precedence over derived ones such as
+    /// `StoreClient`.
     fn of(emitter: &'a Emitter<'a>) -> Self {
         let (program, names) = (emitter.program, &emitter.names);
         let mut taken = Vec::new();
@@ -142,8 +148,7 @@ impl<'a> Service<'a> {
     }
 
     fn about(&self, name: &str) -> Tokens {
-        let mut text =
-            format!("The program `{name}`: its hosts, and clients of its server classes.");
+        let mut text = format!("Hosts and clients for the program `{name}`.");
         if let Some(&id) = self.errors.keys().next() {
             let found = self.example_of_finding(id);
             text += &format!(
@@ -151,7 +156,7 @@ impl<'a> Service<'a> {
                  let peers = \"a=10.0.0.1:4000,b=10.0.0.2:4000,c=10.0.0.3:4000\";\n\
                  let host = {name}::host(\"a\").listen(\"10.0.0.1:4000\").peers(peers).data(\"state\");\n\
                  let cluster = host.spawn().await?;\n{found}\n```\n\n\
-                 With the feature `sim` of `cmsl-runtime`, tests have simulated hosts:\n\n```ignore\n\
+                 With the feature `sim` of `cmsl-runtime`, tests can use simulated hosts:\n\n```ignore\n\
                  let cluster = {name}::testing::cluster(3).await;\n{found}\n\
                  cluster.kill(\"host1\");\n```"
             );

@@ -5,7 +5,7 @@ use crate::format::{Tokens, rust, string};
 use crate::ir::{Block, Builtin, Expr, ExprKind, LocalId, Stmt, StmtKind, Type};
 
 impl BodyEmitter<'_> {
-    /// The statements of a block, without braces.
+    /// Generates the statements of a block, without braces.
     pub(super) fn block(&mut self, block: &Block) -> Tokens {
         block
             .statements
@@ -103,7 +103,7 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// An expression whose value nobody takes.
+    /// Generates an expression statement, whose value is discarded.
     fn effect(&mut self, expr: &Expr) -> Tokens {
         if let ExprKind::Step(op, place) = &expr.kind {
             return self.step_stmt(*op, place);
@@ -139,7 +139,8 @@ impl BodyEmitter<'_> {
                 ] = block.statements.as_slice()
                 {
                     let chained = self.unplaced(&block.statements[0]);
-                    // The line that closes the first branch is the one that asks again.
+                    // The next condition is on the line that closes this branch, so its marker goes
+                    // at the end of the branch.
                     let position = self.position(block.statements[0].span);
                     let position = (!then.is_empty()).then_some(position);
                     return rust!(if #condition { #then #position } else #chained);
@@ -150,7 +151,7 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// The outcome that `return value` gives.
+    /// Generates the `Outcome` that `return value` yields.
     pub(super) fn result_of(&mut self, value: Option<&Expr>) -> Tokens {
         let Some(value) = value else {
             return rust!(Ok(()));
@@ -168,7 +169,7 @@ impl BodyEmitter<'_> {
     }
 }
 
-/// Whether the printed value tells its type to a reader and to Rust.
+/// Whether the type of the generated initialiser is evident to both a reader and rustc.
 fn shows_its_type(init: &Expr) -> bool {
     match &init.kind {
         ExprKind::Literal(_) | ExprKind::Conditional(..) | ExprKind::Invoke { .. } => false,

@@ -1,11 +1,11 @@
-//! Types, and the paths of items as seen from a module.
+//! Rust types, and the paths of items relative to a module.
 
 use super::Emitter;
 use crate::format::{Tokens, rust};
 use crate::ir::{ClassId, ClassKind, EnumId, ModuleId, Type};
 
 impl Emitter<'_> {
-    /// What stands before the name of an item of a module, where code of another is printed.
+    /// Returns the path prefix with which code in module `here` refers to an item in module `item`.
     pub(super) fn prefix(&self, item: ModuleId, here: ModuleId) -> Tokens {
         if item == here {
             return rust!();
@@ -23,7 +23,7 @@ impl Emitter<'_> {
         tokens
     }
 
-    /// The beginning of paths to the program's own items.
+    /// Returns the path prefix of the program's root module.
     pub(super) fn root(&self) -> Tokens {
         match self.module.clone() {
             Some(module) => rust!(crate::#module::),
@@ -31,7 +31,7 @@ impl Emitter<'_> {
         }
     }
 
-    /// The struct of a class.
+    /// Returns the path of the struct for a class.
     pub(super) fn class_path(&self, id: ClassId, here: ModuleId) -> Tokens {
         let class = self.program.class(id);
         let name = self.names.class(id);
@@ -45,14 +45,14 @@ impl Emitter<'_> {
         }
     }
 
-    /// The enumeration's type.
+    /// Returns the path of an enumeration.
     pub(super) fn enum_path(&self, id: EnumId, here: ModuleId) -> Tokens {
         let prefix = self.prefix(self.program.enumeration(id).module, here);
         let name = self.names.enumeration(id);
         rust!(#prefix #name)
     }
 
-    /// The Rust type of values of a type.
+    /// Returns the Rust type that represents `ty`.
     pub(super) fn ty(&self, ty: Type, here: ModuleId) -> Tokens {
         let inner = |id| self.ty(self.program.types.at(id), here);
         match ty {
@@ -111,7 +111,7 @@ impl Emitter<'_> {
     }
 }
 
-/// Whether values are `Copy` in Rust.
+/// Whether the Rust type is `Copy`.
 pub(super) fn is_copy(ty: Type) -> bool {
     ty.is_number()
         || matches!(

@@ -7,25 +7,25 @@ use crate::emit::name::{ident, snake};
 use crate::format::{Name, Tokens, commas, documentation, rust, string};
 use crate::ir::{Body, ClassId, ConstructorId, MethodId, Type};
 
-/// The functions that each client has, besides those that create.
+/// Names of the functions that every client has, apart from those that create a server.
 const OWN: [&str; 3] = ["find", "delete", "clone"];
-/// What the printed functions name themselves.
+/// Names that the generated functions use for their own variables.
 const LOCALS: [&str; 3] = ["cluster", "server_name", "arguments"];
 
-/// Parameters of a client's function.
+/// The parameters of a client function.
 #[derive(Default)]
 struct Parameters {
-    /// The lifetime of borrowed objects, if there are any.
+    /// The lifetime parameter for borrowed objects, if there are any.
     generics: Tokens,
     declared: Vec<Tokens>,
-    /// The closure that encodes them.
+    /// The closure that encodes the arguments.
     write: Tokens,
-    /// As an example passes them.
+    /// The arguments as written in the documentation example.
     shown: Vec<String>,
 }
 
 impl Service<'_> {
-    /// The public methods for all of whose types Rust has one.
+    /// Returns the public methods whose parameter and result types all have a Rust equivalent.
     pub(super) fn methods(&self, class: ClassId) -> Vec<MethodId> {
         let mut methods = self.program.public_methods(class);
         methods.retain(|&id| {
@@ -35,7 +35,7 @@ impl Service<'_> {
         methods
     }
 
-    /// The same of constructors.
+    /// Returns the public constructors whose parameter types all have a Rust equivalent.
     pub(super) fn constructors(&self, class: ClassId) -> Vec<ConstructorId> {
         let mut constructors = self.program.class(class).constructors.clone();
         constructors.retain(|&id| {
@@ -70,12 +70,12 @@ impl Service<'_> {
             impl #name {
                 #created
 
-                /// The server of this name, if there is one.
+                /// Finds the server with this name.
                 pub async fn find(cluster: &embed::Cluster, server_name: &str) -> Result<Option<Self>, embed::Failure> {
                     embed::find(cluster, server_name).await
                 }
 
-                /// Deletes the server with all its state.
+                /// Deletes the server and all its state.
                 pub async fn delete(self) -> Result<(), embed::Failure> {
                     self.remote.delete().await
                 }
@@ -108,7 +108,7 @@ impl Service<'_> {
         }
     }
 
-    /// A line of Rust that gets a client.
+    /// Returns the line of a documentation example that obtains a client.
     pub(super) fn example_of_finding(&self, class: ClassId) -> String {
         let (client, name) = (
             self.classes[class.index()].as_str(),
@@ -131,7 +131,8 @@ impl Service<'_> {
             self.example_of_finding(id),
         );
         let mut text = format!(
-            "{own}\n\nA client of a server of class `{name}`; cheap to clone.\n\n```ignore\n{example}\n```"
+            "{own}\n\nA client for a server of class `{name}`. Cloning it is \
+             cheap.\n\n```ignore\n{example}\n```"
         );
         let methods = self.methods(id);
         let missing = self
@@ -145,7 +146,8 @@ impl Service<'_> {
         if !missing.is_empty() {
             let missing = missing.join("`, `");
             text += &format!(
-                "\n\nNot here, because Rust has nothing for some of their types: `{missing}`."
+                "\n\nThese methods are omitted because they use types without a Rust equivalent: \
+                 `{missing}`."
             );
         }
         documentation(text.trim_start().lines())
@@ -169,14 +171,14 @@ impl Service<'_> {
         let named = after(rust!(cluster: &embed::Cluster, server_name: &str));
         let unnamed = after(rust!(cluster: &embed::Cluster));
         rust! {
-            /// The server of this name. If there is none, it is created with the properties before
+            /// Finds the server with this name, or creates it with the properties set before
             /// `.await`. Waits up to a minute for the cluster and for enough hosts.
             #docs
             pub fn #find_or_create #generics(#named) -> embed::Creation<Self> {
                 embed::Creation::with(cluster, Some(server_name), #path::#call, #write)
             }
 
-            /// Creates a server; its properties go before `.await`.
+            /// Creates a server. Set its properties on the result before `.await`.
             #docs
             pub fn #create #generics(#unnamed) -> embed::Creation<Self> {
                 embed::Creation::with(cluster, None, #path::#call, #write)
@@ -243,7 +245,10 @@ impl Service<'_> {
         });
         let raised: String = raised.chain(conditions).collect();
         if !raised.is_empty() {
-            text += &format!("\n\n# Errors\nBesides those of every call:{raised}");
+            text += &format!(
+                "\n\n# Errors\nIn addition to the errors that any call can \
+                              return:{raised}"
+            );
         }
         let result = if method.result == Type::Void {
             ""

@@ -1,4 +1,4 @@
-//! The enum of what the calls to a server class can end with.
+//! The error enum for the calls to a server class.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -11,12 +11,12 @@ use crate::format::{Name, Tokens, documentation, rust, string};
 use crate::ir::ClassId;
 
 impl Service<'_> {
-    /// The exceptions of the program's own that the methods of a class raise, with their variants;
-    /// derived classes before their bases.
+    /// Returns the program's exception classes that the methods of a class can raise, with their
+    /// variant names. Derived classes come before their bases.
     pub(super) fn variants(&self, class: ClassId) -> Vec<(ClassId, Name)> {
         let methods = self.methods(class).into_iter();
         let raised: BTreeSet<ClassId> = methods.flat_map(|id| self.raises.by(id)).collect();
-        // The names of the other fixed variants are reserved for all classes.
+        // The names of the other fixed variants are reserved, so no class can have them.
         let mut taken = vec!["Other".to_owned()];
         let named = |id: ClassId| {
             (
@@ -33,7 +33,7 @@ impl Service<'_> {
         let name = &self.errors[&class];
         let client = self.classes[class.index()].as_str();
         let about =
-            documentation([format!("Why a call of a [`{client}`] gave no result.").as_str()]);
+            documentation([format!("The error of a call through a [`{client}`].").as_str()]);
         let (mut declared, mut caught, mut shown) = (rust!(), rust!(), rust!());
         for (id, variant) in &self.variants(class) {
             let (class, data) = (self.program.class(*id), &self.classes[id.index()]);
@@ -55,13 +55,14 @@ impl Service<'_> {
             #[derive(Clone, Debug, PartialEq)]
             pub enum #name {
                 #declared
-                /// A `pre (…)` does not hold, or the request id is that of another call.
+                /// A precondition does not hold, or the request id was already used for a different
+                /// call.
                 PreconditionFailed(embed::Failure),
-                /// The server is unavailable or gone. This call was not executed, and never will
-                /// be; an earlier one with the same request id may have been.
+                /// The server is unavailable or no longer exists. This call was not executed and
+                /// never will be, but an earlier call with the same request id may have been.
                 ServerFailed(embed::Failure),
-                /// The call may have been executed, or may still be. Repeat it with the same
-                /// request id, or ask `settle` of the cluster.
+                /// The call may have been executed, or may still be executed later. Retry it with
+                /// the same request id, or call `settle` on the cluster.
                 OutcomeUnknown(embed::Failure),
                 /// Any other exception, such as `arithmetic_error`.
                 Other(embed::Failure),
@@ -83,7 +84,8 @@ impl Service<'_> {
     }
 }
 
-/// What makes the enum an error; `shown` are the arms for the program's own exceptions.
+/// Generates the `From`, `Display` and `Error` implementations. `shown` holds the `Display` arms
+/// for the program's own exceptions.
 fn traits(name: &Name, shown: Tokens) -> Tokens {
     rust! {
         impl std::convert::From<embed::Failure> for #name {

@@ -1,5 +1,5 @@
-//! Which exceptions of the program's own can leave a method: those that it throws, or that leave
-//! what it calls, and that it does not catch. This is an upper bound.
+//! Computes which of the program's exception classes can escape from a method: those that it throws
+//! or that escape from its callees, and that it does not catch. The result is an upper bound.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,29 +10,29 @@ use crate::ir::{
 
 type Classes = BTreeSet<ClassId>;
 
-/// What exceptions come from: code, or none for the results of futures, which may be those of any
-/// method that is invoked.
+/// A source of exceptions. `None` represents the results of futures, which can raise the exceptions
+/// of any invoked method.
 type Source = Option<CallTarget>;
 
 #[derive(Default)]
 pub(super) struct Raises {
     classes: BTreeMap<Source, Classes>,
-    /// What is to be looked at again when a source raises more.
+    /// The bodies to analyse again when the set of a source grows.
     users: BTreeMap<Source, BTreeSet<CallTarget>>,
     open: BTreeSet<CallTarget>,
 }
 
-/// One look at one piece of code.
+/// One pass over one body.
 struct Walk<'a> {
     program: &'a Program,
     all: &'a mut Raises,
     target: CallTarget,
     leaving: Classes,
-    /// What `throw;` throws here.
+    /// The classes that `throw;` can rethrow at this point.
     caught: Classes,
 }
 
-/// The program's own exception classes that a caller of a server can receive.
+/// Returns the program's exception classes that a caller of a server can receive.
 #[must_use]
 pub fn raised_by_servers(program: &Program) -> BTreeSet<ClassId> {
     let raises = Raises::of(program);
@@ -71,7 +71,7 @@ impl Raises {
             let mut leaving = walk.leaving;
             leaving.retain(|&id| program.class(id).kind == ClassKind::Ordinary);
             all.add(Some(target), &leaving);
-            // Who calls a method may run what overrides it.
+            // A call of a method may run any of its overrides.
             let mut overrider = target;
             while let CallTarget::Method(id) = overrider
                 && let Some(base) = program.method(id).overrides
@@ -83,7 +83,7 @@ impl Raises {
         all
     }
 
-    /// Those of a method, and of what overrides it.
+    /// Returns the classes that a method or any of its overrides can raise.
     pub(super) fn by(&self, method: MethodId) -> impl Iterator<Item = ClassId> {
         self.classes
             .get(&Some(CallTarget::Method(method)))

@@ -1,4 +1,5 @@
-//! Which Rust type stands for a type of the language, and the structs that stand for objects.
+//! The Rust types that represent CMSL types in a service's API, and the structs that represent
+//! objects.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +10,7 @@ use crate::format::{Tokens, commas, documentation, rust};
 use crate::ir::{ClassId, ClassKind, FieldId, Type};
 
 impl Service<'_> {
-    /// The type of results and elements.
+    /// Returns the owned Rust type, which is used for results and for the elements of collections.
     pub(super) fn owned(&self, ty: Type) -> Tokens {
         let inner = |id| self.owned(self.program.types.at(id));
         match ty {
@@ -29,7 +30,7 @@ impl Service<'_> {
         }
     }
 
-    /// Adds the classes whose objects the client of a server class passes.
+    /// Adds the classes whose objects the client of a server class sends or receives.
     pub(super) fn passed_by(&self, class: ClassId, passed: &mut BTreeSet<ClassId>) {
         let methods = self.methods(class);
         let methods = methods.iter().map(|&id| self.program.method(id));
@@ -51,7 +52,8 @@ impl Service<'_> {
         }
     }
 
-    /// The attributes that a struct has: it is data, so none that name servers.
+    /// Returns the attributes that the struct of a class contains. The struct is plain data, so
+    /// references to servers are omitted.
     fn fields(&self, class: ClassId) -> Vec<FieldId> {
         let mut fields = self.emitter.all_fields(class);
         fields.retain(|&id| !self.emitter.holds_server(self.program.field(id).ty));
@@ -105,7 +107,7 @@ impl Service<'_> {
         }
     }
 
-    /// How a struct is made of an object, and an object of it.
+    /// Generates the conversions between an object and its struct.
     fn copied(&self, class: ClassId) -> Tokens {
         let (mut read, mut written) = (Vec::new(), rust!());
         for id in self.fields(class) {
