@@ -15,7 +15,7 @@ use crate::args::MessageFormat;
 use crate::failure::Failure;
 use crate::project::{MANIFEST, Project};
 use cmsl_codegen::Loaded;
-use cmsl_codegen::format::SourceMap;
+use cmsl_codegen::emit::SourceMap;
 use cmsl_codegen::ir::Program;
 use cmsl_parser::diagnostic::{self, Colours, Diagnostic};
 use cmsl_parser::{Sources, Span};
@@ -192,7 +192,8 @@ fn emitted(project: &Project) -> Result<Generated, Failure> {
         externs::add(&mut generated, externs::read(file)?);
         generated.user_files.extend(symlinks::links(project, file));
     }
-    let (printed, map) = cmsl_codegen::package(&program, &loaded.sources, &project.name);
+    let (printed, map) = cmsl_codegen::package(&program, &loaded.sources, &project.name)
+        .map_err(|why| Failure::Internal(why.to_string()))?;
     if printed.contains_key("src/data.rs") && project.extern_file.is_none() {
         return Err(Failure::ProgramError(format!(
             "{} declares `extern \"rust\"`, but no Rust file implements it; put the program in a \

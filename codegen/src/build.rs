@@ -87,7 +87,7 @@ impl Options {
         read: &mut dyn FnMut(&Path) -> std::io::Result<Vec<u8>>,
     ) -> Result<Module, String> {
         let (program, sources, warnings) = checked(root, name, read)?;
-        let text = emit::service(&program, &sources, name, self.derives);
+        let text = emit::service(&program, &sources, name, self.derives).map_err(internal)?;
         Ok(Module { text, warnings })
     }
 }
@@ -113,6 +113,7 @@ fn write_modules(path: &Path, options: Options) {
             emit::service(&program, &sources, &name, options.derives),
         ),
     ] {
+        let text = text.unwrap_or_else(|why| panic!("{}", internal(why)));
         let file = folder.join(format!("{name}.{ending}"));
         if let Err(why) = std::fs::write(&file, text) {
             panic!("cannot write {}: {why}", file.display());
@@ -141,7 +142,7 @@ pub fn module(
     read: &mut dyn FnMut(&Path) -> std::io::Result<Vec<u8>>,
 ) -> Result<Module, String> {
     let (program, sources, warnings) = checked(root, name, read)?;
-    let text = emit::embed(&program, &sources, name);
+    let text = emit::embed(&program, &sources, name).map_err(internal)?;
     Ok(Module { text, warnings })
 }
 
@@ -211,6 +212,10 @@ fn line(diagnostic: &Diagnostic, sources: &Sources) -> String {
         position.line,
         position.column
     )
+}
+
+fn internal(error: emit::InvalidRust) -> String {
+    format!("internal error: {error}\n")
 }
 
 #[cfg(test)]

@@ -31,24 +31,32 @@ mod in_place;
 mod info;
 mod interface;
 mod item;
+mod literal;
 mod loops;
 mod name;
 mod place;
+mod print;
 mod reserved;
 mod served;
 mod service;
 mod stmt;
 mod ty;
 
-use cmsl_parser::Sources;
+use std::fmt::Write as _;
 
-use crate::format::{Printer, SourceMap, Tokens, commas, rust, string};
+use cmsl_parser::Sources;
+use proc_macro2::TokenStream;
+use quote::quote;
+
 use crate::ir::{ClassId, ClassKind, ModuleId, Program, Type};
 use code::cx_of;
 use item::Contents;
+use literal::string;
 use name::Names;
+use print::Printer;
 
 pub use embed::embed;
+pub use print::{InvalidRust, MapEntry, SourceMap};
 pub use service::{Derives, raised_by_servers, service};
 
 /// Deepest nesting of types for which rustc's default recursion limit suffices.
@@ -56,13 +64,16 @@ const RUST_TYPES_MAX: usize = 6;
 /// Longest chain of base classes for which rustc's default recursion limit suffices.
 const RUST_BASES_MAX: usize = 60;
 
+/// Stack size of the thread that emits. Only the pages that are touched use memory.
+const STACK_BYTES: usize = 256 << 20;
+
 struct Emitter<'a> {
     program: &'a Program,
     names: Names,
     /// The items of each module, indexed by `ModuleId`.
     contents: Vec<Contents>,
     /// Path of the Rust module that holds the program, or `None` if the program is a whole crate.
-    module: Option<Tokens>,
+    module: Option<TokenStream>,
     /// Traits that the program's enumerations derive.
     derives: Derives,
 }
@@ -85,22 +96,42 @@ pub struct Emitted {
 ///
 /// # Errors
 /// Fails only if the compiler has a bug.
-#[must_use]
-pub fn emit(program: &Program, sources: &Sources, name: &str) -> Emitted {
-    let emitter = Emitter {
-        program,
-        names: Names::of(program),
-        contents: Contents::of(program),
-        module: None,
-        derives: Derives::Standard,
-    };
-    let (main, map) = emitter.file(name);
-    Emitted {
-        main,
-        data: program.has_externals().then(|| emitter.data_file()),
-        positions: positions(&map, sources),
-        map,
-    }
+pub fn emit(program: &Program, sources: &Sources, name: &str) -> Result<Emitted, InvalidRust> {
+    on_large_stack(|| {
+        let emitter = Emitter {
+            program,
+            names: Names::of(program),
+            contents: Contents::of(program),
+            module: None,
+            derives: Derives::Standard,
+        };
+        let (main, map) = emitter.file(name)?;
+        let data = program.has_externals().then(|| emitter.data_file());
+        Ok(Emitted {
+            main,
+            data: data.transpose()?,
+            positions: positions(&map, sources),
+            map,
+        })
+    })
+}
+
+/// Runs an emission on a thread of its own and waits for it.
+///
+/// The emitter, syn and prettyplease all recurse into nested code, and the caller's stack may be
+/// too small for that. The thread also bounds memory use: proc-macro2 records every literal that it
+/// parses in a thread-local table, which is freed only when the thread exits.
+fn on_large_stack<T: Send>(emission: impl Fn() -> T + Sync) -> T {
+    std::thread::scope(|scope| {
+        let builder = std::thread::Builder::new().stack_size(STACK_BYTES);
+        match builder.spawn_scoped(scope, &emission) {
+            Ok(thread) => thread
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+            // The caller's stack is enough for all but very deeply nested programs.
+            Err(_) => emission(),
+        }
+    })
 }
 
 /// Returns the text of `positions.rs`. The table has an entry for every statement, so it is
@@ -111,60 +142,37 @@ fn positions(map: &SourceMap, sources: &Sources) -> String {
          /// Sorted by line. Each entry applies up to the line of the next entry.\n\
          pub const POSITIONS: &[(u32, &str)] = &[\n",
     );
-    let mut file = None;
-    let mut name = String::new();
     for entry in &map.entries {
-        let source = sources.source(entry.span.file);
-        if file != Some(entry.span.file) {
-            file = Some(entry.span.file);
-            name = format!("{:?}", source.name());
-            name.pop();
-        }
-        let position = source.position(entry.span.start);
-        text.push_str("    (");
-        push_number(&mut text, entry.line);
-        text.push_str(", ");
-        text.push_str(&name);
-        text.push(':');
-        push_number(&mut text, position.line);
-        text.push(':');
-        push_number(&mut text, position.column);
-        text.push_str("\"),\n");
+        let location = string(&entry.location(sources));
+        let _ = writeln!(text, "    ({}, {location}),", entry.line);
     }
     text.push_str("];\n");
     text
 }
 
-fn push_number(text: &mut String, number: u32) {
-    if number >= 10 {
-        push_number(text, number / 10);
-    }
-    text.push(char::from_digit(number % 10, 10).unwrap_or('0'));
-}
-
 impl Emitter<'_> {
-    fn file(&self, name: &str) -> (String, SourceMap) {
+    fn file(&self, name: &str) -> Result<(String, SourceMap), InvalidRust> {
         let mut printer = Printer::new(&format!("Generated from the CMSL program `{name}`."));
-        printer.items(&self.head());
+        printer.items(self.head());
         let root = ModuleId::at(0);
         self.module(root, &mut printer);
-        printer.items(&self.globals());
-        printer.items(&self.tables(name));
-        printer.items(&rust! {
+        printer.items(self.globals());
+        printer.items(self.tables(name));
+        printer.items(quote! {
             fn main() {
                 cmsl_runtime::program::run(&PROGRAM)
             }
         });
-        printer.items(&self.main());
+        printer.items(self.main());
         printer.finish()
     }
 
     /// Returns the crate attributes, module declarations and imports that precede the program's
     /// items.
-    fn head(&self) -> Tokens {
+    fn head(&self) -> TokenStream {
         let externals = self.program.has_externals();
         let externals = externals.then(|| {
-            rust!(
+            quote!(
                 mod data;
                 mod externs;
             )
@@ -174,8 +182,8 @@ impl Emitter<'_> {
         let mut classes = (0..self.program.classes.len()).map(ClassId::at);
         let deep = self.program.types.depth_max() > RUST_TYPES_MAX
             || classes.any(|id| self.program.ancestry(id).nth(RUST_BASES_MAX).is_some());
-        let limit = deep.then(|| rust!(#![recursion_limit = "4096"]));
-        rust! {
+        let limit = deep.then(|| quote!(#![recursion_limit = "4096"]));
+        quote! {
             #limit
             #externals
             mod positions;
@@ -185,20 +193,20 @@ impl Emitter<'_> {
     }
 
     /// Returns the statics that describe the program to the runtime.
-    fn tables(&self, name: &str) -> Tokens {
+    fn tables(&self, name: &str) -> TokenStream {
         let root = ModuleId::at(0);
         let all = (0..self.program.classes.len()).map(ClassId::at);
-        let classes = commas(self.program.own_classes().map(|id| {
+        let classes = self.program.own_classes().map(|id| {
             let path = self.class_path(id, root);
-            rust!(#path::INFO)
-        }));
+            quote!(#path::INFO)
+        });
         let servers = all.filter(|&id| self.program.class(id).kind == ClassKind::Server);
-        let servers = commas(servers.map(|id| self.registration(id)));
+        let servers = servers.map(|id| self.registration(id));
         let (name, fingerprint) = (string(name), string(&self.interface()));
-        rust! {
+        quote! {
             /// The classes and source positions of the program, for the runtime.
             static CODE: Code = Code {
-                classes: &[#classes],
+                classes: &[#(#classes),*],
                 positions: positions::POSITIONS,
             };
 
@@ -206,18 +214,20 @@ impl Emitter<'_> {
             static PROGRAM: Program = Program {
                 name: #name,
                 fingerprint: #fingerprint,
-                classes: &[#servers],
+                classes: &[#(#servers),*],
                 main: start_main,
             };
         }
     }
 
-    fn main(&self) -> Tokens {
-        let initialise = self.has_globals().then(|| rust!(Globals::initialise(cx)?;));
+    fn main(&self) -> TokenStream {
+        let initialise = self
+            .has_globals()
+            .then(|| quote!(Globals::initialise(cx)?;));
         let Some(id) = self.program.main else {
-            let code = rust!(#initialise Ok(0));
+            let code = quote!(#initialise Ok(0));
             let cx = cx_of(&code);
-            return rust! {
+            return quote! {
                 fn start_main(start: Start) -> i32 {
                     run_main(&CODE, start, |#cx| { #code })
                 }
@@ -226,13 +236,13 @@ impl Emitter<'_> {
         let function = self.program.function(id);
         let prefix = self.prefix(function.module, ModuleId::at(0));
         let name = self.names.function(id);
-        let arguments = (function.body.parameters > 0).then(|| rust!(cx.args(),));
+        let arguments = (function.body.parameters > 0).then(|| quote!(cx.args(),));
         let call = if function.result == Type::Void {
-            rust!(#prefix #name(#arguments cx)?; Ok(0))
+            quote!(#prefix #name(#arguments cx)?; Ok(0))
         } else {
-            rust!(#prefix #name(#arguments cx))
+            quote!(#prefix #name(#arguments cx))
         };
-        rust! {
+        quote! {
             fn start_main(start: Start) -> i32 {
                 run_main(&CODE, start, |cx| { #initialise #call })
             }

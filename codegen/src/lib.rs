@@ -12,8 +12,6 @@ pub mod check;
 pub mod emit;
 mod fingerprint;
 #[doc(hidden)]
-pub mod format;
-#[doc(hidden)]
 pub mod index;
 #[doc(hidden)]
 pub mod ir;

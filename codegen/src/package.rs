@@ -1,31 +1,32 @@
-//! A checked program → the files of a crate, without its manifest: the command knows where the
-//! runtime is.
+//! Turns a checked program into the source files of a crate. The `cmsl` command adds the manifest,
+//! because only it has the path of the runtime.
 
 use std::collections::BTreeMap;
 
 use cmsl_parser::Sources;
 
-use crate::emit::{self, Emitted};
-use crate::format::SourceMap;
+use crate::emit::{self, Emitted, InvalidRust, SourceMap};
 use crate::ir::Program;
 
-/// The settings of lints that belong into the manifest of such a crate.
+/// The lint settings for the manifest of a generated crate.
 pub const LINTS: &str = include_str!("package/lints.toml");
 
-/// The Rust files of a program: path relative to the crate, and text; and where the lines of its
-/// main file come from.
-#[must_use]
+/// Returns the Rust files of a program, keyed by their path within the crate, and the source map of
+/// `src/main.rs`.
+///
+/// # Errors
+/// Fails only if the compiler has a bug.
 pub fn package(
     program: &Program,
     sources: &Sources,
     name: &str,
-) -> (BTreeMap<String, String>, SourceMap) {
+) -> Result<(BTreeMap<String, String>, SourceMap), InvalidRust> {
     let Emitted {
         main,
         data,
         positions,
         map,
-    } = emit::emit(program, sources, name);
+    } = emit::emit(program, sources, name)?;
     let mut files = BTreeMap::from([
         ("src/main.rs".to_owned(), main),
         ("src/positions.rs".to_owned(), positions),
@@ -33,5 +34,5 @@ pub fn package(
     if let Some(data) = data {
         files.insert("src/data.rs".to_owned(), data);
     }
-    (files, map)
+    Ok((files, map))
 }

@@ -133,11 +133,11 @@ fn printed_rust_is_what_an_engineer_would_have_written() {
             }
             let said = render(&sources, &diagnostics, Colours::Off);
             let program = program.unwrap_or_else(|| panic!("{said}"));
-            let emitted = cmsl_codegen::emit::emit(&program, &sources, &name);
+            let emitted = cmsl_codegen::emit::emit(&program, &sources, &name).unwrap();
             // What is the same in every program is left out.
             let items = emitted.main.split_once("prelude::*;\n").unwrap().1;
             let items = items
-                .split_once("/// What the runtime knows of this code.")
+                .split_once("/// The classes and source positions of the program")
                 .unwrap()
                 .0;
             let mut text = shown(&sources, &diagnostics);

@@ -29,7 +29,7 @@ fn said(path: &str, text: &str) -> (Sources, Vec<Diagnostic>) {
     let _ = cmsl_codegen::analyse(&loaded.sources, &loaded.files, &diagnostics);
     diagnostics.extend(meaning);
     if let Some(program) = program {
-        let _ = cmsl_codegen::package(&program, &loaded.sources, "program");
+        cmsl_codegen::package(&program, &loaded.sources, "program").unwrap();
     }
     (loaded.sources, diagnostics)
 }

@@ -1,13 +1,11 @@
-//! What is printed is Rust, says what prettyplease makes of it too, and its lines come from where
-//! the map says.
+//! The generated Rust: it parses, it keeps the documentation, and its source map is accurate.
 
 use crate::{cases, corpus};
 use cmsl_parser::{Diagnostic, Sources};
-use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use std::fmt::Write as _;
 use std::path::Path;
 
-/// A program by name, and the Rust files printed for it.
+/// Compiles a program to Rust. Returns `None` if the program has errors.
 fn printed(name: &str, text: impl Into<Vec<u8>>) -> Option<(Sources, cmsl_codegen::emit::Emitted)> {
     let path = Path::new(name);
     let loaded = cmsl_codegen::load(path, text.into(), &mut |path| std::fs::read(path));
@@ -15,38 +13,12 @@ fn printed(name: &str, text: impl Into<Vec<u8>>) -> Option<(Sources, cmsl_codege
         return None;
     }
     let (program, _) = cmsl_codegen::check(&loaded.sources, &loaded.files, &loaded.diagnostics);
-    let emitted = cmsl_codegen::emit::emit(&program?, &loaded.sources, name);
+    let emitted = cmsl_codegen::emit::emit(&program?, &loaded.sources, name).unwrap();
     Some((loaded.sources, emitted))
 }
 
-/// The tokens of a text, in order: commas and braces, which a layout may leave out, left out.
-fn tokens(stream: TokenStream, into: &mut Vec<String>) {
-    for tree in stream {
-        match tree {
-            TokenTree::Group(group) => {
-                let (open, close) = match group.delimiter() {
-                    Delimiter::Parenthesis => (Some("("), Some(")")),
-                    Delimiter::Bracket => (Some("["), Some("]")),
-                    Delimiter::Brace | Delimiter::None => (None, None),
-                };
-                into.extend(open.map(str::to_owned));
-                tokens(group.stream(), into);
-                into.extend(close.map(str::to_owned));
-            }
-            TokenTree::Punct(punct) if punct.as_char() == ',' => {}
-            other => into.push(other.to_string()),
-        }
-    }
-}
-
-fn tokens_of(text: &str) -> Vec<String> {
-    let mut found = Vec::new();
-    tokens(text.parse().unwrap(), &mut found);
-    found
-}
-
 #[test]
-fn printed_rust_parses_and_says_what_prettyplease_prints_of_it() {
+fn generated_rust_parses_and_is_deterministic() {
     let root = cmsl_tests::repository();
     let mut programs = vec![("corpus.cmsl".to_owned(), corpus::program(400).into_bytes())];
     for folder in ["tests/compiler/cases", "tests/programs", "examples"] {
@@ -57,32 +29,98 @@ fn printed_rust_parses_and_says_what_prettyplease_prints_of_it() {
     }
     let mut count = 0;
     for (name, bytes) in programs {
-        let Some((_, emitted)) = printed(&name, bytes) else {
+        let Some((_, emitted)) = printed(&name, bytes.clone()) else {
             continue;
         };
+        assert_eq!(printed(&name, bytes).unwrap().1, emitted, "{name}");
         count += 1;
         let settings = emitted.main.lines().filter(|line| line.starts_with("#!["));
         let others = settings.filter(|line| !line.contains("recursion_limit"));
         assert_eq!(others.count(), 0, "{name}: lints belong into the manifest");
         for text in [&emitted.main].into_iter().chain(&emitted.data) {
-            let file = syn::parse_file(text).unwrap_or_else(|why| {
+            syn::parse_file(text).unwrap_or_else(|why| {
                 let line = text.lines().nth(why.span().start().line - 1);
                 panic!("{name}: {why} in `{}`", line.unwrap_or_default())
             });
-            let (ours, theirs) = (tokens_of(text), tokens_of(&prettyplease::unparse(&file)));
-            let differs = ours.iter().zip(&theirs).position(|(a, b)| a != b);
-            if let Some(at) = differs {
-                panic!(
-                    "{name}: {:?} and {:?}",
-                    &ours[at - 5..at + 2],
-                    &theirs[at - 5..at + 2]
-                );
-            }
-            assert_eq!(ours.len(), theirs.len(), "{name}");
+            let has_marker = text.contains("cmsl_position_") || text.contains("cmsl_blank_line");
+            assert!(!has_marker, "{name}");
             assert!(text.ends_with("\n") && !text.contains(" \n"), "{name}");
         }
     }
     assert!(count > 20, "only {count} programs were printed");
+}
+
+#[test]
+fn source_text_that_looks_like_a_marker_is_printed_unchanged() {
+    let program = |first: &str, second: &str| {
+        let text = format!(
+            "/// {first}!();\n///{second}!();\r{first}!();\n\
+             boolean {first} (int {second}) {{\n\
+             println (\"\\n{first}!();\\n{second}!();\\n{{}}\", \"{first}!();\");\n\
+             return {second} != 0;\n}}\n"
+        );
+        printed("markers.cmsl", text).unwrap().1
+    };
+    let hostile = program("cmsl_position_0_1_2", "cmsl_blank_line");
+    let harmless = program("xxxx_position_0_1_2", "xxxx_blank_line");
+    assert_eq!(hostile.main, harmless.main.replace("xxxx_", "cmsl_"));
+    assert_eq!(hostile.map, harmless.map);
+}
+
+#[test]
+fn unusual_names_become_valid_identifiers() {
+    let names =
+        "_ __ _1 __1 self Self crate super type fn gen union raw safe dyn macro_rules async";
+    for name in names.split(' ') {
+        let text = format!(
+            "module a {{ enum {name} {{ x }}; enum e {{ {name}2 }}; }}
+             module b {{ int {name}; module c {{ enum e {{ {name} }}; }} }}
+             module d {{ module {name} {{ server class {name} {{ }} }} }}
+             class t {{ public: attribute int {name}; }}
+             server class s {{ public: int {name} (int {name}) {{ {name}++; return {name}; }} }}
+             extern \"rust\" {{ int {name} (int {name}); }}
+             int f () {{ return {name} (1); }}"
+        );
+        let (_, emitted) = printed("names.cmsl", text.as_str()).expect(name);
+        syn::parse_file(&emitted.main).expect(name);
+    }
+}
+
+/// The emitter must not depend on the size of its caller's stack.
+#[test]
+fn programs_at_the_nesting_limit_are_printed() {
+    let depth = cmsl_parser::ast::NESTING_MAX - 4;
+    let nest = |open: &str, inner: &str, close: &str| {
+        format!("{}{inner}{}", open.repeat(depth), close.repeat(depth))
+    };
+    let arms = "if (x == 1) { return 1; } else ".repeat(63);
+    let bodies = [
+        nest("if (x > 0) { ", "x++;", " }"),
+        nest("while (x > 0) { ", "x++;", " }"),
+        nest("try { ", "return x;", " } catch (...) { }"),
+        format!("x = {};", nest("f (", "x", ")")),
+        format!("x = {};", nest("x + (", "x", ")")),
+        format!("x = {};", nest("x > 0 ? 1 : ", "x", "")),
+        format!("string s = {};", nest("format (\"{}\", ", "x", ")")),
+        format!("{} l;", nest("list<", "int", ">")),
+        format!("x = x{};", " + x * 2".repeat(5_000)),
+        format!("{arms}{{ ").repeat(8) + "return 0;" + &" }".repeat(8),
+    ];
+    for body in bodies {
+        let text = format!("int f (int x) {{ {body} return x; }}");
+        let checker = std::thread::Builder::new().stack_size(256 << 20);
+        let check = move || {
+            let mut read = |_: &Path| Ok(Vec::new());
+            let loaded = cmsl_codegen::load(Path::new("deep.cmsl"), text.into(), &mut read);
+            let (program, found) =
+                cmsl_codegen::check(&loaded.sources, &loaded.files, &loaded.diagnostics);
+            let errors = (loaded.diagnostics.first(), found.first());
+            let program = program.unwrap_or_else(|| panic!("{body:.40}: {errors:?}"));
+            (program, loaded.sources)
+        };
+        let (program, sources) = checker.spawn(check).unwrap().join().unwrap();
+        cmsl_codegen::emit::emit(&program, &sources, "deep").unwrap();
+    }
 }
 
 #[test]

@@ -1,12 +1,11 @@
-//! What part of the wait from edit to executable is the front end's: the rest is cargo's, for the
-//! same program.
+//! Measures how long cargo takes to build the generated program.
 
-use super::{Phases, corpus, round};
+use super::round;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// As `cmsl run` has generated programs built.
+/// A manifest with the profile that `cmsl run` uses.
 const MANIFEST: &str = r#"[package]
 name = "corpus"
 version = "0.0.0"
@@ -23,32 +22,23 @@ incremental = true
 [workspace]
 "#;
 
-/// Prints the ratio. The first build, of the runtime, takes a minute.
-pub fn measure() -> Result<(), String> {
+/// Returns the time of an incremental build after a one-line edit of `text`. This is the shortest
+/// build that follows an emission. The first build, which is not measured, also compiles the
+/// runtime and takes minutes.
+pub fn rebuild_time(text: &str) -> Result<Duration, String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let folder = root.join("target/front-end-bench");
     let manifest = MANIFEST.replace("RUNTIME", &root.join("runtime").display().to_string());
     write(&folder.join("Cargo.toml"), &manifest)?;
     let lock = std::fs::read(root.join("Cargo.lock")).map_err(|why| why.to_string())?;
     std::fs::write(folder.join("Cargo.lock"), lock).map_err(|why| why.to_string())?;
-    let text = corpus::program(super::LINES);
-    build(&folder, &text)?;
-    let edited = text.replacen("return sum;", "return sum + 1;", 1);
-    let (front_end, cargo) = build(&folder, &edited)?;
-    println!(
-        "{:>18} {:>10.3} of cargo's {:.1} s from edit to built",
-        "front end",
-        front_end.as_secs_f64() / cargo.as_secs_f64(),
-        cargo.as_secs_f64(),
-    );
-    Ok(())
+    build(&folder, text)?;
+    build(&folder, &text.replacen("return sum;", "return sum + 1;", 1))
 }
 
-/// How long the front end takes, and then cargo.
-fn build(folder: &Path, text: &str) -> Result<(Duration, Duration), String> {
-    let Phases { files, .. } = round(text)?;
-    let front_end = Phases::total(&round(text)?);
-    for (name, text) in &files {
+/// Compiles `text` into `folder` and returns the time that cargo takes to build it.
+fn build(folder: &Path, text: &str) -> Result<Duration, String> {
+    for (name, text) in &round(text)?.files {
         write(&folder.join(name), text)?;
     }
     let start = Instant::now();
@@ -63,7 +53,7 @@ fn build(folder: &Path, text: &str) -> Result<(Duration, Duration), String> {
     if !output.status.success() {
         return Err(String::from_utf8_lossy(&output.stderr).into_owned());
     }
-    Ok((front_end, start.elapsed()))
+    Ok(start.elapsed())
 }
 
 fn write(path: &Path, text: &str) -> Result<(), String> {

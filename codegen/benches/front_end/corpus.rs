@@ -1,13 +1,13 @@
-//! A program to measure the front end with: as long as is asked for, always the same, and valid.
+//! Generates a valid, deterministic program of any length for benchmarks of the front end.
 //!
-//! It repeats one module that looks like what people write (an enum, constants, classes with a
-//! base, attributes, relations, contracts, methods inline and out of line, a server class,
-//! functions with every kind of statement), each time with other names, so that no phase can profit
-//! from repetition.
+//! The program repeats one module that resembles hand-written code: an enum, constants, classes
+//! with attributes, relations and contracts, inline and out-of-line methods, a server class, and
+//! functions with many kinds of statements. Each copy uses different names, so that no phase can
+//! benefit from the repetition.
 
 use std::fmt::Write;
 
-/// A program of at least so many lines that are not blank.
+/// Returns a program with at least `lines` non-blank lines.
 pub fn program(lines: usize) -> String {
     let mut text = String::new();
     let mut modules = 0;
@@ -26,7 +26,7 @@ pub fn program(lines: usize) -> String {
     text
 }
 
-/// How many lines of a text are not blank.
+/// Counts the non-blank lines.
 pub fn filled(text: &str) -> usize {
     text.lines().filter(|line| !line.trim().is_empty()).count()
 }

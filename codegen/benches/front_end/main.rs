@@ -1,11 +1,11 @@
-//! How fast the front end is: text to formatted Rust, on one thread.
+//! Measures the compiler's front end, from CMSL source to formatted Rust, against its goal:
+//! emission may take a tenth of the cargo build that follows it.
 //!
 //! `cargo bench -p cmsl-codegen --bench front_end -- [--json] [--rounds N] [--all]`
 //!
-//! The figure `front_end_lines_per_s` counts the lines of a fixed program that are not blank, over
-//! the median time of the rounds; the phases and the memory are shown beside it. `--all` adds what
-//! takes minutes: the front end's part of the wait for cargo, and how soon the language server
-//! answers.
+//! The benchmark reports the median time of each phase for a fixed program, the ratio of emission
+//! to cargo's rebuild after a one-line edit, and the memory use. `--json` prints only the ratio and
+//! the throughput in non-blank lines. `--all` also runs the language server's benchmark.
 #![expect(
     clippy::disallowed_types,
     clippy::disallowed_methods,
@@ -21,33 +21,36 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
-/// The least that the figure is measured on.
+/// Minimum length of the measured program.
 const LINES: usize = 12_000;
 
-/// The time of each phase of one round, and what came out.
+/// The goal for the ratio of emission time to cargo's build time.
+const RATIO_MAX: f64 = 0.1;
+
+/// The duration of each phase in one round, and the generated files.
 struct Phases {
     parse: Duration,
     check: Duration,
-    print: Duration,
+    emit: Duration,
     files: BTreeMap<String, String>,
 }
 
 impl Phases {
     fn total(&self) -> Duration {
-        self.parse + self.check + self.print
+        self.parse + self.check + self.emit
     }
 }
 
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
     if !words.iter().any(|word| word == "--bench") {
-        eprintln!("the figure is measured by: cargo bench -p cmsl-codegen -- --json");
+        eprintln!("run this benchmark with: cargo bench -p cmsl-codegen");
         return ExitCode::SUCCESS;
     }
     let has = |wanted: &str| words.iter().any(|word| word == wanted);
     let after = |wanted: &str| words.iter().skip_while(|word| *word != wanted).nth(1);
     if let Some(lines) = after(memory::ARGUMENT) {
-        return ended(memory::measure_one(lines));
+        return exit_code(memory::measure_one(lines));
     }
     let rounds = after("--rounds").and_then(|count| count.parse().ok());
     let mut outcome = measure(rounds.unwrap_or(9), has("--json"));
@@ -55,14 +58,12 @@ fn main() -> ExitCode {
         outcome = outcome.and_then(|()| memory::measure());
     }
     if has("--all") {
-        outcome = outcome
-            .and_then(|()| cargo::measure())
-            .and_then(|()| editor());
+        outcome = outcome.and_then(|()| editor());
     }
-    ended(outcome)
+    exit_code(outcome)
 }
 
-fn ended(outcome: Result<(), String>) -> ExitCode {
+fn exit_code(outcome: Result<(), String>) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
@@ -72,13 +73,13 @@ fn ended(outcome: Result<(), String>) -> ExitCode {
     }
 }
 
-/// Has the benchmark of the language server print its figures.
+/// Runs the language server's benchmark.
 fn editor() -> Result<(), String> {
     let status = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
         .args(["bench", "--quiet", "--package", "cmsl", "--bench", "editor"])
         .status()
         .map_err(|why| why.to_string())?;
-    let failed = || "the language server was not measured".to_owned();
+    let failed = || "the language server's benchmark failed".to_owned();
     status.success().then_some(()).ok_or_else(failed)
 }
 
@@ -91,10 +92,14 @@ fn measure(rounds: usize, json: bool) -> Result<(), String> {
         times.push(round(&text)?);
     }
     times.sort_by_key(Phases::total);
-    let median = times.get(times.len() / 2).ok_or("no round")?;
+    let median = times.get(times.len() / 2).ok_or("no round was measured")?;
     let rate = lines as f64 / median.total().as_secs_f64();
+    let build = cargo::rebuild_time(&text)?;
+    let ratio = median.emit.as_secs_f64() / build.as_secs_f64();
     if json {
-        println!("{{\"front_end_lines_per_s\": {rate:.0}}}");
+        println!(
+            "{{\"emission_to_cargo_ratio\": {ratio:.4}, \"front_end_lines_per_s\": {rate:.0}}}"
+        );
         return Ok(());
     }
     println!(
@@ -105,14 +110,15 @@ fn measure(rounds: usize, json: bool) -> Result<(), String> {
     for (phase, time) in [
         ("parse", median.parse),
         ("check", median.check),
-        ("print and format", median.print),
-        ("front end", median.total()),
+        ("emit", median.emit),
+        ("cargo build", build),
     ] {
-        println!(
-            "{phase:>18} {:>10.0} lines/s",
-            lines as f64 / time.as_secs_f64()
-        );
+        println!("{phase:>18} {:>10.3} s", time.as_secs_f64());
     }
+    println!(
+        "{:>18} {ratio:>10.3} (goal: at most {RATIO_MAX})",
+        "emit / cargo build"
+    );
     Ok(())
 }
 
@@ -125,18 +131,19 @@ fn round(text: &str) -> Result<Phases, String> {
     }
     let parsed = Instant::now();
     let (program, found) = cmsl_codegen::check(&loaded.sources, &loaded.files, &loaded.diagnostics);
-    let program = program.ok_or_else(|| format!("the corpus is wrong: {found:?}"))?;
+    let program = program.ok_or_else(|| format!("the corpus does not compile: {found:?}"))?;
     let checked = Instant::now();
-    let (files, _) = cmsl_codegen::package(&program, &loaded.sources, "corpus");
-    let printed = Instant::now();
+    let (files, _) = cmsl_codegen::package(&program, &loaded.sources, "corpus")
+        .map_err(|why| why.to_string())?;
+    let emitted = Instant::now();
     assert!(
         files.contains_key("src/main.rs"),
-        "a program has a main file"
+        "the main file is missing"
     );
     Ok(Phases {
         parse: parsed - start,
         check: checked - parsed,
-        print: printed - checked,
+        emit: emitted - checked,
         files,
     })
 }

@@ -1,20 +1,19 @@
-//! How much memory the front end takes: its most resident bytes a line, at several lengths.
+//! Measures the front end's peak resident memory per line, for several program lengths.
 //!
-//! Each length is measured in a process of its own, because the kernel keeps the most of a whole
-//! process.
+//! Each length runs in its own process, because Linux reports only the peak of a whole process.
 
 use super::{corpus, round};
 use std::process::Command;
 
-/// The lengths, in lines.
+/// Program lengths, in lines.
 const LENGTHS: [usize; 4] = [10_000, 20_000, 40_000, 80_000];
 
-/// The word before a length by which the benchmark starts itself.
+/// The flag with which the benchmark starts itself to measure one length.
 pub const ARGUMENT: &str = "--memory-of";
 
-/// Prints what one length takes; run in a process of its own.
+/// Prints the line count and the peak memory for one length. Must run in its own process.
 pub fn measure_one(lines: &str) -> Result<(), String> {
-    let lines: usize = lines.parse().map_err(|_| "no number of lines")?;
+    let lines: usize = lines.parse().map_err(|_| "the length is not a number")?;
     let text = corpus::program(lines);
     let before = peak()?;
     round(&text)?;
@@ -22,7 +21,7 @@ pub fn measure_one(lines: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Prints what each length takes.
+/// Prints the memory per line for each length.
 pub fn measure() -> Result<(), String> {
     for lines in LENGTHS {
         let executable = std::env::current_exe().map_err(|why| why.to_string())?;
@@ -44,13 +43,13 @@ pub fn measure() -> Result<(), String> {
     Ok(())
 }
 
-/// The most bytes that this process had resident.
+/// Returns the peak resident set size of this process, in bytes.
 fn peak() -> Result<u64, String> {
     let status = std::fs::read_to_string("/proc/self/status").map_err(|why| why.to_string())?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let kib = line.and_then(|line| line.trim().strip_suffix("kB"));
     let kib: u64 = kib
         .and_then(|kib| kib.trim().parse().ok())
-        .ok_or("the kernel does not say how much memory was used")?;
+        .ok_or("/proc/self/status has no VmHWM line")?;
     Ok(kib * 1024)
 }

@@ -1,12 +1,15 @@
 //! `try` statements. The body becomes a closure, so that a `?` inside it leads to the `catch`
 //! clauses.
 
+use proc_macro2::TokenStream;
+use quote::quote;
+
 use super::body::{Attempt, BodyEmitter, Scope};
-use crate::format::{Tokens, rust};
+use super::literal::number;
 use crate::ir::{Block, Catch, Expr, ExprKind, Label, Stmt, StmtKind};
 
 impl BodyEmitter<'_> {
-    pub(super) fn attempt(&mut self, body: &Block, catches: &[Catch]) -> Tokens {
+    pub(super) fn attempt(&mut self, body: &Block, catches: &[Catch]) -> TokenStream {
         let jumps = Jumps::of(body);
         let crossed = jumps.returns || !jumps.labels.is_empty();
         self.scopes.push(Scope::Attempt(if crossed {
@@ -20,33 +23,33 @@ impl BodyEmitter<'_> {
         if !crossed {
             // A body that never completes has no final `Ok(())` from which rustc could infer the
             // closure's type.
-            let ty = self.never_ends(body).then(|| rust!(-> Outcome<()>));
-            return rust!(
+            let ty = self.never_ends(body).then(|| quote!(-> Outcome<()>));
+            return quote!(
                 if let Err(raised) = attempt(|| #ty { #code }) {
                     #catching
                 }
             );
         }
-        let mut arms = rust!();
+        let mut arms = TokenStream::new();
         if jumps.returns {
             let leave = match self.attempt_around() {
-                None | Some(Attempt::Body) => rust!(return Ok(value)),
-                Some(_) => rust!(return Ok(Flow::Return(value))),
+                None | Some(Attempt::Body) => quote!(return Ok(value)),
+                Some(_) => quote!(return Ok(Flow::Return(value))),
             };
-            arms.append(rust!(Ok(Flow::Return(value)) => #leave,));
+            arms.extend(quote!(Ok(Flow::Return(value)) => #leave,));
         }
         for (label, is_break) in &jumps.labels {
-            let number = label.0;
+            let number = number(label.0);
             if *is_break {
                 let leave = self.break_out(*label);
-                arms.append(rust!(Ok(Flow::Break(#number)) => { #leave }));
+                arms.extend(quote!(Ok(Flow::Break(#number)) => { #leave }));
             } else {
                 let leave = self.continue_with(*label);
-                arms.append(rust!(Ok(Flow::Continue(#number)) => { #leave }));
+                arms.extend(quote!(Ok(Flow::Continue(#number)) => { #leave }));
             }
         }
         let result = self.ty(self.result);
-        rust!(
+        quote!(
             match attempt(|| -> Outcome<Flow<#result>> { #code }) {
                 #arms
                 Ok(_) => {}
@@ -55,21 +58,20 @@ impl BodyEmitter<'_> {
         )
     }
 
-    fn catches(&mut self, catches: &[Catch]) -> Tokens {
-        let mut tokens = rust!({
-            return Err(raised);
-        });
-        for catch in catches.iter().rev() {
+    fn catches(&mut self, catches: &[Catch]) -> TokenStream {
+        let mut tokens = TokenStream::new();
+        for catch in catches {
             let class = self.emitter.class_path(catch.class, self.here);
             let pattern = match catch.local {
                 Some(local) => self.pattern(local),
-                None => rust!(_),
+                None => quote!(_),
             };
             let body = self.block(&catch.body);
-            tokens =
-                rust!(if let Some(#pattern) = caught::<#class>(&raised, cx) { #body } else #tokens);
+            tokens.extend(
+                quote!(if let Some(#pattern) = caught::<#class>(&raised, cx) { #body } else),
+            );
         }
-        tokens
+        quote!(#tokens { return Err(raised); })
     }
 }
 

@@ -4,9 +4,11 @@
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
+use proc_macro2::{Ident, TokenStream};
+use quote::quote;
+
 use super::Emitter;
 use super::name;
-use crate::format::{Name, Position, Tokens, rust};
 use crate::ir::{self, ClassId, Label, ModuleId, Type};
 
 /// Generates the code of one body.
@@ -14,7 +16,7 @@ pub(super) struct BodyEmitter<'a> {
     pub emitter: &'a Emitter<'a>,
     /// The module that contains the body.
     pub here: ModuleId,
-    pub locals: Vec<Name>,
+    pub locals: Vec<Ident>,
     /// The names in `locals` without leading underscores, computed on first use.
     pub local_names: OnceCell<BTreeSet<String>>,
     pub body: &'a ir::Body,
@@ -77,26 +79,26 @@ impl<'a> BodyEmitter<'a> {
         self.emitter.program
     }
 
-    pub(super) fn ty(&self, ty: Type) -> Tokens {
+    pub(super) fn ty(&self, ty: Type) -> TokenStream {
         self.emitter.ty(ty, self.here)
     }
 
     /// Returns the path of the struct for a class type.
-    pub(super) fn class_of(&self, ty: Type) -> Tokens {
+    pub(super) fn class_of(&self, ty: Type) -> TokenStream {
         match ty {
             Type::Class(id) => self.emitter.class_path(id, self.here),
-            _ => rust!(()),
+            _ => quote!(()),
         }
     }
 
     /// Returns the parameter list, as `a: A, b: B,`.
-    pub(super) fn parameters(&self) -> Tokens {
+    pub(super) fn parameters(&self) -> TokenStream {
         let parameters = self.body.parameter_ids().map(|id| {
             let local = &self.body.locals[id.index()];
             let name = &self.locals[id.index()];
             let ty = self.ty(local.ty);
-            let mutable = local.is_mutable.then(|| rust!(mut));
-            rust!(#mutable #name: #ty,)
+            let mutable = local.is_mutable.then(|| quote!(mut));
+            quote!(#mutable #name: #ty,)
         });
         parameters.collect()
     }
@@ -113,10 +115,6 @@ impl<'a> BodyEmitter<'a> {
             Scope::Attempt(attempt) => Some(*attempt),
             Scope::Loop { .. } | Scope::Switch { .. } => None,
         })
-    }
-
-    pub(super) fn position(&self, span: cmsl_parser::Span) -> Position {
-        Position(span)
     }
 }
 

@@ -1,16 +1,18 @@
 //! Predefined functions, and methods of predefined types.
 
+use proc_macro2::TokenStream;
+use quote::quote;
+
 use super::body::BodyEmitter;
 use super::code::{Code, Cx, Level};
-use crate::format::{Tokens, commas, rust, string};
 use crate::ir::{Builtin, Expr, PredefinedClass, Type};
 
 impl BodyEmitter<'_> {
     pub(super) fn builtin(&mut self, builtin: Builtin, arguments: &[Expr]) -> Code {
         if let Some(function) = mathematics(builtin) {
             let (arguments, cx) = self.arguments(arguments);
-            let (function, arguments) = (super::name::ident(function), commas(arguments));
-            return Code::atom(rust!(math::#function(#arguments)), cx);
+            let function = super::name::ident(function);
+            return Code::atom(quote!(math::#function(#(#arguments),*)), cx);
         }
         match arguments {
             [] => of_the_world(builtin),
@@ -25,22 +27,22 @@ impl BodyEmitter<'_> {
         match builtin {
             B::HostByName => {
                 let name = self.borrowed_from_outside(object).value();
-                Code::fallible(rust!(host(#name, cx)), Cx::Writes)
+                Code::fallible(quote!(host(#name, cx)), Cx::Writes)
             }
             B::Settle => self.settle(object),
             B::Sleep => {
                 let seconds = self.owned(object).value();
-                Code::atom(rust!(sleep(#seconds, cx)), Cx::Writes)
+                Code::atom(quote!(sleep(#seconds, cx)), Cx::Writes)
             }
             B::Length => {
                 let place = match object.kind {
-                    crate::ir::ExprKind::This => Code::atom(rust!(this), Cx::Unused),
+                    crate::ir::ExprKind::This => Code::atom(quote!(this), Cx::Unused),
                     _ => self.place(object),
                 };
                 let (cx, receiver) = (place.cx, place.receiver());
                 match object.ty {
-                    Type::Class(_) => Code::fallible(rust!(#receiver.length()), cx),
-                    _ => Code::atom(rust!(#receiver.length()), cx),
+                    Type::Class(_) => Code::fallible(quote!(#receiver.length()), cx),
+                    _ => Code::atom(quote!(#receiver.length()), cx),
                 }
             }
             B::ToString => {
@@ -48,13 +50,12 @@ impl BodyEmitter<'_> {
                 let (cx, value) = (value.cx, value.value());
                 // `format!` releases its borrow of the heap at once; a temporary would hold the
                 // borrow until the end of the statement.
-                let template = string("{}");
-                Code::atom(rust!(Text::from(format!(#template, show(#value)))), cx)
+                Code::atom(quote!(Text::from(format!("{}", show(#value)))), cx)
             }
             B::Abs if object.ty.is_integer() => {
                 let value = self.owned(object);
                 let (cx, value) = (value.cx, value.value());
-                Code::fallible(rust!(int::abs(#value)), cx)
+                Code::fallible(quote!(int::abs(#value)), cx)
             }
             // Called as `f64::abs(x)`, because a method call on a float literal has an ambiguous
             // type.
@@ -62,27 +63,27 @@ impl BodyEmitter<'_> {
                 let value = self.owned(object);
                 let (cx, value) = (value.cx, value.value());
                 let function = match (builtin, object.ty) {
-                    (B::Abs, Type::Float) => rust!(f32::abs),
-                    (B::Abs, _) => rust!(f64::abs),
-                    _ => rust!(f64::is_nan),
+                    (B::Abs, Type::Float) => quote!(f32::abs),
+                    (B::Abs, _) => quote!(f64::abs),
+                    _ => quote!(f64::is_nan),
                 };
-                Code::atom(rust!(#function(#value)), cx)
+                Code::atom(quote!(#function(#value)), cx)
             }
             B::HostName => {
                 let value = self.owned(object);
                 let (cx, receiver) = (value.cx, value.receiver());
-                Code::atom(rust!(#receiver.name()), cx)
+                Code::atom(quote!(#receiver.name()), cx)
             }
             B::MakeError => {
                 let code = self.owned(object).value();
                 let message = rest.first().map(|message| self.borrowed(message).value());
-                let arguments = commas([Some(code), message].into_iter().flatten());
-                Code::atom(rust!(Error::new(#arguments)), Cx::Reads)
+                let arguments = std::iter::once(code).chain(message);
+                Code::atom(quote!(Error::new(#(#arguments),*)), Cx::Reads)
             }
-            B::MakeDate => self.construction(rust!(Date), object, rest),
-            B::MakeTime => self.construction(rust!(Time), object, rest),
-            B::MakeTimestamp => self.construction(rust!(Timestamp), object, rest),
-            B::MakeInterval => self.construction(rust!(Interval), object, rest),
+            B::MakeDate => self.construction(quote!(Date), object, rest),
+            B::MakeTime => self.construction(quote!(Time), object, rest),
+            B::MakeTimestamp => self.construction(quote!(Timestamp), object, rest),
+            B::MakeInterval => self.construction(quote!(Interval), object, rest),
             _ => self.of_an_object(builtin, object, rest),
         }
     }
@@ -91,20 +92,20 @@ impl BodyEmitter<'_> {
         let class = PredefinedClass::OutcomeUnknown.id();
         let object = self.object_for(object, class).value();
         let name = self.emitter.class_path(class, self.here);
-        Code::fallible(rust!(#name::settle(#object, cx)), Cx::Writes)
+        Code::fallible(quote!(#name::settle(#object, cx)), Cx::Writes)
     }
 
-    fn construction(&mut self, name: Tokens, first: &Expr, rest: &[Expr]) -> Code {
+    fn construction(&mut self, name: TokenStream, first: &Expr, rest: &[Expr]) -> Code {
         let first = self.owned(first);
         let (rest, cx) = self.arguments(rest);
         let cx = cx.max(first.cx);
-        let arguments = commas(std::iter::once(first.value()).chain(rest));
-        Code::fallible(rust!(#name::new(#arguments)), cx)
+        let arguments = std::iter::once(first.value()).chain(rest);
+        Code::fallible(quote!(#name::new(#(#arguments),*)), cx)
     }
 
     fn of_an_object(&mut self, builtin: Builtin, object: &Expr, rest: &[Expr]) -> Code {
         let Some((name, takes, fallible)) = method(builtin) else {
-            return Code::atom(rust!(()), Cx::Unused);
+            return Code::atom(quote!(()), Cx::Unused);
         };
         let mut cx = Cx::Unused;
         let arguments: Vec<_> = rest
@@ -115,7 +116,7 @@ impl BodyEmitter<'_> {
                     Takes::Str => {
                         let place = self.place(argument);
                         let (cx, place) = (place.cx, place.at_least(Level::Unary));
-                        Code::new(rust!(&*#place), Level::Unary, cx)
+                        Code::new(quote!(&*#place), Level::Unary, cx)
                     }
                     Takes::Value => self.owned(argument),
                 };
@@ -126,8 +127,7 @@ impl BodyEmitter<'_> {
         let object = self.place_before(object, cx);
         let cx = cx.max(object.cx);
         let (receiver, name) = (object.receiver(), super::name::ident(name));
-        let arguments = commas(arguments);
-        let tokens = rust!(#receiver.#name(#arguments));
+        let tokens = quote!(#receiver.#name(#(#arguments),*));
         if fallible {
             Code::fallible(tokens, cx)
         } else {
@@ -138,11 +138,11 @@ impl BodyEmitter<'_> {
 
 fn of_the_world(builtin: Builtin) -> Code {
     match builtin {
-        Builtin::MyHost => Code::fallible(rust!(cx.my_host()), Cx::Writes),
-        Builtin::Hosts => Code::fallible(rust!(cx.hosts()), Cx::Writes),
-        Builtin::Now => Code::atom(rust!(cx.now()), Cx::Reads),
-        Builtin::Random => Code::atom(rust!(cx.random()), Cx::Writes),
-        _ => Code::atom(rust!(cx.args()), Cx::Reads),
+        Builtin::MyHost => Code::fallible(quote!(cx.my_host()), Cx::Writes),
+        Builtin::Hosts => Code::fallible(quote!(cx.hosts()), Cx::Writes),
+        Builtin::Now => Code::atom(quote!(cx.now()), Cx::Reads),
+        Builtin::Random => Code::atom(quote!(cx.random()), Cx::Writes),
+        _ => Code::atom(quote!(cx.args()), Cx::Reads),
     }
 }
 

@@ -1,9 +1,12 @@
 //! Calls of functions, methods and constructors, and format templates. The context is always the
 //! last argument.
 
+use proc_macro2::{Ident, TokenStream};
+use quote::quote;
+
 use super::body::BodyEmitter;
 use super::code::{Code, Cx};
-use crate::format::{Name, Tokens, commas, rust, string};
+use super::literal::string;
 use crate::ir::{
     ClassId, ClassKind, ConstructorId, Dispatch, Expr, ExprKind, GlobalId, MethodId, Template,
     TemplatePiece, Type,
@@ -23,10 +26,10 @@ impl BodyEmitter<'_> {
                 }
                 let mut prefix = self.emitter.prefix(declared.module, self.here);
                 if prefix.is_empty() && self.hides(name) {
-                    prefix = rust!(self::);
+                    prefix = quote!(self::);
                 }
                 let (arguments, _) = self.arguments(arguments);
-                Code::fallible(rust!(#prefix #name(#(#arguments,)* cx)), Cx::Writes)
+                Code::fallible(quote!(#prefix #name(#(#arguments,)* cx)), Cx::Writes)
             }
             ExprKind::CallMethod {
                 object,
@@ -39,13 +42,13 @@ impl BodyEmitter<'_> {
                 arguments,
                 size,
             } => self.new_object(*constructor, arguments, size.as_deref()),
-            _ => Code::atom(rust!(), Cx::Unused),
+            _ => Code::atom(TokenStream::new(), Cx::Unused),
         }
     }
 
     /// Whether a variable of this body may shadow the function.
-    fn hides(&self, function: &Name) -> bool {
-        let plain = |name: &Name| name.as_str().trim_start_matches('_').to_owned();
+    fn hides(&self, function: &Ident) -> bool {
+        let plain = |name: &Ident| name.to_string().trim_start_matches('_').to_owned();
         let names = || self.locals.iter().map(plain).collect();
         let plain = plain(function);
         super::reserved::is_printed_local(&plain)
@@ -57,22 +60,22 @@ impl BodyEmitter<'_> {
     pub(super) fn object_for(&mut self, object: &Expr, class: ClassId) -> Code {
         let place = match object.kind {
             ExprKind::This if object.ty == Type::Class(class) => {
-                return Code::atom(rust!(this), Cx::Unused);
+                return Code::atom(quote!(this), Cx::Unused);
             }
-            ExprKind::This => Code::atom(rust!(this), Cx::Unused),
+            ExprKind::This => Code::atom(quote!(this), Cx::Unused),
             ExprKind::New { size: None, .. } => self.place(object),
             _ => {
                 let place = self.place(object);
                 let (cx, receiver) = (place.cx, place.receiver());
-                Code::fallible(rust!(#receiver.one()), cx)
+                Code::fallible(quote!(#receiver.one()), cx)
             }
         };
         let (cx, receiver) = (place.cx, place.receiver());
         if object.ty == Type::Class(class) {
-            return Code::atom(rust!(&#receiver), cx);
+            return Code::atom(quote!(&#receiver), cx);
         }
         let class = self.emitter.class_path(class, self.here);
-        Code::atom(rust!(&#receiver.upcast::<#class>()), cx)
+        Code::atom(quote!(&#receiver.upcast::<#class>()), cx)
     }
 
     fn method(
@@ -99,7 +102,7 @@ impl BodyEmitter<'_> {
         let object = self.object_for(object, declared.class).value();
         let (arguments, _) = self.arguments(arguments);
         Code::fallible(
-            rust!(#class::#name(#object, #(#arguments,)* cx)),
+            quote!(#class::#name(#object, #(#arguments,)* cx)),
             Cx::Writes,
         )
     }
@@ -121,25 +124,25 @@ impl BodyEmitter<'_> {
         }
         let (arguments, _) = self.arguments(arguments);
         let Some(size) = size else {
-            return Code::fallible(rust!(#class::#new(#(#arguments,)* cx)), Cx::Writes);
+            return Code::fallible(quote!(#class::#new(#(#arguments,)* cx)), Cx::Writes);
         };
         let size = self.owned(size).value();
         if arguments.is_empty() {
-            return Code::fallible(rust!(several(#size, #class::#new, cx)), Cx::Writes);
+            return Code::fallible(quote!(several(#size, #class::#new, cx)), Cx::Writes);
         }
-        let mut before = rust!();
+        let mut before = TokenStream::new();
         let mut names = Vec::new();
         let types = self.program().constructor(constructor).body.locals.iter();
         for ((argument, local), number) in arguments.into_iter().zip(types).zip(1..) {
-            let name = &super::name::ident(&format!("argument_{number}"));
-            before.append(rust!(let #name = #argument;));
+            let name = super::name::ident(&format!("argument_{number}"));
+            before.extend(quote!(let #name = #argument;));
             names.push(if super::ty::is_copy(local.ty) {
-                rust!(#name)
+                quote!(#name)
             } else {
-                rust!(#name.clone())
+                quote!(#name.clone())
             });
         }
-        let outcome = rust!({
+        let outcome = quote!({
             #before
             several(#size, |cx| #class::#new(#(#names,)* cx), cx)
         });
@@ -148,12 +151,12 @@ impl BodyEmitter<'_> {
 
     /// Generates `new exception ()` or `new exception (message)`, also for the other predefined
     /// exception classes.
-    fn predefined_exception(&mut self, class: Tokens, arguments: &[Expr]) -> Code {
+    fn predefined_exception(&mut self, class: TokenStream, arguments: &[Expr]) -> Code {
         match arguments {
-            [] => Code::fallible(rust!(#class::new(cx)), Cx::Writes),
+            [] => Code::fallible(quote!(#class::new(cx)), Cx::Writes),
             [message, ..] => {
                 let message = self.borrowed_from_outside(message).value();
-                Code::fallible(rust!(#class::new_with_message(#message, cx)), Cx::Writes)
+                Code::fallible(quote!(#class::new_with_message(#message, cx)), Cx::Writes)
             }
         }
     }
@@ -164,21 +167,21 @@ impl BodyEmitter<'_> {
             let prefix = self.emitter.prefix(global.module, self.here);
             let name = self.emitter.names.global(id);
             return match self.emitter.constant_kind(id) {
-                super::item::ConstantKind::Value => Code::atom(rust!(#prefix #name), Cx::Unused),
+                super::item::ConstantKind::Value => Code::atom(quote!(#prefix #name), Cx::Unused),
                 super::item::ConstantKind::Text => {
-                    Code::atom(rust!(Text::from(#prefix #name)), Cx::Unused)
+                    Code::atom(quote!(Text::from(#prefix #name)), Cx::Unused)
                 }
                 super::item::ConstantKind::Computed => {
                     let function = self.emitter.constant_function(id);
-                    Code::fallible(rust!(#prefix #function(cx)), Cx::Writes)
+                    Code::fallible(quote!(#prefix #function(cx)), Cx::Writes)
                 }
             };
         }
         let field = self.emitter.names.global_field(id);
-        let clone = (!super::ty::is_copy(global.ty)).then(|| rust!(.clone()));
+        let clone = (!super::ty::is_copy(global.ty)).then(|| quote!(.clone()));
         let root = self.emitter.root();
         Code::atom(
-            rust!(cx.globals::<#root Globals>()?.read(cx)?.#field #clone),
+            quote!(cx.globals::<#root Globals>()?.read(cx)?.#field #clone),
             Cx::Writes,
         )
     }
@@ -204,26 +207,26 @@ impl BodyEmitter<'_> {
             // copies the number.
             let value = if later == Cx::Writes && super::ty::is_copy(argument.ty) {
                 let tokens = code.value();
-                rust!(&{ #tokens })
+                quote!(&{ #tokens })
             } else {
                 code.reference()
             };
             later = later.max(cx);
-            shown.push(rust!(show(#value)));
+            shown.push(quote!(show(#value)));
         }
         shown.reverse();
         let text = formatted(pieces, shown);
         match template {
-            Template::Format => Code::fallible(rust!(Text::new(#text)), later),
-            Template::Print => Code::atom(rust!(print(#text, cx)), Cx::Writes),
-            Template::Println => Code::atom(rust!(println(#text, cx)), Cx::Writes),
+            Template::Format => Code::fallible(quote!(Text::new(#text)), later),
+            Template::Print => Code::atom(quote!(print(#text, cx)), Cx::Writes),
+            Template::Println => Code::atom(quote!(println(#text, cx)), Cx::Writes),
         }
     }
 }
 
 /// Generates the string that a template produces. rustc takes quadratic time in the number of
 /// arguments of a `format!`, so a long template is concatenated from several short ones.
-fn formatted(pieces: &[TemplatePiece], values: Vec<Tokens>) -> Tokens {
+fn formatted(pieces: &[TemplatePiece], values: Vec<TokenStream>) -> TokenStream {
     if values.is_empty() {
         return string(&pieces.iter().map(text_of).collect::<String>());
     }
@@ -250,13 +253,11 @@ fn formatted(pieces: &[TemplatePiece], values: Vec<Tokens>) -> Tokens {
         return last;
     }
     parts.push(last);
-    let parts = commas(parts);
-    rust!([#parts].concat())
+    quote!([#(#parts),*].concat())
 }
 
-fn format_of(format: &str, shown: Vec<Tokens>) -> Tokens {
-    let arguments = commas(std::iter::once(string(format)).chain(shown));
-    rust!(format!(#arguments))
+fn format_of(format: &str, shown: Vec<TokenStream>) -> TokenStream {
+    quote!(format!(#format #(, #shown)*))
 }
 
 fn text_of(piece: &TemplatePiece) -> &str {

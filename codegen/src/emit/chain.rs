@@ -6,11 +6,14 @@
 //! size. A run of operands without side effects (literals and variables) becomes a loop over an
 //! array.
 
+use proc_macro2::TokenStream;
+use quote::quote;
+
 use super::body::{Attempt, BodyEmitter, Scope};
 use super::code::{Code, Cx, Level};
 use super::in_place::sign_in_place;
+use super::literal::string;
 use super::ty::is_copy;
-use crate::format::{Tokens, commas, rust, string};
 use crate::ir::{Conversion, Expr, ExprKind, Link, LinkOp, Literal, Type};
 
 /// Maximum number of statements in one closure.
@@ -37,18 +40,18 @@ impl BodyEmitter<'_> {
         let is_text = ty == Type::String;
         let start = self.owned(first);
         let mut cx = start.cx;
-        let mut steps = rust!();
+        let mut steps = TokenStream::new();
         for part in parts(links) {
             let code = match part {
                 Part::Open(link) => {
                     let (code, open_cx) = self.link(link, ty);
                     cx = cx.max(open_cx);
-                    steps.append(code);
+                    steps.extend(code);
                     continue;
                 }
                 Part::Links(links) => {
                     self.scopes.push(Scope::Attempt(Attempt::Straight));
-                    let code: Tokens = links
+                    let code: TokenStream = links
                         .iter()
                         .map(|link| {
                             let (code, link_cx) = self.link(link, ty);
@@ -61,10 +64,10 @@ impl BodyEmitter<'_> {
                 }
                 Part::Array(links) => self.array(links, ty),
             };
-            steps.append(if is_text {
-                rust!(attempt(|| { #code Ok(()) })?;)
+            steps.extend(if is_text {
+                quote!(attempt(|| { #code Ok(()) })?;)
             } else {
-                rust! {
+                quote! {
                     value = attempt(|| {
                         let mut value = value;
                         #code
@@ -75,24 +78,24 @@ impl BodyEmitter<'_> {
         }
         let code = if is_text {
             let start = start.receiver();
-            rust!({ let mut value = #start.to_string(); #steps Text::from(value) })
+            quote!({ let mut value = #start.to_string(); #steps Text::from(value) })
         } else {
             let (name, start) = (self.ty(ty), start.value());
-            rust!({ let mut value: #name = #start; #steps value })
+            quote!({ let mut value: #name = #start; #steps value })
         };
         Code::new(code, Level::Block, cx)
     }
 
     /// Generates the statement for one link.
-    fn link(&mut self, link: &Link, ty: Type) -> (Tokens, Cx) {
+    fn link(&mut self, link: &Link, ty: Type) -> (TokenStream, Cx) {
         if ty == Type::String {
             if let ExprKind::Literal(Literal::String(text)) = &link.operand.kind {
                 let text = string(text);
-                return (rust!(value.push_str(#text);), Cx::Unused);
+                return (quote!(value.push_str(#text);), Cx::Unused);
             }
             let operand = self.borrowed(&link.operand);
             let (cx, operand) = (operand.cx, operand.value());
-            return (rust!(Text::append(&mut value, #operand)?;), cx);
+            return (quote!(Text::append(&mut value, #operand)?;), cx);
         }
         let operand = self.owned(&link.operand);
         let cx = operand.cx;
@@ -100,48 +103,50 @@ impl BodyEmitter<'_> {
     }
 
     /// Generates a loop over an array of the links' operands.
-    fn array(&mut self, links: &[Link], ty: Type) -> Tokens {
+    fn array(&mut self, links: &[Link], ty: Type) -> TokenStream {
         let Some(first) = links.first() else {
-            return rust!();
+            return TokenStream::new();
         };
-        let operands = links.iter().map(|link| self.owned(&link.operand).value());
-        let operands = commas(operands.collect::<Vec<_>>());
-        let term = Code::atom(rust!(term), Cx::Unused);
+        let operands: Vec<TokenStream> = links
+            .iter()
+            .map(|link| self.owned(&link.operand).value())
+            .collect();
+        let term = Code::atom(quote!(term), Cx::Unused);
         let step = self.linked(first.op, ty, term, first.operand.ty);
         if links.iter().all(|link| is_literal(&link.operand)) {
             // A borrowed array of literals is promoted to static data. Without the borrow, rustc
             // generates code to store each element.
-            return rust!(for &term in &[#operands] { #step });
+            return quote!(for &term in &[#(#operands),*] { #step });
         }
-        rust!(for term in [#operands] { #step })
+        quote!(for term in [#(#operands),*] { #step })
     }
 
     /// Generates the statement that applies a link to the accumulator `value`.
-    fn linked(&mut self, op: LinkOp, ty: Type, operand: Code, operand_ty: Type) -> Tokens {
-        let value = Code::atom(rust!(value), Cx::Unused);
+    fn linked(&mut self, op: LinkOp, ty: Type, operand: Code, operand_ty: Type) -> TokenStream {
+        let value = Code::atom(quote!(value), Cx::Unused);
         let value = match op {
             LinkOp::Compute(op) => {
                 if let Some(sign) = sign_in_place(op, ty).filter(|_| ty == operand_ty) {
                     let operand = operand.value();
-                    return rust!(value #sign #operand;);
+                    return quote!(value #sign #operand;);
                 }
                 self.binary(op, (value, ty), (operand, operand_ty)).value()
             }
             LinkOp::Compare(comparison) => {
                 let sign = super::expr::comparison_sign(comparison);
                 let operand = operand.at_least(Level::BitOr);
-                rust!(value #sign #operand)
+                quote!(value #sign #operand)
             }
             LinkOp::And => {
                 let operand = operand.at_least(Level::Compare);
-                rust!(value && #operand)
+                quote!(value && #operand)
             }
             LinkOp::Or => {
                 let operand = operand.at_least(Level::Compare);
-                rust!(value || #operand)
+                quote!(value || #operand)
             }
         };
-        rust!(value = #value;)
+        quote!(value = #value;)
     }
 }
 

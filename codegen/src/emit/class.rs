@@ -4,56 +4,59 @@
 //! server. Such a method becomes two functions: the *entry*, which has the method's name and
 //! dispatches the call, and the *exact* function, which runs the body.
 
+use proc_macro2::{Ident, TokenStream};
+use quote::quote;
+
 use super::Emitter;
 use super::arguments::values;
 use super::body::BodyEmitter;
-use super::code::{cx_of, this_of};
+use super::code::{cx_of, may_raise, this_of};
 use super::contract::{conditions, constructor_code, method_code, of_class};
-use super::item::documentation;
-use crate::format::{Name, Position, Tokens, commas, rust, string};
+use super::literal::{documentation, number, string};
+use super::print::marker;
 use crate::ir::{
     Body, Class, ClassId, ClassKind, ConstructorId, FieldId, MethodId, ModuleId, Type,
 };
 
 impl Emitter<'_> {
-    pub(super) fn class(&self, id: ClassId) -> Tokens {
+    pub(super) fn class(&self, id: ClassId) -> TokenStream {
         let class = self.program.class(id);
         let here = class.module;
         let name = self.names.class(id);
         let docs = documentation(&class.documentation);
         let base_path = class.base.map(|base| self.class_path(base, here));
         let base_field = base_path.map(|path| {
-            rust! {
+            quote! {
                 /// The state of the base class.
                 pub base: #path,
             }
         });
-        let fields: Tokens = class
+        let fields: TokenStream = class
             .fields
             .iter()
             .map(|&id| {
                 let field = self.program.field(id);
                 let (name, ty) = (&self.names.fields[id.index()], self.ty(field.ty, here));
                 let docs = documentation(&field.documentation);
-                rust!(#docs pub #name: #ty,)
+                quote!(#docs pub #name: #ty,)
             })
             .collect();
         let description = self.description(id);
         let constants = self.constants(class, name);
         let initial = self.initial(id, here);
-        let constructors: Tokens = class
+        let constructors: TokenStream = class
             .constructors
             .iter()
             .map(|&id| self.constructor(class, id))
             .collect();
-        let methods: Tokens = class
+        let methods: TokenStream = class
             .methods
             .iter()
             .map(|&id| self.method(class, id))
             .collect();
         let invariants = self.invariants(class);
         let served = (class.kind == ClassKind::Server).then(|| self.served(id));
-        rust! {
+        quote! {
             #docs
             #[derive(Clone, Default)]
             pub struct #name { #base_field #fields }
@@ -73,21 +76,21 @@ impl Emitter<'_> {
     }
 
     /// Generates the items of the `Class` implementation, through which the heap accesses objects.
-    fn description(&self, id: ClassId) -> Tokens {
+    fn description(&self, id: ClassId) -> TokenStream {
         let class = self.program.class(id);
         let base = class.base.map(|_| {
-            rust! {
+            quote! {
                 fn base(&self) -> Option<&dyn Object> { Some(&self.base) }
                 fn base_mut(&mut self) -> Option<&mut dyn Object> { Some(&mut self.base) }
             }
         });
         let names = || class.fields.iter().map(|id| &self.names.fields[id.index()]);
-        let each: Tokens = names().map(|name| rust!(each(&self.#name);)).collect();
-        let each_mut: Tokens = names().map(|name| rust!(each(&mut self.#name);)).collect();
-        let inherited = class.base.map(|_| rust!(self.base.attributes(each);));
-        let inherited_mut = class.base.map(|_| rust!(self.base.attributes_mut(each);));
+        let each: TokenStream = names().map(|name| quote!(each(&self.#name);)).collect();
+        let each_mut: TokenStream = names().map(|name| quote!(each(&mut self.#name);)).collect();
+        let inherited = class.base.map(|_| quote!(self.base.attributes(each);));
+        let inherited_mut = class.base.map(|_| quote!(self.base.attributes_mut(each);));
         let attributes = (!class.fields.is_empty() || class.base.is_some()).then(|| {
-            rust! {
+            quote! {
                 fn attributes<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute)) {
                     #inherited
                     #each
@@ -99,7 +102,7 @@ impl Emitter<'_> {
             }
         });
         let info = self.info(id);
-        rust! {
+        quote! {
             const INFO: ClassInfo = #info;
             #base
             #attributes
@@ -108,7 +111,7 @@ impl Emitter<'_> {
 
     /// Generates a constant for each state variable, and one for each call that a server of the
     /// class accepts.
-    fn constants(&self, class: &Class, name: &Name) -> Tokens {
+    fn constants(&self, class: &Class, name: &Ident) -> TokenStream {
         let inherited: usize = class.base.map_or(0, |base| {
             self.program
                 .ancestry(base)
@@ -118,40 +121,41 @@ impl Emitter<'_> {
                 })
                 .sum()
         });
-        let fields: Tokens = class
+        let fields: TokenStream = class
             .fields
             .iter()
             .zip(inherited..)
-            .map(|(&id, number)| {
+            .map(|(&id, index)| {
+                let index = number(index);
                 let ty = self.ty(self.program.field(id).ty, class.module);
                 let (field, constant) = (
                     &self.names.fields[id.index()],
                     &self.names.field_constants[id.index()],
                 );
-                rust! {
+                quote! {
                     pub const #constant: Field<#name, #ty> =
-                        Field::new(#number, |this| &this.#field, |this| &mut this.#field);
+                        Field::new(#index, |this| &this.#field, |this| &mut this.#field);
                 }
             })
             .collect();
         let calls = self.calls(class);
-        rust!(#fields #calls)
+        quote!(#fields #calls)
     }
 
-    fn calls(&self, class: &Class) -> Tokens {
+    fn calls(&self, class: &Class) -> TokenStream {
         if !class.may_be_server {
-            return rust!();
+            return TokenStream::new();
         }
-        let constructors: Tokens = class
+        let constructors: TokenStream = class
             .constructors
             .iter()
             .map(|&id| {
                 let name = self.constructor_call(id);
                 let signature = string(&self.constructor_signature(id));
-                rust!(pub const #name: u64 = method(#signature);)
+                quote!(pub const #name: u64 = method(#signature);)
             })
             .collect();
-        let methods: Tokens = class
+        let methods: TokenStream = class
             .methods
             .iter()
             .filter(|&&id| self.program.method(id).is_public)
@@ -160,12 +164,12 @@ impl Emitter<'_> {
                 let (signature, reads_only) = self.method_signature(id);
                 let signature = string(&signature);
                 match reads_only {
-                    true => rust!(pub const #name: u64 = read_only(method(#signature));),
-                    false => rust!(pub const #name: u64 = method(#signature);),
+                    true => quote!(pub const #name: u64 = read_only(method(#signature));),
+                    false => quote!(pub const #name: u64 = method(#signature);),
                 }
             })
             .collect();
-        rust!(#constructors #methods)
+        quote!(#constructors #methods)
     }
 
     /// Returns the signature that identifies a constructor in remote calls.
@@ -198,13 +202,13 @@ impl Emitter<'_> {
     }
 
     /// Returns the name of the constant that holds a constructor's call number.
-    pub(super) fn constructor_call(&self, id: ConstructorId) -> Name {
+    pub(super) fn constructor_call(&self, id: ConstructorId) -> Ident {
         let (new, _) = &self.names.constructors[id.index()];
         constant("CALL", new)
     }
 
     /// Returns the name of the constant that holds a method's call number.
-    pub(super) fn method_call(&self, id: MethodId) -> Name {
+    pub(super) fn method_call(&self, id: MethodId) -> Ident {
         constant("CALL", self.names.method(id))
     }
 
@@ -220,51 +224,51 @@ impl Emitter<'_> {
     }
 
     /// Generates the value of an object before its constructor runs.
-    fn blank(&self, id: ClassId, here: ModuleId) -> Tokens {
+    fn blank(&self, id: ClassId, here: ModuleId) -> TokenStream {
         let path = self.class_path(id, here);
         if self.has_initial(id) {
-            rust!(#path::initial(cx)?)
+            quote!(#path::initial(cx)?)
         } else {
-            rust!(#path::default())
+            quote!(#path::default())
         }
     }
 
-    fn initial(&self, id: ClassId, here: ModuleId) -> Tokens {
+    fn initial(&self, id: ClassId, here: ModuleId) -> TokenStream {
         if !self.has_initial(id) {
-            return rust!();
+            return TokenStream::new();
         }
         let class = self.program.class(id);
-        let mut first = Tokens::new();
+        let mut first = TokenStream::new();
         let mut fields = Vec::new();
         for (&id, number) in class.fields.iter().zip(1..) {
             let name = &self.names.fields[id.index()];
             let value = self.initial_value(id, here);
             let init = self.program.field(id).init.as_ref();
-            match init.filter(|_| value.mentions("?")) {
+            match init.filter(|_| may_raise(&value)) {
                 // An initialiser that can raise gets its own statement, so that the source map can
                 // point to it.
                 Some(init) => {
-                    let position = Position(init.span);
-                    let local = &super::name::ident(&format!("initial_{number}"));
-                    first.append(rust!(#position let #local = #value;));
-                    fields.push(rust!(#name: #local));
+                    let position = marker(init.span);
+                    let local = super::name::ident(&format!("initial_{number}"));
+                    first.extend(quote!(#position let #local = #value;));
+                    fields.push(quote!(#name: #local));
                 }
-                None => fields.push(rust!(#name: #value)),
+                None => fields.push(quote!(#name: #value)),
             }
         }
         let base = class.base.map(|base| self.blank(base, here));
         let base = match base {
             // An exception from the initialisers of the base takes precedence.
-            Some(blank) if !first.is_empty() && blank.mentions("?") => {
-                first = rust!(let initial_base = #blank; #first);
-                Some(rust!(base: initial_base))
+            Some(blank) if !first.is_empty() && may_raise(&blank) => {
+                first = quote!(let initial_base = #blank; #first);
+                Some(quote!(base: initial_base))
             }
-            base => base.map(|blank| rust!(base: #blank)),
+            base => base.map(|blank| quote!(base: #blank)),
         };
-        let fields = commas(base.into_iter().chain(fields));
-        let code = rust!(#first Ok(Self { #fields }));
+        let fields = base.into_iter().chain(fields);
+        let code = quote!(#first Ok(Self { #(#fields),* }));
         let cx = cx_of(&code);
-        rust! {
+        quote! {
             /// Returns the object as it is before its constructor runs.
             fn initial(#cx: &mut Context) -> Outcome<Self> {
                 #code
@@ -272,7 +276,7 @@ impl Emitter<'_> {
         }
     }
 
-    fn initial_value(&self, id: FieldId, here: ModuleId) -> Tokens {
+    fn initial_value(&self, id: FieldId, here: ModuleId) -> TokenStream {
         let field = self.program.field(id);
         let body = crate::ir::Body::default();
         let init = field.init.as_ref().map(|init| {
@@ -282,15 +286,16 @@ impl Emitter<'_> {
         });
         match (field.length, init) {
             (Some(length), init) => {
-                let assigned = init.map(|init| rust!(.assigned(#init)?));
-                rust!(Array::new(#length)? #assigned)
+                let assigned = init.map(|init| quote!(.assigned(#init)?));
+                let length = number(length);
+                quote!(Array::new(#length)? #assigned)
             }
             (None, Some(init)) => init,
             (None, None) => self.zero(field.ty),
         }
     }
 
-    fn constructor(&self, class: &Class, id: ConstructorId) -> Tokens {
+    fn constructor(&self, class: &Class, id: ConstructorId) -> TokenStream {
         let constructor = self.program.constructor(id);
         let mut body = BodyEmitter::new(self, class.module, &constructor.body, Type::Void);
         let parameters = body.parameters();
@@ -300,11 +305,11 @@ impl Emitter<'_> {
         let class_name = self.names.class(constructor.class);
         let blank = self.blank(constructor.class, class.module);
         let create = if self.has_initial(constructor.class) {
-            rust!(let object = #blank; let this = cx.create(object);)
+            quote!(let object = #blank; let this = cx.create(object);)
         } else {
-            rust!(let this = cx.create(#blank);)
+            quote!(let this = cx.create(#blank);)
         };
-        let plain: Tokens = constructor
+        let plain: TokenStream = constructor
             .body
             .parameter_ids()
             .map(|id| {
@@ -312,12 +317,12 @@ impl Emitter<'_> {
                     &body.locals[id.index()],
                     body.ty(constructor.body.locals[id.index()].ty),
                 );
-                rust!(#name: #ty,)
+                quote!(#name: #ty,)
             })
             .collect();
         let code = constructor_code(&mut body, class, constructor);
         let (this, cx) = (this_of(&code), cx_of(&code));
-        rust! {
+        quote! {
             #docs
             pub fn #new(#plain cx: &mut Context) -> Outcome<Ref<#class_name>> {
                 #create
@@ -338,7 +343,7 @@ impl Emitter<'_> {
         method.is_overridden || (method.is_public && self.program.class(method.class).may_be_server)
     }
 
-    fn method(&self, class: &Class, id: MethodId) -> Tokens {
+    fn method(&self, class: &Class, id: MethodId) -> TokenStream {
         let method = self.program.method(id);
         let mut body = BodyEmitter::new(self, class.module, &method.body, method.result);
         let parameters = body.parameters();
@@ -349,7 +354,7 @@ impl Emitter<'_> {
         let code = method_code(&mut body, class, method);
         let (this, cx) = (this_of(&code), cx_of(&code));
         if !self.has_entry(id) {
-            return rust! {
+            return quote! {
                 #docs
                 pub fn #name(#this: &Ref<#class_name>, #parameters #cx: &mut Context) -> Outcome<#result> {
                     #code
@@ -358,7 +363,7 @@ impl Emitter<'_> {
         }
         let exact = self.names.exact(id);
         let entry = self.entry(class, id, &body);
-        let plain: Tokens = method
+        let plain: TokenStream = method
             .body
             .parameter_ids()
             .map(|id| {
@@ -366,15 +371,15 @@ impl Emitter<'_> {
                     argument(&body.locals[id.index()]),
                     body.ty(method.body.locals[id.index()].ty),
                 );
-                rust!(#name: #ty,)
+                quote!(#name: #ty,)
             })
             .collect();
         let note = format!(
             "Runs this class's own `{}` locally, without dispatch.",
             method.name
         );
-        let note = crate::format::documentation([note.as_str()]);
-        rust! {
+        let note = documentation([note]);
+        quote! {
             #docs
             pub fn #name(this: &Ref<#class_name>, #plain cx: &mut Context) -> Outcome<#result> {
                 #entry
@@ -389,9 +394,9 @@ impl Emitter<'_> {
 
     /// Generates the body of the entry function, which dispatches to a server, to a derived class,
     /// or to the exact function.
-    fn entry(&self, class: &Class, id: MethodId, body: &BodyEmitter<'_>) -> Tokens {
+    fn entry(&self, class: &Class, id: MethodId, body: &BodyEmitter<'_>) -> TokenStream {
         let method = self.program.method(id);
-        let names: Vec<Name> = method
+        let names: Vec<Ident> = method
             .body
             .parameter_ids()
             .map(|id| argument(&body.locals[id.index()]))
@@ -400,7 +405,7 @@ impl Emitter<'_> {
         let served = (method.is_public && class.may_be_server).then(|| {
             let pattern = values(&names);
             let constant = self.method_call(id);
-            rust! {
+            quote! {
                 if let Some(server) = this.server()? {
                     return call(server, #class_name::#constant, #pattern, cx);
                 }
@@ -418,17 +423,15 @@ impl Emitter<'_> {
                 } else {
                     self.names.method(own).clone()
                 };
-                let names = &names;
-                let derived = path.clone();
-                rust! {
-                    if let Some(this) = this.as_class::<#derived>(cx) {
+                quote! {
+                    if let Some(this) = this.as_class::<#path>(cx) {
                         return #path::#target(&this, #(#names,)* cx);
                     }
                 }
             });
-        let derived: Tokens = derived.collect();
+        let derived: TokenStream = derived.collect();
         let exact = self.names.exact(id);
-        rust! {
+        quote! {
             #served
             #derived
             #class_name::#exact(this, #(#names,)* cx)
@@ -451,26 +454,25 @@ impl Emitter<'_> {
         found
     }
 
-    fn invariants(&self, class: &Class) -> Tokens {
+    fn invariants(&self, class: &Class) -> TokenStream {
         if !self.has_invariants(class) {
-            return rust!();
+            return TokenStream::new();
         }
         let base = class
             .base
             .filter(|&base| self.has_invariants(self.program.class(base)))
             .map(|base| {
                 let path = self.class_path(base, class.module);
-                let base = path.clone();
-                rust!(#path::check_invariants(&this.upcast::<#base>(), cx)?;)
+                quote!(#path::check_invariants(&this.upcast::<#path>(), cx)?;)
             });
         let body = crate::ir::Body::default();
         let mut emitter = BodyEmitter::new(self, class.module, &body, Type::Void);
         let owner = of_class(class);
         let checks = conditions(&mut emitter, &class.invariants, "invariant", &owner);
         let name = self.name_of(class);
-        let code = rust!(#base #checks);
+        let code = quote!(#base #checks);
         let (this, cx) = (this_of(&code), cx_of(&code));
-        rust! {
+        quote! {
             /// Checks the invariants of the class, which must hold between method calls.
             pub fn check_invariants(#this: &Ref<#name>, #cx: &mut Context) -> Outcome<()> {
                 #code
@@ -480,7 +482,7 @@ impl Emitter<'_> {
     }
 
     /// Returns the name of the struct for a class.
-    pub(super) fn name_of(&self, class: &Class) -> &Name {
+    pub(super) fn name_of(&self, class: &Class) -> &Ident {
         let position = self
             .program
             .classes
@@ -497,16 +499,18 @@ impl Emitter<'_> {
     }
 }
 
-fn constant(prefix: &str, name: &Name) -> Name {
-    let name = name.as_str().to_ascii_uppercase();
+fn constant(prefix: &str, name: &Ident) -> Ident {
+    let name = name.to_string().to_ascii_uppercase();
     super::name::ident(&format!("{prefix}_{}", name.trim_start_matches("R#")))
 }
 
 /// Returns the name of a parameter in the entry function. The entry uses every parameter, so the
 /// underscore that marks an unused one is removed.
-fn argument(name: &Name) -> Name {
-    match name.as_str().strip_prefix('_') {
-        Some(plain) if !plain.is_empty() => super::name::ident(plain),
+fn argument(name: &Ident) -> Ident {
+    match name.to_string().strip_prefix('_') {
+        Some(plain) if plain.starts_with(|first: char| !first.is_ascii_digit()) => {
+            super::name::ident(plain)
+        }
         _ => name.clone(),
     }
 }

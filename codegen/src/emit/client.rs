@@ -7,11 +7,15 @@
 
 use std::collections::BTreeSet;
 
+use proc_macro2::{Ident, TokenStream};
+use quote::quote;
+
 use super::Emitter;
 use super::arguments::values;
 use super::external::elsewhere;
+use super::literal::documentation;
 use super::name::{ident, snake};
-use crate::format::{Name, Printer, Tokens, commas, documentation, rust};
+use super::print::Printer;
 use crate::ir::{Body, ClassId, ClassKind, ConstructorId, MethodId, Type};
 
 /// Names of the functions that every client has.
@@ -23,23 +27,23 @@ const LOCALS: &[&str] = &["cluster", "options", "cx", "this", "value"];
 #[derive(Default)]
 struct Parameters {
     /// The declarations in the signature.
-    declared: Vec<Tokens>,
+    declared: Vec<TokenStream>,
     /// Statements that turn the arguments into owned values that can be sent to the session thread.
-    before: Tokens,
+    before: TokenStream,
     /// Statements that convert those values to the program's types on the session thread.
-    converted: Tokens,
-    names: Vec<Name>,
+    converted: TokenStream,
+    names: Vec<Ident>,
 }
 
 impl Emitter<'_> {
     /// Prints the `client` module.
     pub(super) fn client_module(&self, printer: &mut Printer) {
-        printer.begin_module(&rust! {
+        printer.begin_module(quote! {
             /// Asynchronous clients of the server classes.
             pub mod client
         });
         let root = &self.root();
-        printer.items(&rust! {
+        printer.items(quote! {
             use cmsl_runtime::embed;
             use cmsl_runtime::embed::Client;
             pub use cmsl_runtime::embed::Cluster;
@@ -64,7 +68,7 @@ impl Emitter<'_> {
             }
         });
         for id in self.server_classes() {
-            printer.items(&self.client(id));
+            printer.items(self.client(id));
         }
         printer.end_module();
     }
@@ -147,28 +151,28 @@ impl Emitter<'_> {
         }
     }
 
-    fn client_name(&self, id: ClassId) -> Name {
-        ident(&format!("{}Client", self.names.plain(id).as_str()))
+    fn client_name(&self, id: ClassId) -> Ident {
+        ident(&format!("{}Client", self.names.plain(id)))
     }
 
-    fn client(&self, id: ClassId) -> Tokens {
+    fn client(&self, id: ClassId) -> TokenStream {
         let class = self.program.class(id);
         let path = &self.class_path(id, elsewhere());
         let name = &self.client_name(id);
         let about = self.about_client(id);
-        let created: Tokens = self
+        let created: TokenStream = self
             .client_constructors(id)
             .into_iter()
             .map(|constructor| self.client_create(path, constructor))
             .collect();
         let mut taken: Vec<String> = OWN.iter().map(|&name| name.to_owned()).collect();
         taken.extend(class.constructors.iter().map(|&id| self.create_name(id)));
-        let methods: Tokens = self
+        let methods: TokenStream = self
             .client_methods(id)
             .into_iter()
             .map(|method| self.client_method(id, method, &mut taken))
             .collect();
-        rust! {
+        quote! {
             #about
             #[derive(Clone, Debug)]
             pub struct #name {
@@ -203,7 +207,7 @@ impl Emitter<'_> {
     }
 
     /// Generates the doc comment of a client.
-    fn about_client(&self, id: ClassId) -> Tokens {
+    fn about_client(&self, id: ClassId) -> TokenStream {
         let class = self.program.class(id);
         let mut lines = class.documentation.clone();
         if !lines.is_empty() {
@@ -224,7 +228,7 @@ impl Emitter<'_> {
                 missing.join(", ")
             ));
         }
-        documentation(lines.iter().map(String::as_str))
+        documentation(lines)
     }
 
     pub(super) fn create_name(&self, id: ConstructorId) -> String {
@@ -234,7 +238,7 @@ impl Emitter<'_> {
         }
     }
 
-    fn client_create(&self, path: &Tokens, id: ConstructorId) -> Tokens {
+    fn client_create(&self, path: &TokenStream, id: ConstructorId) -> TokenStream {
         let constructor = self.program.constructor(id);
         let Parameters {
             declared,
@@ -244,13 +248,12 @@ impl Emitter<'_> {
         } = self.client_parameters(&constructor.body);
         let call = self.constructor_call(id);
         let name = ident(&self.create_name(id));
-        let docs = super::item::documentation(&constructor.documentation);
+        let docs = documentation(&constructor.documentation);
         let arguments = values(&names);
-        let declared = commas([rust!(cluster: &Cluster)].into_iter().chain(declared));
-        rust! {
+        quote! {
             /// Creates a server. Set its properties on the result before `.await`.
             #docs
-            pub fn #name(#declared) -> Creation<Self> {
+            pub fn #name(cluster: &Cluster #(, #declared)*) -> Creation<Self> {
                 #before
                 Creation::new(cluster, move |options, cx| {
                     #converted
@@ -260,7 +263,7 @@ impl Emitter<'_> {
         }
     }
 
-    fn client_method(&self, class: ClassId, id: MethodId, taken: &mut Vec<String>) -> Tokens {
+    fn client_method(&self, class: ClassId, id: MethodId, taken: &mut Vec<String>) -> TokenStream {
         let method = self.program.method(id);
         let Parameters {
             declared,
@@ -273,20 +276,19 @@ impl Emitter<'_> {
             0 => snake(&method.name),
             other => format!("{}_{}", snake(&method.name), other + 1),
         };
-        let name = &ident(&unique(&name, taken));
+        let name = ident(&unique(&name, taken));
         let owner = &self.class_path(method.class, elsewhere());
-        let docs = super::item::documentation(&method.documentation);
+        let docs = documentation(&method.documentation);
         let this = if method.class == class {
-            rust!(self.server.clone())
+            quote!(self.server.clone())
         } else {
-            rust!(self.server.upcast::<#owner>())
+            quote!(self.server.upcast::<#owner>())
         };
-        let declared = commas([rust!(&self)].into_iter().chain(declared));
-        let call = rust!(#owner::#called(&this, #(#names,)* cx));
+        let call = quote!(#owner::#called(&this, #(#names,)* cx));
         let (cluster, result, answer) = self.client_answer(method.result, call);
-        rust! {
+        quote! {
             #docs
-            pub async fn #name(#declared) -> Result<#result, Failure> {
+            pub async fn #name(&self #(, #declared)*) -> Result<#result, Failure> {
                 let this = #this;
                 #cluster
                 #before
@@ -297,32 +299,36 @@ impl Emitter<'_> {
 
     /// Returns three pieces of a client method with result type `ty`: the statements before the
     /// closure, the Rust result type, and the end of the closure.
-    fn client_answer(&self, ty: Type, call: Tokens) -> (Tokens, Tokens, Tokens) {
+    fn client_answer(
+        &self,
+        ty: Type,
+        call: TokenStream,
+    ) -> (TokenStream, TokenStream, TokenStream) {
         match ty {
-            Type::Void => (rust!(), rust!(()), call),
+            Type::Void => (TokenStream::new(), quote!(()), call),
             Type::Class(id) if self.served_class(ty).is_some() => {
                 let client = self.client_name(id);
-                let answer = rust!(let value = #call?; embed::client(&cluster, &value));
-                let before = rust!(let cluster = self.cluster.clone(););
-                (before, rust!(Option<#client>), answer)
+                let answer = quote!(let value = #call?; embed::client(&cluster, &value));
+                let before = quote!(let cluster = self.cluster.clone(););
+                (before, quote!(Option<#client>), answer)
             }
             Type::Class(_) => {
                 let data = self.data_type(ty);
-                let copied = self.to_data(ty, rust!(value), rust!(0), 0);
-                let answer = rust! {
+                let copied = self.to_data(ty, quote!(value), quote!(0), 0);
+                let answer = quote! {
                     let value = #call?;
                     if value.is_null() {
                         return Ok(None);
                     }
                     Ok(Some(#copied))
                 };
-                (rust!(), rust!(Option<#data>), answer)
+                (TokenStream::new(), quote!(Option<#data>), answer)
             }
-            _ if self.is_same_in_rust(ty) => (rust!(), self.data_type(ty), call),
+            _ if self.is_same_in_rust(ty) => (TokenStream::new(), self.data_type(ty), call),
             _ => {
-                let copied = self.to_data(ty, rust!(value), rust!(0), 0);
-                let answer = rust!(let value = #call?; Ok(#copied));
-                (rust!(), self.data_type(ty), answer)
+                let copied = self.to_data(ty, quote!(value), quote!(0), 0);
+                let answer = quote!(let value = #call?; Ok(#copied));
+                (TokenStream::new(), self.data_type(ty), answer)
             }
         }
     }
@@ -343,22 +349,22 @@ impl Emitter<'_> {
         parameters
     }
 
-    fn client_parameter(&self, name: &Name, ty: Type, parameters: &mut Parameters) {
+    fn client_parameter(&self, name: &Ident, ty: Type, parameters: &mut Parameters) {
         let data = self.data_type(ty);
         match ty {
             Type::Class(id) if self.served_class(ty).is_some() => {
                 let client = self.client_name(id);
-                parameters.declared.push(rust!(#name: &#client));
-                let before = rust!(let #name = #name.server.clone(););
-                parameters.before.append(before);
+                parameters.declared.push(quote!(#name: &#client));
+                let before = quote!(let #name = #name.server.clone(););
+                parameters.before.extend(before);
             }
             Type::Class(_) => {
-                let declared = rust!(#name: impl Into<Option<#data>>);
+                let declared = quote!(#name: impl Into<Option<#data>>);
                 parameters.declared.push(declared);
                 let data = self.data_type(ty);
-                let before = rust!(let #name: Option<#data> = #name.into(););
-                parameters.before.append(before);
-                parameters.converted.append(rust! {
+                let before = quote!(let #name: Option<#data> = #name.into(););
+                parameters.before.extend(before);
+                parameters.converted.extend(quote! {
                     let #name = match #name {
                         Some(data) => data.make(cx)?,
                         None => Ref::null(),
@@ -366,17 +372,17 @@ impl Emitter<'_> {
                 });
             }
             Type::String => {
-                parameters.declared.push(rust!(#name: impl Into<String>));
-                let before = rust!(let #name: String = #name.into(););
-                parameters.before.append(before);
-                let converted = rust!(let #name = Text::from(#name););
-                parameters.converted.append(converted);
+                parameters.declared.push(quote!(#name: impl Into<String>));
+                let before = quote!(let #name: String = #name.into(););
+                parameters.before.extend(before);
+                let converted = quote!(let #name = Text::from(#name););
+                parameters.converted.extend(converted);
             }
             _ => {
-                parameters.declared.push(rust!(#name: #data));
+                parameters.declared.push(quote!(#name: #data));
                 if !self.is_same_in_rust(ty) {
-                    let value = self.of_data(ty, rust!(#name));
-                    parameters.converted.append(rust!(let #name = #value;));
+                    let value = self.of_data(ty, quote!(#name));
+                    parameters.converted.extend(quote!(let #name = #value;));
                 }
             }
         }

@@ -1,6 +1,7 @@
 //! A generated expression, with the properties that the enclosing code depends on.
 
-use crate::format::{Token, Tokens, rust};
+use proc_macro2::{TokenStream, TokenTree};
+use quote::quote;
 
 /// Operator precedence. An operand with lower precedence than its operator is parenthesised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,7 +34,7 @@ pub(super) enum Cx {
 #[derive(Debug)]
 pub(super) struct Code {
     /// The expression without its trailing `?`.
-    tokens: Tokens,
+    tokens: TokenStream,
     /// Whether `tokens` evaluates to an `Outcome` and needs a trailing `?`.
     is_fallible: bool,
     pub level: Level,
@@ -43,7 +44,7 @@ pub(super) struct Code {
 }
 
 impl Code {
-    pub(super) fn new(tokens: Tokens, level: Level, cx: Cx) -> Code {
+    pub(super) fn new(tokens: TokenStream, level: Level, cx: Cx) -> Code {
         Code {
             tokens,
             is_fallible: false,
@@ -53,12 +54,12 @@ impl Code {
         }
     }
 
-    pub(super) fn atom(tokens: Tokens, cx: Cx) -> Code {
+    pub(super) fn atom(tokens: TokenStream, cx: Cx) -> Code {
         Code::new(tokens, Level::Atom, cx)
     }
 
     /// Creates an expression that evaluates to an `Outcome`.
-    pub(super) fn fallible(outcome: Tokens, cx: Cx) -> Code {
+    pub(super) fn fallible(outcome: TokenStream, cx: Cx) -> Code {
         Code {
             is_fallible: true,
             ..Code::atom(outcome, cx)
@@ -71,10 +72,10 @@ impl Code {
     }
 
     /// Returns the expression, followed by `?` if it is fallible.
-    pub(super) fn value(self) -> Tokens {
+    pub(super) fn value(self) -> TokenStream {
         let tokens = self.tokens;
         if self.is_fallible {
-            rust!(#tokens?)
+            quote!(#tokens?)
         } else {
             tokens
         }
@@ -85,48 +86,70 @@ impl Code {
     }
 
     /// Returns the expression as an `Outcome`.
-    pub(super) fn outcome(self) -> Tokens {
+    pub(super) fn outcome(self) -> TokenStream {
         let tokens = self.tokens;
         if self.is_fallible {
             tokens
         } else {
-            rust!(Ok(#tokens))
+            quote!(Ok(#tokens))
         }
     }
 
     /// Returns the expression, in parentheses if its precedence is below `level`.
-    pub(super) fn at_least(self, level: Level) -> Tokens {
+    pub(super) fn at_least(self, level: Level) -> TokenStream {
         let is_looser = self.level < level;
         let tokens = self.value();
-        if is_looser { rust!((#tokens)) } else { tokens }
+        if is_looser { quote!((#tokens)) } else { tokens }
     }
 
     /// Returns the expression in a form that can precede a `.`.
-    pub(super) fn receiver(self) -> Tokens {
+    pub(super) fn receiver(self) -> TokenStream {
         self.at_least(Level::Atom)
     }
 
     /// Returns a shared reference to the expression.
-    pub(super) fn reference(self) -> Tokens {
+    pub(super) fn reference(self) -> TokenStream {
         let operand = self.at_least(Level::Unary);
-        rust!(&#operand)
+        quote!(&#operand)
     }
 }
 
 /// Returns the name of the context parameter: `cx`, or `_cx` if `code` does not use it.
-pub(super) fn cx_of(code: &Tokens) -> &'static Token {
-    if code.mentions("cx") {
-        const { &Token::of("cx") }
+pub(super) fn cx_of(code: &TokenStream) -> TokenStream {
+    if mentions(code, "cx") {
+        quote!(cx)
     } else {
-        const { &Token::of("_cx") }
+        quote!(_cx)
     }
 }
 
 /// Returns the name of the object parameter: `this`, or `_this` if `code` does not use it.
-pub(super) fn this_of(code: &Tokens) -> &'static Token {
-    if code.mentions("this") {
-        const { &Token::of("this") }
+pub(super) fn this_of(code: &TokenStream) -> TokenStream {
+    if mentions(code, "this") {
+        quote!(this)
     } else {
-        const { &Token::of("_this") }
+        quote!(_this)
     }
+}
+
+/// Whether `code` contains the `?` operator.
+pub(super) fn may_raise(code: &TokenStream) -> bool {
+    any_token(
+        code,
+        &|token| matches!(token, TokenTree::Punct(punct) if punct.as_char() == '?'),
+    )
+}
+
+fn mentions(code: &TokenStream, name: &str) -> bool {
+    any_token(
+        code,
+        &|token| matches!(token, TokenTree::Ident(ident) if ident == name),
+    )
+}
+
+fn any_token(code: &TokenStream, test: &impl Fn(&TokenTree) -> bool) -> bool {
+    code.clone().into_iter().any(|token| match &token {
+        TokenTree::Group(group) => any_token(&group.stream(), test),
+        _ => test(&token),
+    })
 }

@@ -1,10 +1,13 @@
 //! Expressions that communicate with servers: creation, `find`, `invoke`, `accept` and the results
 //! of futures.
 
+use proc_macro2::TokenStream;
+use quote::quote;
+
 use super::arguments::{types, values};
 use super::body::BodyEmitter;
 use super::code::{Code, Cx};
-use crate::format::{Tokens, commas, rust};
+use super::print::marker;
 use crate::ir::{
     Accept, Conversion, Expr, ExprKind, FaultModel, Literal, MethodId, Protocol, ServerCreation,
 };
@@ -16,7 +19,7 @@ impl BodyEmitter<'_> {
             ExprKind::Find(class, name) => {
                 let class = self.emitter.class_path(*class, self.here);
                 let name = self.borrowed_from_outside(name).value();
-                Code::fallible(rust!(find_server::<#class>(#name, cx)), Cx::Writes)
+                Code::fallible(quote!(find_server::<#class>(#name, cx)), Cx::Writes)
             }
             ExprKind::Invoke {
                 object,
@@ -26,9 +29,9 @@ impl BodyEmitter<'_> {
             ExprKind::Accept(accept) => self.accept(accept),
             ExprKind::FutureResult(future) => {
                 let future = self.borrowed_from_outside(future).value();
-                Code::fallible(rust!(result(#future, cx)), Cx::Writes)
+                Code::fallible(quote!(result(#future, cx)), Cx::Writes)
             }
-            _ => Code::atom(rust!(), Cx::Unused),
+            _ => Code::atom(TokenStream::new(), Cx::Unused),
         }
     }
 
@@ -36,14 +39,14 @@ impl BodyEmitter<'_> {
         let class = self.emitter.class_path(creation.class, self.here);
         let call = self.emitter.constructor_call(creation.constructor);
         let (arguments, _) = self.arguments(&creation.arguments);
-        let mut options: Vec<Tokens> = Vec::new();
-        let mut option = |name: &str, value: Tokens| {
+        let mut options: Vec<TokenStream> = Vec::new();
+        let mut option = |name: &str, value: TokenStream| {
             let name = super::name::ident(name);
-            options.push(rust!(#name: #value));
+            options.push(quote!(#name: #value));
         };
         if let Some(size) = &creation.size {
             let size = self.owned(size).value();
-            option("size", rust!(Some(#size)));
+            option("size", quote!(Some(#size)));
         }
         if let Some(replicas) = &creation.replicas {
             option("replicas", self.owned(replicas).value());
@@ -53,16 +56,15 @@ impl BodyEmitter<'_> {
         }
         match creation.model {
             FaultModel::Correct => {}
-            FaultModel::Crash => option("model", rust!(Model::Crash)),
-            FaultModel::Byzantine => option("model", rust!(Model::Byzantine)),
+            FaultModel::Crash => option("model", quote!(Model::Crash)),
+            FaultModel::Byzantine => option("model", quote!(Model::Byzantine)),
         }
         if !creation.hosts.is_empty() {
             let (hosts, _) = self.arguments(&creation.hosts);
-            let hosts = commas(hosts);
-            option("hosts", rust!(vec![#hosts]));
+            option("hosts", quote!(vec![#(#hosts),*]));
         }
         if creation.disjoint {
-            option("disjoint", rust!(true));
+            option("disjoint", quote!(true));
         }
         if let Some(priority) = &creation.priority {
             option("priority", self.owned(priority).value());
@@ -71,34 +73,37 @@ impl BodyEmitter<'_> {
             None | Some(Protocol::Executive) => {}
             // The full path lets programs have their own type named `Replication`.
             Some(Protocol::Logical) => {
-                option("protocol", rust!(cmsl_runtime::embed::Replication::Logical));
+                option(
+                    "protocol",
+                    quote!(cmsl_runtime::embed::Replication::Logical),
+                );
             }
         }
         if let Some(name) = &creation.name {
             let name = self.owned(name).value();
-            option("name", rust!(Some(#name)));
+            option("name", quote!(Some(#name)));
         }
         if let Some(durable) = &creation.durable {
             let durable = self.owned(durable).value();
-            option("durable", rust!(Some(#durable)));
+            option("durable", quote!(Some(#durable)));
         }
-        let arguments = values(arguments);
+        let arguments = values(&arguments);
         let options = if options.is_empty() {
-            rust!(ServerOptions::default())
+            quote!(ServerOptions::default())
         } else {
-            rust!(ServerOptions { #(#options,)* ..ServerOptions::default() })
+            quote!(ServerOptions { #(#options,)* ..ServerOptions::default() })
         };
-        let (served, types) = (class.clone(), self.argument_types(creation));
+        let types = self.argument_types(creation);
         Code::fallible(
-            rust!(start_server::<#served, #types>(#class::#call, #arguments, #options, cx)),
+            quote!(start_server::<#class, #types>(#class::#call, #arguments, #options, cx)),
             Cx::Writes,
         )
     }
 
     /// Generates the types of the constructor's arguments, or `_` if rustc can infer them.
-    fn argument_types(&self, creation: &ServerCreation) -> Tokens {
+    fn argument_types(&self, creation: &ServerCreation) -> TokenStream {
         if !creation.arguments.iter().any(needs_type) {
-            return rust!(_);
+            return quote!(_);
         }
         let body = &self.program().constructor(creation.constructor).body;
         let parameters = body.locals.iter().take(body.parameters);
@@ -114,14 +119,13 @@ impl BodyEmitter<'_> {
         names.truncate(declared.body.parameters);
         let object = self.object_for(object, declared.class).value();
         let (arguments, _) = self.arguments(arguments);
-        let (arguments, pattern) = (values(arguments), values(&names));
-        let called = class.clone();
+        let (arguments, pattern) = (values(&arguments), values(&names));
         Code::fallible(
-            rust!(invoke(
+            quote!(invoke(
                 #object,
                 #class::#call,
                 #arguments,
-                |object, #pattern, cx| #called::#entry(object, #(#names,)* cx),
+                |object, #pattern, cx| #class::#entry(object, #(#names,)* cx),
                 cx
             )),
             Cx::Writes,
@@ -132,19 +136,19 @@ impl BodyEmitter<'_> {
         let futures = self.borrowed_from_outside(&accept.futures).value();
         let count = self.owned(&accept.count).value();
         let Some(timeout) = &accept.timeout else {
-            return Code::fallible(rust!(accept(#futures, #count, cx)), Cx::Writes);
+            return Code::fallible(quote!(accept(#futures, #count, cx)), Cx::Writes);
         };
         let seconds = self.owned(&timeout.seconds).value();
-        let within = rust!(accept_within(#futures, #count, #seconds, cx));
+        let within = quote!(accept_within(#futures, #count, #seconds, cx));
         match &timeout.block {
-            None => Code::fallible(rust!(or_timeout(#within)), Cx::Writes),
+            None => Code::fallible(quote!(or_timeout(#within)), Cx::Writes),
             Some(block) => {
-                let nobody = (!self.never_ends(block)).then(|| rust!(-1));
+                let nobody = (!self.never_ends(block)).then(|| quote!(-1));
                 let block = self.block(block);
                 // Maps the lines after the block back to the enclosing expression.
-                let position = self.position(accept.count.span);
+                let position = marker(accept.count.span);
                 Code::new(
-                    rust!(match #within? {
+                    quote!(match #within? {
                         Some(index) => index,
                         None => {
                             #block

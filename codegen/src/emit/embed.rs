@@ -1,48 +1,54 @@
 //! Generates a program as a single file for a Rust project to include, with the API of release
 //! 0.1.0: one module that contains the program, its plain structs and its clients.
 
-use cmsl_parser::Sources;
-
 use std::collections::BTreeSet;
 
+use cmsl_parser::Sources;
+use proc_macro2::TokenStream;
+use quote::quote;
+
 use super::item::Contents;
+use super::literal::{documentation, number};
 use super::name::{Names, ident};
-use super::{Derives, Emitter};
-use crate::format::{Printer, SourceMap, Tokens, documentation, rust, string};
+use super::print::{InvalidRust, Printer, SourceMap};
+use super::{Derives, Emitter, on_large_stack};
 use crate::ir::{ClassId, ModuleId, Program};
 
 /// Generates the program as the module `name`, which must be included at the root of a crate.
 ///
 /// # Errors
 /// Fails only if the compiler has a bug.
-#[must_use]
-pub fn embed(program: &Program, sources: &Sources, name: &str) -> String {
+pub fn embed(program: &Program, sources: &Sources, name: &str) -> Result<String, InvalidRust> {
+    on_large_stack(|| module_text(program, sources, name))
+}
+
+fn module_text(program: &Program, sources: &Sources, name: &str) -> Result<String, InvalidRust> {
     let module = ident(name);
     let emitter = Emitter {
         program,
         names: Names::of(program),
         contents: Contents::of(program),
-        module: Some(rust!(#module)),
+        module: Some(quote!(#module)),
         derives: Derives::Standard,
     };
     let about = format!("The program `{name}`. Its asynchronous clients are in `{name}::client`.");
-    let about = documentation([about.as_str()]);
+    let about = documentation([about]);
     let mut printer = begin(name, about);
     let positions = emitter.included(name, sources, &mut printer);
     let mut wanted = emitter.external_data();
     emitter.want_of_clients(&mut wanted);
     emitter.data_module(wanted, &mut printer);
     emitter.client_module(&mut printer);
-    printer.items(&positions);
+    printer.items(positions);
     printer.end_module();
-    printer.finish().0
+    Ok(printer.finish()?.0)
 }
 
 /// Starts a file and opens the module `name` in it.
-pub(super) fn begin(name: &str, about: Tokens) -> Printer {
+pub(super) fn begin(name: &str, about: TokenStream) -> Printer {
     let module = ident(name);
     let mut printer = Printer::included(&format!("Generated from the CMSL program `{name}`."));
-    printer.begin_module(&rust! {
+    printer.begin_module(quote! {
         #about
         #[allow(
             warnings,
@@ -67,22 +73,18 @@ pub(super) fn begin(name: &str, about: Tokens) -> Printer {
 
 /// Generates the `positions` module. A final empty entry marks the lines after `end` as having no
 /// source position.
-fn positions(map: &SourceMap, end: u32, sources: &Sources) -> Tokens {
-    let entries = map.entries.iter().map(|entry| {
-        let source = sources.source(entry.span.file);
-        let position = source.position(entry.span.start);
-        let text = format!("{}:{}:{}", source.name(), position.line, position.column);
-        (entry.line, text)
-    });
+fn positions(map: &SourceMap, end: u32, sources: &Sources) -> TokenStream {
+    let entries = map.entries.iter();
+    let entries = entries.map(|entry| (entry.line, entry.location(sources)));
     let end = (end + 1, String::new());
-    let entries: Vec<Tokens> = entries
+    let entries: Vec<TokenStream> = entries
         .chain([end])
         .map(|(line, text)| {
-            let text = string(&text);
-            rust!((#line, #text))
+            let line = number(line);
+            quote!((#line, #text))
         })
         .collect();
-    rust! {
+    quote! {
         mod positions {
             /// Maps lines of this file to positions in the CMSL source, sorted by line.
             pub const POSITIONS: &[(u32, &str)] = &[#(#entries,)*];
@@ -92,29 +94,34 @@ fn positions(map: &SourceMap, end: u32, sources: &Sources) -> Tokens {
 
 impl Emitter<'_> {
     /// Prints the program's own items. Returns the `positions` module, which the caller must print.
-    pub(super) fn included(&self, name: &str, sources: &Sources, printer: &mut Printer) -> Tokens {
-        printer.items(&rust!(
+    pub(super) fn included(
+        &self,
+        name: &str,
+        sources: &Sources,
+        printer: &mut Printer,
+    ) -> TokenStream {
+        printer.items(quote!(
             use cmsl_runtime::prelude::*;
         ));
         self.module(ModuleId::at(0), printer);
-        printer.items(&self.globals());
-        printer.items(&self.tables(name));
-        printer.items(&self.main());
+        printer.items(self.globals());
+        printer.items(self.tables(name));
+        printer.items(self.main());
         positions(printer.map(), printer.line(), sources)
     }
 
     /// Prints the `data` module, with the plain structs that clients and `extern` code exchange
     /// with the program.
     pub(super) fn data_module(&self, wanted: BTreeSet<ClassId>, printer: &mut Printer) {
-        printer.begin_module(&rust! {
+        printer.begin_module(quote! {
             /// Plain copies of objects, used as the arguments and results of clients.
             pub mod data
         });
-        printer.items(&rust!(
+        printer.items(quote!(
             use cmsl_runtime::prelude::*;
         ));
         for id in wanted {
-            printer.items(&self.plain_struct(id));
+            printer.items(self.plain_struct(id));
         }
         printer.end_module();
     }

@@ -1,44 +1,48 @@
 //! The end of a body or of a `try` closure, where the last statement becomes a tail expression
 //! instead of a `return`.
 
+use proc_macro2::TokenStream;
+use quote::quote;
+
 use super::attempt::for_each_block;
 use super::body::{Attempt, BodyEmitter, Scope};
-use crate::format::{Tokens, rust};
+use super::literal::number;
+use super::print::marker;
 use crate::ir::{Block, Expr, ExprKind, Label, Literal, Stmt, StmtKind, SwitchCase, Type};
 
 impl BodyEmitter<'_> {
     /// Generates the statements of a whole body, including its result.
-    pub(super) fn whole(&mut self) -> Tokens {
+    pub(super) fn whole(&mut self) -> TokenStream {
         self.ending(&self.body.block.statements)
     }
 
     /// Generates statements that are in tail position of a body or closure.
-    pub(super) fn ending(&mut self, statements: &[Stmt]) -> Tokens {
+    pub(super) fn ending(&mut self, statements: &[Stmt]) -> TokenStream {
         let Some((last, before)) = statements.split_last() else {
             return self.no_more();
         };
-        let before: Tokens = before.iter().map(|stmt| self.stmt(stmt)).collect();
-        let position = self.position(last.span);
+        let before: TokenStream = before.iter().map(|stmt| self.stmt(stmt)).collect();
+        let position = marker(last.span);
         let end = match &last.kind {
             StmtKind::Return(value) => {
                 let value = self.returned(value.as_ref());
-                rust!(#position #value)
+                quote!(#position #value)
             }
             StmtKind::Throw(object) => {
                 let raised = self.thrown(object);
-                rust!(#position Err(#raised))
+                quote!(#position Err(#raised))
             }
             StmtKind::Break(label) if self.crosses(*label) => {
-                let number = label.0;
-                rust!(#position Ok(Flow::Break(#number)))
+                let number = number(label.0);
+                quote!(#position Ok(Flow::Break(#number)))
             }
             StmtKind::Continue(label) if self.crosses(*label) => {
-                let number = label.0;
-                rust!(#position Ok(Flow::Continue(#number)))
+                let number = number(label.0);
+                quote!(#position Ok(Flow::Continue(#number)))
             }
             StmtKind::Block(block) if self.diverges(last) => {
                 let block = self.ending(&block.statements);
-                rust!(#position { #block })
+                quote!(#position { #block })
             }
             StmtKind::If {
                 condition,
@@ -48,7 +52,7 @@ impl BodyEmitter<'_> {
                 let condition = self.owned(condition).value();
                 let then = self.ending(&then.statements);
                 let otherwise = self.ending(&otherwise.statements);
-                rust!(#position if #condition { #then } else { #otherwise })
+                quote!(#position if #condition { #then } else { #otherwise })
             }
             StmtKind::Switch {
                 label,
@@ -56,39 +60,39 @@ impl BodyEmitter<'_> {
                 cases,
             } if self.diverges(last) => {
                 let switch = self.switch_with(*label, value, cases, Self::ending_of_case);
-                rust!(#position #switch)
+                quote!(#position #switch)
             }
             _ => {
                 let stmt = self.stmt(last);
                 let end = (!self.diverges(last)).then(|| self.no_more());
-                rust!(#stmt #end)
+                quote!(#stmt #end)
             }
         };
-        rust!(#before #end)
+        quote!(#before #end)
     }
 
-    fn ending_of_case(&mut self, block: &Block) -> Tokens {
+    fn ending_of_case(&mut self, block: &Block) -> TokenStream {
         self.ending(&block.statements)
     }
 
     /// Generates the value that `return value` yields from the enclosing function or closure.
-    fn returned(&mut self, value: Option<&Expr>) -> Tokens {
+    fn returned(&mut self, value: Option<&Expr>) -> TokenStream {
         match self.attempt_around() {
             None | Some(Attempt::Body) => self.result_of(value),
             Some(Attempt::Crossed | Attempt::Straight) => {
                 let value = match value {
                     Some(value) => self.owned(value).value(),
-                    None => rust!(()),
+                    None => quote!(()),
                 };
-                rust!(Ok(Flow::Return(#value)))
+                quote!(Ok(Flow::Return(#value)))
             }
         }
     }
 
     /// Generates a `return` statement.
-    pub(super) fn leave(&mut self, value: Option<&Expr>) -> Tokens {
+    pub(super) fn leave(&mut self, value: Option<&Expr>) -> TokenStream {
         let value = self.returned(value);
-        rust!(return #value;)
+        quote!(return #value;)
     }
 
     /// Whether the code is in a body with a non-void result, so that control cannot fall off its
@@ -98,12 +102,12 @@ impl BodyEmitter<'_> {
     }
 
     /// Generates the tail expression for code that ends without a `return`.
-    fn no_more(&self) -> Tokens {
+    fn no_more(&self) -> TokenStream {
         match self.attempt_around() {
-            None | Some(Attempt::Body) if self.result == Type::Void => rust!(Ok(())),
-            None | Some(Attempt::Body) => rust!(Err(Raised::unreachable())),
-            Some(Attempt::Straight) => rust!(Ok(())),
-            Some(Attempt::Crossed) => rust!(Ok(Flow::Next)),
+            None | Some(Attempt::Body) if self.result == Type::Void => quote!(Ok(())),
+            None | Some(Attempt::Body) => quote!(Err(Raised::unreachable())),
+            Some(Attempt::Straight) => quote!(Ok(())),
+            Some(Attempt::Crossed) => quote!(Ok(Flow::Next)),
         }
     }
 

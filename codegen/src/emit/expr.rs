@@ -1,10 +1,13 @@
 //! Expressions. Each is generated either as an owned value or as a *place*: a local variable, or a
 //! state variable in the heap, that can be read without copying it.
 
+use proc_macro2::TokenStream;
+use quote::quote;
+
 use super::body::BodyEmitter;
 use super::code::{Code, Cx, Level};
+use super::literal::{number, string};
 use super::ty::is_copy;
-use crate::format::{Token, Tokens, character, number, rust, string};
 use crate::ir::{
     BinaryOp, Comparison, Conversion, Expr, ExprKind, FieldId, Literal, Type, UnaryOp,
 };
@@ -20,20 +23,20 @@ impl BodyEmitter<'_> {
                 }
                 let cx = place.cx;
                 let receiver = match expr.kind {
-                    ExprKind::This => rust!(this),
+                    ExprKind::This => quote!(this),
                     _ => place.receiver(),
                 };
-                Code::atom(rust!(#receiver.clone()), cx)
+                Code::atom(quote!(#receiver.clone()), cx)
             }
             ExprKind::ErrorCode(error) => {
                 let error = self.place(error);
                 let (cx, receiver) = (error.cx, error.receiver());
-                Code::atom(rust!(#receiver.code), cx)
+                Code::atom(quote!(#receiver.code), cx)
             }
             ExprKind::ErrorMessage(error) => {
                 let error = self.place(error);
                 let (cx, receiver) = (error.cx, error.receiver());
-                Code::atom(rust!(#receiver.message.clone()), cx)
+                Code::atom(quote!(#receiver.message.clone()), cx)
             }
             ExprKind::Literal(literal) => self.literal(literal, expr.ty),
             ExprKind::Global(id) => self.global(*id),
@@ -45,12 +48,8 @@ impl BodyEmitter<'_> {
                 self.binary(*op, (a, left.ty), (b, right.ty))
             }
             ExprKind::Compare(comparison, left, right) => self.compare(*comparison, left, right),
-            ExprKind::And(left, right) => {
-                self.logical(left, right, const { &Token::sign("&&") }, Level::And)
-            }
-            ExprKind::Or(left, right) => {
-                self.logical(left, right, const { &Token::sign("||") }, Level::Or)
-            }
+            ExprKind::And(left, right) => self.logical(left, right, quote!(&&), Level::And),
+            ExprKind::Or(left, right) => self.logical(left, right, quote!(||), Level::Or),
             ExprKind::Chain(first, links) => self.chain(first, links, expr.ty),
             ExprKind::Conditional(condition, then, otherwise) => {
                 self.choice(condition, then, otherwise)
@@ -77,9 +76,9 @@ impl BodyEmitter<'_> {
         match &expr.kind {
             ExprKind::Local(id) => {
                 let name = &self.locals[id.index()];
-                Code::atom(rust!(#name), Cx::Unused)
+                Code::atom(quote!(#name), Cx::Unused)
             }
-            ExprKind::This => Code::new(rust!(*this), Level::Unary, Cx::Unused),
+            ExprKind::This => Code::new(quote!(*this), Level::Unary, Cx::Unused),
             ExprKind::Field(object, field) => self.field(object, *field),
             _ => self.owned(expr),
         }
@@ -99,7 +98,7 @@ impl BodyEmitter<'_> {
     /// Generates the expression as a shared reference.
     pub(super) fn borrowed(&mut self, expr: &Expr) -> Code {
         if matches!(expr.kind, ExprKind::This) {
-            return Code::atom(rust!(this), Cx::Unused);
+            return Code::atom(quote!(this), Cx::Unused);
         }
         let place = self.place(expr);
         let (cx, borrows) = (place.cx, place.borrows);
@@ -119,7 +118,7 @@ impl BodyEmitter<'_> {
     }
 
     /// Generates arguments as owned values, and returns their combined use of the context.
-    pub(super) fn arguments(&mut self, arguments: &[Expr]) -> (Vec<Tokens>, Cx) {
+    pub(super) fn arguments(&mut self, arguments: &[Expr]) -> (Vec<TokenStream>, Cx) {
         let mut cx = Cx::Unused;
         let tokens = arguments
             .iter()
@@ -135,46 +134,46 @@ impl BodyEmitter<'_> {
     fn field(&mut self, object: &Expr, field: FieldId) -> Code {
         let declared = self.program().field(field);
         let read = match &object.kind {
-            ExprKind::This => Code::atom(rust!(this), Cx::Unused),
+            ExprKind::This => Code::atom(quote!(this), Cx::Unused),
             _ => self.place(object),
         };
         let cx = read.cx.max(Cx::Reads);
         let receiver = read.receiver();
         let bases = self.bases_between(object.ty, declared.class);
         let name = &self.emitter.names.fields[field.index()];
-        Code::atom(rust!(#receiver.read(cx)?.#bases #name), cx).borrowing(true)
+        Code::atom(quote!(#receiver.read(cx)?.#bases #name), cx).borrowing(true)
     }
 
     /// Generates the `base.base.` path from the struct of the static type to the struct of the
     /// class that declares a member.
-    fn bases_between(&self, from: Type, to: crate::ir::ClassId) -> Tokens {
+    fn bases_between(&self, from: Type, to: crate::ir::ClassId) -> TokenStream {
         let Type::Class(class) = from else {
-            return rust!();
+            return TokenStream::new();
         };
         let steps = self.program().ancestry(class).position(|id| id == to);
-        (0..steps.unwrap_or(0)).map(|_| rust!(base.)).collect()
+        (0..steps.unwrap_or(0)).map(|_| quote!(base.)).collect()
     }
 
     pub(super) fn literal(&self, literal: &Literal, ty: Type) -> Code {
         let tokens = match literal {
-            Literal::Boolean(value) => Tokens::from_iter([*value]),
-            Literal::Char(value) => character(*value),
+            Literal::Boolean(value) => quote!(#value),
+            Literal::Char(value) => quote!(#value),
             Literal::Integer(value) => return integer(*value, ty),
             Literal::Float(value) => return float(*value, ty),
             Literal::String(text) => {
                 let text = string(text);
-                rust!(Text::from(#text))
+                quote!(Text::from(#text))
             }
             Literal::Enum(id, variant) => {
                 let path = self.emitter.enum_path(*id, self.here);
                 let variant = &self.emitter.names.variants[id.index()][*variant as usize];
-                rust!(#path::#variant)
+                quote!(#path::#variant)
             }
             Literal::Null => match ty {
-                Type::Class(id) if self.emitter.is_external(id) => rust!(Extern::null()),
-                _ => rust!(Ref::null()),
+                Type::Class(id) if self.emitter.is_external(id) => quote!(Extern::null()),
+                _ => quote!(Ref::null()),
             },
-            Literal::Ok => rust!(Error::ok()),
+            Literal::Ok => quote!(Error::ok()),
         };
         Code::atom(tokens, Cx::Unused)
     }
@@ -184,7 +183,7 @@ impl BodyEmitter<'_> {
         let of = self.place_before(of, index.cx);
         let cx = of.cx.max(index.cx);
         let (of, index) = (of.receiver(), index.value());
-        Code::fallible(rust!(#of.at(#index)), cx)
+        Code::fallible(quote!(#of.at(#index)), cx)
     }
 
     fn map_get(&mut self, map: &Expr, key: &Expr) -> Code {
@@ -192,7 +191,7 @@ impl BodyEmitter<'_> {
         let map = self.place_before(map, key.cx);
         let cx = map.cx.max(key.cx);
         let (map, key) = (map.receiver(), key.value());
-        Code::fallible(rust!(#map.get(#key)), cx)
+        Code::fallible(quote!(#map.get(#key)), cx)
     }
 
     /// Generates `condition ? then : otherwise`.
@@ -201,7 +200,7 @@ impl BodyEmitter<'_> {
         let (then, otherwise) = (self.owned(then), self.owned(otherwise));
         let cx = condition.cx.max(then.cx).max(otherwise.cx);
         let (condition, then, otherwise) = (condition.value(), then.value(), otherwise.value());
-        let chosen = rust!(if #condition { #then } else { #otherwise });
+        let chosen = quote!(if #condition { #then } else { #otherwise });
         Code::new(chosen, Level::Block, cx)
     }
 
@@ -211,20 +210,20 @@ impl BodyEmitter<'_> {
         match op {
             UnaryOp::Negate if operand.ty.is_integer() => {
                 let operand = code.value();
-                Code::fallible(rust!(int::neg(#operand)), cx)
+                Code::fallible(quote!(int::neg(#operand)), cx)
             }
             UnaryOp::Negate if operand.ty == Type::Interval => {
                 let receiver = code.receiver();
-                Code::fallible(rust!(#receiver.negated()), cx)
+                Code::fallible(quote!(#receiver.negated()), cx)
             }
             UnaryOp::Negate => {
                 // `--` would look like a decrement.
                 let operand = code.at_least(Level::Atom);
-                Code::new(rust!(-#operand), Level::Unary, cx)
+                Code::new(quote!(-#operand), Level::Unary, cx)
             }
             UnaryOp::Not | UnaryOp::Complement => {
                 let operand = code.at_least(Level::Unary);
-                Code::new(rust!(!#operand), Level::Unary, cx)
+                Code::new(quote!(!#operand), Level::Unary, cx)
             }
         }
     }
@@ -235,44 +234,44 @@ impl BodyEmitter<'_> {
         let cx = a.cx.max(b.cx);
         if left == Type::String {
             let (receiver, part) = (a.receiver(), b.reference());
-            return Code::fallible(rust!(#receiver.join(#part)), cx);
+            return Code::fallible(quote!(#receiver.join(#part)), cx);
         }
         if matches!(
             left,
             Type::Timestamp | Type::Interval | Type::Date | Type::Time
         ) {
             let method = match (op, right) {
-                (BinaryOp::Add, _) => rust!(plus),
-                (BinaryOp::Subtract, Type::Interval) => rust!(minus),
-                (BinaryOp::Subtract, _) => rust!(since),
-                (BinaryOp::Multiply, _) => rust!(times),
-                _ => rust!(divided),
+                (BinaryOp::Add, _) => quote!(plus),
+                (BinaryOp::Subtract, Type::Interval) => quote!(minus),
+                (BinaryOp::Subtract, _) => quote!(since),
+                (BinaryOp::Multiply, _) => quote!(times),
+                _ => quote!(divided),
             };
             let (receiver, operand) = (a.receiver(), b.value());
-            return Code::fallible(rust!(#receiver.#method(#operand)), cx);
+            return Code::fallible(quote!(#receiver.#method(#operand)), cx);
         }
         if left.is_integer()
             && let Some(function) = checked(op)
         {
             let (a, b) = (a.value(), b.value());
-            return Code::fallible(rust!(int::#function(#a, #b)), cx);
+            return Code::fallible(quote!(int::#function(#a, #b)), cx);
         }
         // These operators are left-associative, so the right operand needs a higher precedence.
         let (sign, level, tighter) = sign(op);
         let (a, b) = (a.at_least(level), b.at_least(tighter));
-        Code::new(rust!(#a #sign #b), level, cx)
+        Code::new(quote!(#a #sign #b), level, cx)
     }
 
     /// Generates `!expr`, or the opposite comparison if `expr` is an equality test or compares
     /// integers.
-    pub(super) fn negated(&mut self, expr: &Expr) -> Tokens {
+    pub(super) fn negated(&mut self, expr: &Expr) -> TokenStream {
         if let ExprKind::Compare(comparison, left, right) = &expr.kind
             && (left.ty.is_integer() || is_equality(*comparison))
         {
             return self.compare(comparison.opposite(), left, right).value();
         }
         let operand = self.owned(expr).at_least(Level::Unary);
-        rust!(!#operand)
+        quote!(!#operand)
     }
 
     fn compare(&mut self, comparison: Comparison, left: &Expr, right: &Expr) -> Code {
@@ -280,14 +279,14 @@ impl BodyEmitter<'_> {
         let null = |expr: &Expr| matches!(expr.kind, ExprKind::Literal(Literal::Null));
         if null(right) && is_equality(comparison) {
             let place = match left.kind {
-                ExprKind::This => Code::atom(rust!(this), Cx::Unused),
+                ExprKind::This => Code::atom(quote!(this), Cx::Unused),
                 _ => self.place(left),
             };
             let (cx, receiver) = (place.cx, place.receiver());
             return if comparison == Comparison::Equal {
-                Code::atom(rust!(#receiver.is_null()), cx)
+                Code::atom(quote!(#receiver.is_null()), cx)
             } else {
-                Code::new(rust!(!#receiver.is_null()), Level::Unary, cx)
+                Code::new(quote!(!#receiver.is_null()), Level::Unary, cx)
             };
         }
         let b = self.place(right);
@@ -298,22 +297,22 @@ impl BodyEmitter<'_> {
             // The comparison operator borrows its operands even if they are `Copy`, so the left one
             // is copied out of the heap first.
             let (a, b) = (a.value(), b.at_least(Level::BitOr));
-            let compared = rust!({
+            let compared = quote!({
                 let left = #a;
                 left #sign #b
             });
             return Code::new(compared, Level::Block, cx);
         }
         let (a, b) = (a.at_least(Level::BitOr), b.at_least(Level::BitOr));
-        Code::new(rust!(#a #sign #b), Level::Compare, cx)
+        Code::new(quote!(#a #sign #b), Level::Compare, cx)
     }
 
-    fn logical(&mut self, left: &Expr, right: &Expr, sign: &'static Token, level: Level) -> Code {
+    fn logical(&mut self, left: &Expr, right: &Expr, sign: TokenStream, level: Level) -> Code {
         let (a, b) = (self.owned(left), self.owned(right));
         let cx = a.cx.max(b.cx);
         // `a && b && c` stays as written; a right operand with `&&` or `||` is parenthesised.
         let (a, b) = (a.at_least(level), b.at_least(Level::Compare));
-        Code::new(rust!(#a #sign #b), level, cx)
+        Code::new(quote!(#a #sign #b), level, cx)
     }
 
     fn convert(&mut self, conversion: Conversion, inner: &Expr, to: Type) -> Code {
@@ -333,43 +332,46 @@ impl BodyEmitter<'_> {
         match conversion {
             Conversion::Widen if lossless(inner.ty, to) => {
                 let (target, value) = (self.ty(to), code.value());
-                Code::atom(rust!(#target::from(#value)), cx)
+                Code::atom(quote!(#target::from(#value)), cx)
             }
             Conversion::Widen => {
                 let (target, operand) = (self.ty(to), code.at_least(Level::Atom));
-                Code::new(rust!(#operand as #target), Level::Block, cx)
+                Code::new(quote!(#operand as #target), Level::Block, cx)
             }
             Conversion::Cast => {
                 let (target, value) = (self.ty(to), code.value());
-                Code::fallible(rust!(cast::<#target>(#value)), cx)
+                Code::fallible(quote!(cast::<#target>(#value)), cx)
             }
             Conversion::Upcast => {
                 let (base, receiver) = (self.class_of(to), code.receiver());
-                Code::atom(rust!(#receiver.upcast::<#base>()), cx)
+                Code::atom(quote!(#receiver.upcast::<#base>()), cx)
             }
             Conversion::Downcast => {
                 let derived = self.class_of(to);
                 let receiver = match inner.kind {
-                    ExprKind::This => rust!(this),
+                    ExprKind::This => quote!(this),
                     _ => self.owned(inner).receiver(),
                 };
-                Code::fallible(rust!(#receiver.downcast::<#derived>(cx)), Cx::Reads.max(cx))
+                Code::fallible(
+                    quote!(#receiver.downcast::<#derived>(cx)),
+                    Cx::Reads.max(cx),
+                )
             }
             Conversion::ArrayToGroup => {
                 let receiver = code.receiver();
-                Code::atom(rust!(#receiver.group()), cx)
+                Code::atom(quote!(#receiver.group()), cx)
             }
             Conversion::GroupToArray => {
                 let value = code.value();
-                Code::atom(rust!(Array::of_group(#value)), cx)
+                Code::atom(quote!(Array::of_group(#value)), cx)
             }
             Conversion::ArrayUpcast => {
                 let receiver = code.receiver();
-                Code::atom(rust!(#receiver.upcast()), cx)
+                Code::atom(quote!(#receiver.upcast()), cx)
             }
             Conversion::ListOfOne => {
                 let value = code.value();
-                Code::atom(rust!(List::from_iter([#value])), cx)
+                Code::atom(quote!(List::from_iter([#value])), cx)
             }
         }
     }
@@ -381,14 +383,14 @@ fn is_compared_in_place(ty: Type) -> bool {
 }
 
 /// Returns the Rust operator for a comparison.
-pub(super) fn comparison_sign(comparison: Comparison) -> &'static Token {
+pub(super) fn comparison_sign(comparison: Comparison) -> TokenStream {
     match comparison {
-        Comparison::Equal => const { &Token::sign("==") },
-        Comparison::NotEqual => const { &Token::sign("!=") },
-        Comparison::Less => const { &Token::sign("<") },
-        Comparison::LessOrEqual => const { &Token::sign("<=") },
-        Comparison::Greater => const { &Token::sign(">") },
-        Comparison::GreaterOrEqual => const { &Token::sign(">=") },
+        Comparison::Equal => quote!(==),
+        Comparison::NotEqual => quote!(!=),
+        Comparison::Less => quote!(<),
+        Comparison::LessOrEqual => quote!(<=),
+        Comparison::Greater => quote!(>),
+        Comparison::GreaterOrEqual => quote!(>=),
     }
 }
 
@@ -398,32 +400,32 @@ fn is_equality(comparison: Comparison) -> bool {
 
 /// Returns the function in the prelude's `int` module for an operation that raises an exception on
 /// overflow.
-fn checked(op: BinaryOp) -> Option<Tokens> {
+fn checked(op: BinaryOp) -> Option<TokenStream> {
     Some(match op {
-        BinaryOp::Add => rust!(add),
-        BinaryOp::Subtract => rust!(sub),
-        BinaryOp::Multiply => rust!(mul),
-        BinaryOp::Divide => rust!(div),
-        BinaryOp::Remainder => rust!(rem),
-        BinaryOp::ShiftLeft => rust!(shl),
-        BinaryOp::ShiftRight => rust!(shr),
+        BinaryOp::Add => quote!(add),
+        BinaryOp::Subtract => quote!(sub),
+        BinaryOp::Multiply => quote!(mul),
+        BinaryOp::Divide => quote!(div),
+        BinaryOp::Remainder => quote!(rem),
+        BinaryOp::ShiftLeft => quote!(shl),
+        BinaryOp::ShiftRight => quote!(shr),
         BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor => return None,
     })
 }
 
 /// Returns the Rust operator, its precedence, and the minimum precedence of its right operand.
-fn sign(op: BinaryOp) -> (&'static Token, Level, Level) {
+fn sign(op: BinaryOp) -> (TokenStream, Level, Level) {
     match op {
-        BinaryOp::Add => (const { &Token::sign("+") }, Level::Add, Level::Multiply),
-        BinaryOp::Subtract => (const { &Token::sign("-") }, Level::Add, Level::Multiply),
-        BinaryOp::Multiply => (const { &Token::sign("*") }, Level::Multiply, Level::Unary),
-        BinaryOp::Divide => (const { &Token::sign("/") }, Level::Multiply, Level::Unary),
-        BinaryOp::Remainder => (const { &Token::sign("%") }, Level::Multiply, Level::Unary),
-        BinaryOp::BitAnd => (const { &Token::sign("&") }, Level::BitAnd, Level::Atom),
-        BinaryOp::BitOr => (const { &Token::sign("|") }, Level::BitOr, Level::Atom),
-        BinaryOp::BitXor => (const { &Token::sign("^") }, Level::BitXor, Level::Atom),
-        BinaryOp::ShiftLeft => (const { &Token::sign("<<") }, Level::Block, Level::Atom),
-        BinaryOp::ShiftRight => (const { &Token::sign(">>") }, Level::Block, Level::Atom),
+        BinaryOp::Add => (quote!(+), Level::Add, Level::Multiply),
+        BinaryOp::Subtract => (quote!(-), Level::Add, Level::Multiply),
+        BinaryOp::Multiply => (quote!(*), Level::Multiply, Level::Unary),
+        BinaryOp::Divide => (quote!(/), Level::Multiply, Level::Unary),
+        BinaryOp::Remainder => (quote!(%), Level::Multiply, Level::Unary),
+        BinaryOp::BitAnd => (quote!(&), Level::BitAnd, Level::Atom),
+        BinaryOp::BitOr => (quote!(|), Level::BitOr, Level::Atom),
+        BinaryOp::BitXor => (quote!(^), Level::BitXor, Level::Atom),
+        BinaryOp::ShiftLeft => (quote!(<<), Level::Block, Level::Atom),
+        BinaryOp::ShiftRight => (quote!(>>), Level::Block, Level::Atom),
     }
 }
 
@@ -476,18 +478,18 @@ pub(super) fn integer(value: i128, ty: Type) -> Code {
 
 fn float(value: f64, ty: Type) -> Code {
     let name = if ty == Type::Float {
-        rust!(f32)
+        quote!(f32)
     } else {
-        rust!(f64)
+        quote!(f64)
     };
     if value.is_nan() {
-        return Code::atom(rust!(#name::NAN), Cx::Unused);
+        return Code::atom(quote!(#name::NAN), Cx::Unused);
     }
     if value.is_infinite() {
         return if value > 0.0 {
-            Code::atom(rust!(#name::INFINITY), Cx::Unused)
+            Code::atom(quote!(#name::INFINITY), Cx::Unused)
         } else {
-            Code::atom(rust!(#name::NEG_INFINITY), Cx::Unused)
+            Code::atom(quote!(#name::NEG_INFINITY), Cx::Unused)
         };
     }
     let suffix = if ty == Type::Float { "_f32" } else { "" };
@@ -500,7 +502,7 @@ fn float(value: f64, ty: Type) -> Code {
 fn signed(digits: &str, is_negative: bool) -> Code {
     let digits = number(digits);
     if is_negative {
-        Code::new(rust!(-#digits), Level::Unary, Cx::Unused)
+        Code::new(quote!(-#digits), Level::Unary, Cx::Unused)
     } else {
         Code::atom(digits, Cx::Unused)
     }

@@ -6,12 +6,16 @@
 
 use std::collections::BTreeSet;
 
+use proc_macro2::{Ident, TokenStream};
+use quote::quote;
+
 use super::Emitter;
 use super::body::BodyEmitter;
 use super::code::{Code, Cx, Level, cx_of};
-use super::name::ident;
+use super::literal::{documentation, string};
+use super::name::{escaped_ident, ident};
+use super::print::{InvalidRust, Printer};
 use super::ty::is_copy;
-use crate::format::{Name, Printer, Tokens, commas, rust, string};
 use crate::ir::{
     CallTarget, ClassId, ClassKind, ConstructorId, Expr, FieldId, FunctionId, MethodId, ModuleId,
     Type, TypeId,
@@ -28,12 +32,12 @@ impl BodyEmitter<'_> {
         let function = self.program().function(id);
         let name = overload(&function.name, function.overload);
         let (before, arguments) = self.external_arguments(CallTarget::Function(id), arguments);
-        let call = embedded(rust!(crate::externs::#name), arguments);
+        let call = embedded(quote!(crate::externs::#name), arguments);
         let value = self.external_result(function.result, call);
         let value = if self.emitter.repeats_methods() {
             let outcome = value.outcome();
             let cx = cx_of(&outcome);
-            rust!(drawn(|#cx| #outcome, cx)?)
+            quote!(drawn(|#cx| #outcome, cx)?)
         } else {
             value.value()
         };
@@ -45,10 +49,9 @@ impl BodyEmitter<'_> {
         let class = self.emitter.class_path(constructor.class, self.here);
         let name = overload("new", constructor.overload);
         let (before, arguments) = self.external_arguments(CallTarget::Constructor(id), arguments);
-        let made = class.clone();
-        let call = embedded(rust!(#class::#name), arguments);
-        let object = rust!(ExternResult::<#made>::outcome(#call)?);
-        finish(before, rust!(Extern::new(#object)))
+        let call = embedded(quote!(#class::#name), arguments);
+        let object = quote!(ExternResult::<#class>::outcome(#call)?);
+        finish(before, quote!(Extern::new(#object)))
     }
 
     pub(super) fn external_method(
@@ -61,126 +64,131 @@ impl BodyEmitter<'_> {
         let name = overload(&method.name, method.overload);
         let object = self.owned(object).value();
         let (before, arguments) = self.external_arguments(CallTarget::Method(id), arguments);
-        let before = rust!(let external = #object; #before);
+        let before = quote!(let external = #object; #before);
         let value = self.external_result(
             method.result,
-            rust!(external.with(|external| external.#name(#arguments))?),
+            quote!(external.with(|external| external.#name(#arguments))?),
         );
         finish(before, value.value())
     }
 
     /// Returns `let` statements that evaluate and convert the arguments, and the argument list of
     /// the call.
-    fn external_arguments(&mut self, target: CallTarget, arguments: &[Expr]) -> (Tokens, Tokens) {
-        let mut before = rust!();
+    fn external_arguments(
+        &mut self,
+        target: CallTarget,
+        arguments: &[Expr],
+    ) -> (TokenStream, TokenStream) {
+        let mut before = TokenStream::new();
         let takes_outside = self.program().takes_outside.contains(&target);
-        let outside = takes_outside.then(|| rust!(&mut Outside::here()));
-        let passed: Vec<Tokens> = arguments
+        let outside = takes_outside.then(|| quote!(&mut Outside::here()));
+        let passed: Vec<TokenStream> = arguments
             .iter()
             .zip(1..)
             .map(|(argument, number)| {
                 let name = &ident(&format!("argument_{number}"));
                 let value = self.owned(argument).value();
-                let data = self.emitter.to_data(argument.ty, value, rust!(0), 0);
-                before.append(rust!(let #name = #data;));
+                let data = self.emitter.to_data(argument.ty, value, quote!(0), 0);
+                before.extend(quote!(let #name = #data;));
                 match argument.ty {
                     Type::String
                     | Type::List(_)
                     | Type::Set(_)
                     | Type::Bag(_)
                     | Type::Map(..)
-                    | Type::Class(_) => rust!(&#name),
-                    _ => rust!(#name),
+                    | Type::Class(_) => quote!(&#name),
+                    _ => quote!(#name),
                 }
             })
             .collect();
-        (before, commas(outside.into_iter().chain(passed)))
+        let passed = outside.into_iter().chain(passed);
+        (before, quote!(#(#passed),*))
     }
 
-    fn external_result(&mut self, ty: Type, call: Tokens) -> Code {
+    fn external_result(&mut self, ty: Type, call: TokenStream) -> Code {
         if let Type::Class(id) = ty
             && !self.emitter.is_external(id)
         {
             let data = self.emitter.data_type(ty);
-            let object = rust!(match ExternResult::<Option<#data>>::outcome(#call)? {
+            let object = quote!(match ExternResult::<Option<#data>>::outcome(#call)? {
                 Some(data) => data.make(cx)?,
                 None => Ref::null(),
             });
             return Code::new(object, Level::Block, Cx::Writes);
         }
         let data = self.emitter.data_type(ty);
-        let outcome = rust!(ExternResult::<#data>::outcome(#call));
+        let outcome = quote!(ExternResult::<#data>::outcome(#call));
         if ty.is_number() || matches!(ty, Type::Void | Type::Boolean | Type::Char) {
             return Code::fallible(outcome, Cx::Writes);
         }
         if let Type::Enum(id) = ty {
             let path = self.emitter.enum_path(id, elsewhere());
-            return Code::fallible(rust!(enumerator::<#path>(#outcome?)), Cx::Writes);
+            return Code::fallible(quote!(enumerator::<#path>(#outcome?)), Cx::Writes);
         }
-        let value = self.emitter.of_data(ty, rust!(#outcome?));
+        let value = self.emitter.of_data(ty, quote!(#outcome?));
         Code::new(value, Level::Block, Cx::Writes)
     }
 }
 
 /// Generates a call of `extern` code through the runtime's `embedded` wrapper.
-fn embedded(function: Tokens, arguments: Tokens) -> Tokens {
+fn embedded(function: TokenStream, arguments: TokenStream) -> TokenStream {
     if arguments.is_empty() {
-        rust!(embedded(#function)?)
+        quote!(embedded(#function)?)
     } else {
-        rust!(embedded(|| #function(#arguments))?)
+        quote!(embedded(|| #function(#arguments))?)
     }
 }
 
-fn finish(before: Tokens, value: Tokens) -> Code {
+fn finish(before: TokenStream, value: TokenStream) -> Code {
     let code = if before.is_empty() {
         value
     } else {
-        rust!({ #before #value })
+        quote!({ #before #value })
     };
     Code::new(code, Level::Block, Cx::Writes)
 }
 
 /// Returns the standard collection that corresponds to a collection type. `inner` generates the
 /// element types.
-pub(super) fn collection(ty: Type, inner: impl Fn(TypeId) -> Tokens) -> Option<Tokens> {
+pub(super) fn collection(ty: Type, inner: impl Fn(TypeId) -> TokenStream) -> Option<TokenStream> {
     Some(match ty {
         Type::List(id) | Type::Bag(id) | Type::Array(id) => {
             let item = inner(id);
-            rust!(Vec<#item>)
+            quote!(Vec<#item>)
         }
         Type::Set(id) => {
             let item = inner(id);
-            rust!(std::collections::BTreeSet<#item>)
+            quote!(std::collections::BTreeSet<#item>)
         }
         Type::Map(key, value) => {
             let (key, value) = (inner(key), inner(value));
-            rust!(std::collections::BTreeMap<#key, #value>)
+            quote!(std::collections::BTreeMap<#key, #value>)
         }
         _ => return None,
     })
 }
 
-fn overload(name: &str, number: u32) -> Name {
-    Name::new(&super::external_names::overload(name, number))
+fn overload(name: &str, number: u32) -> Ident {
+    escaped_ident(&super::external_names::overload(name, number))
 }
 
 impl Emitter<'_> {
     /// Returns the Rust type that represents `ty` in plain structs and in the results of `extern`
     /// code.
-    pub(super) fn data_type(&self, ty: Type) -> Tokens {
+    pub(super) fn data_type(&self, ty: Type) -> TokenStream {
         let inner = |id| self.data_type(self.program.types.at(id));
         match ty {
-            Type::String => rust!(String),
-            Type::Timestamp | Type::Interval | Type::Time => rust!(i64),
-            Type::Date => rust!(i32),
+            Type::String => quote!(String),
+            Type::Timestamp | Type::Interval | Type::Time => quote!(i64),
+            Type::Date => quote!(i32),
             // A crate that includes the program can name its enumerations; the `extern` code of a
             // standalone program cannot.
             Type::Enum(id) if self.module.is_some() => self.enum_path(id, elsewhere()),
-            Type::Enum(_) => rust!(i32),
+            Type::Enum(_) => quote!(i32),
             Type::Class(id) if self.is_external(id) => self.class_path(id, elsewhere()),
             Type::Class(id) => {
                 let (root, name) = (self.root(), self.names.plain(id));
-                rust!(#root data::#name)
+                quote!(#root data::#name)
             }
             _ => collection(ty, inner).unwrap_or_else(|| self.ty(ty, elsewhere())),
         }
@@ -189,19 +197,25 @@ impl Emitter<'_> {
     /// Generates the conversion of `value` to its plain Rust type. `depth` is the expression for
     /// the current nesting depth of objects, and `level` keeps the variable names of nested loops
     /// distinct.
-    pub(super) fn to_data(&self, ty: Type, value: Tokens, depth: Tokens, level: u32) -> Tokens {
+    pub(super) fn to_data(
+        &self,
+        ty: Type,
+        value: TokenStream,
+        depth: TokenStream,
+        level: u32,
+    ) -> TokenStream {
         let item = &ident(&format!("item_{level}"));
-        let inner = |id, item: Tokens| {
+        let inner = |id, item: TokenStream| {
             self.to_data(self.program.types.at(id), item, depth.clone(), level + 1)
         };
         let items = &ident(&format!("items_{level}"));
         match ty {
-            Type::String => rust!(#value.to_string()),
-            Type::Timestamp | Type::Interval | Type::Time | Type::Date => rust!(#value.0),
-            Type::Enum(_) if self.module.is_none() => rust!((#value) as i32),
+            Type::String => quote!(#value.to_string()),
+            Type::Timestamp | Type::Interval | Type::Time | Type::Date => quote!(#value.0),
+            Type::Enum(_) if self.module.is_none() => quote!((#value) as i32),
             Type::List(id) => {
-                let converted = inner(id, rust!(#item));
-                rust!({
+                let converted = inner(id, quote!(#item));
+                quote!({
                     let mut #items = Vec::new();
                     for #item in #value {
                         #items.push(#converted);
@@ -210,8 +224,8 @@ impl Emitter<'_> {
                 })
             }
             Type::Bag(id) => {
-                let converted = inner(id, rust!(#item));
-                rust!({
+                let converted = inner(id, quote!(#item));
+                quote!({
                     let mut #items = Vec::new();
                     for #item in #value.elements() {
                         #items.push(#converted);
@@ -220,8 +234,8 @@ impl Emitter<'_> {
                 })
             }
             Type::Set(id) => {
-                let converted = inner(id, rust!(#item));
-                rust!({
+                let converted = inner(id, quote!(#item));
+                quote!({
                     let mut #items = std::collections::BTreeSet::new();
                     for #item in #value.elements() {
                         #items.insert(#converted);
@@ -231,14 +245,14 @@ impl Emitter<'_> {
             }
             Type::Map(key, item_type) => {
                 let key_name = &ident(&format!("key_{level}"));
-                let owned = |id, name: &Name| match self.program.types.at(id) {
-                    Type::String => rust!(#name),
-                    ty if is_copy(ty) => rust!(*#name),
-                    _ => rust!(#name.clone()),
+                let owned = |id, name: &Ident| match self.program.types.at(id) {
+                    Type::String => quote!(#name),
+                    ty if is_copy(ty) => quote!(*#name),
+                    _ => quote!(#name.clone()),
                 };
                 let converted = inner(item_type, owned(item_type, item));
                 let key = inner(key, owned(key, key_name));
-                rust!({
+                quote!({
                     let mut #items = std::collections::BTreeMap::new();
                     for (#key_name, #item) in #value.iter() {
                         #items.insert(#key, #converted);
@@ -248,28 +262,28 @@ impl Emitter<'_> {
             }
             Type::Class(id) => {
                 let (root, name) = (self.root(), self.names.plain(id));
-                rust!(#root data::#name::of(&#value, #depth, cx)?)
+                quote!(#root data::#name::of(&#value, #depth, cx)?)
             }
             _ => value,
         }
     }
 
     /// Generates the conversion of `value` from its plain Rust type.
-    pub(super) fn of_data(&self, ty: Type, value: Tokens) -> Tokens {
-        let inner = |id, item: Tokens| self.of_data(self.program.types.at(id), item);
+    pub(super) fn of_data(&self, ty: Type, value: TokenStream) -> TokenStream {
+        let inner = |id, item: TokenStream| self.of_data(self.program.types.at(id), item);
         match ty {
-            Type::String => rust!(Text::from(#value)),
-            Type::Timestamp => rust!(Timestamp(#value)),
-            Type::Interval => rust!(Interval(#value)),
-            Type::Time => rust!(Time(#value)),
-            Type::Date => rust!(Date(#value)),
+            Type::String => quote!(Text::from(#value)),
+            Type::Timestamp => quote!(Timestamp(#value)),
+            Type::Interval => quote!(Interval(#value)),
+            Type::Time => quote!(Time(#value)),
+            Type::Date => quote!(Date(#value)),
             Type::Enum(id) if self.module.is_none() => {
                 let path = self.enum_path(id, elsewhere());
-                rust!(enumerator::<#path>(#value)?)
+                quote!(enumerator::<#path>(#value)?)
             }
             Type::List(id) => {
-                let item = inner(id, rust!(item));
-                rust!({
+                let item = inner(id, quote!(item));
+                quote!({
                     let mut items = List::new();
                     for item in #value {
                         items.append(#item);
@@ -278,12 +292,12 @@ impl Emitter<'_> {
                 })
             }
             Type::Set(id) | Type::Bag(id) => {
-                let item = inner(id, rust!(item));
+                let item = inner(id, quote!(item));
                 let new = match ty {
-                    Type::Set(_) => rust!(Set::new()),
-                    _ => rust!(Bag::new()),
+                    Type::Set(_) => quote!(Set::new()),
+                    _ => quote!(Bag::new()),
                 };
-                rust!({
+                quote!({
                     let mut items = #new;
                     for item in #value {
                         items.insert(#item);
@@ -292,8 +306,8 @@ impl Emitter<'_> {
                 })
             }
             Type::Map(key, item) => {
-                let (key, item) = (inner(key, rust!(key)), inner(item, rust!(item)));
-                rust!({
+                let (key, item) = (inner(key, quote!(key)), inner(item, quote!(item)));
+                quote!({
                     let mut items = Map::new();
                     for (key, item) in #value {
                         items.set(#key, #item);
@@ -301,8 +315,8 @@ impl Emitter<'_> {
                     items
                 })
             }
-            Type::Class(id) if self.is_external(id) => rust!(Extern::new(#value)),
-            Type::Class(_) => rust!(#value.make(cx)?),
+            Type::Class(id) if self.is_external(id) => quote!(Extern::new(#value)),
+            Type::Class(_) => quote!(#value.make(cx)?),
             _ => value,
         }
     }
@@ -346,20 +360,20 @@ impl Emitter<'_> {
     }
 
     /// Returns the text of `data.rs`, which holds the plain structs for `extern` code.
-    pub(super) fn data_file(&self) -> String {
+    pub(super) fn data_file(&self) -> Result<String, InvalidRust> {
         let mut printer = Printer::new(
             "Plain copies of objects, for the Rust code behind `extern` declarations.",
         );
         let wanted = self.external_data();
         if !wanted.is_empty() {
-            printer.items(&rust!(
+            printer.items(quote!(
                 use cmsl_runtime::prelude::*;
             ));
         }
         for id in wanted {
-            printer.items(&self.plain_struct(id));
+            printer.items(self.plain_struct(id));
         }
-        printer.finish().0
+        Ok(printer.finish()?.0)
     }
 
     pub(super) fn want(&self, ty: Type, wanted: &mut BTreeSet<ClassId>) {
@@ -422,42 +436,41 @@ impl Emitter<'_> {
             )
     }
 
-    pub(super) fn plain_struct(&self, id: ClassId) -> Tokens {
+    pub(super) fn plain_struct(&self, id: ClassId) -> TokenStream {
         let name = self.names.plain(id);
         let class = self.class_path(id, elsewhere());
         let fields = self.all_fields(id);
-        let mut declared = rust!();
+        let mut declared = TokenStream::new();
         for &field in &fields {
             let name = &self.names.fields[field.index()];
             let ty = self.program.field(field).ty;
             let data = self.data_type(ty);
-            declared.append(match ty {
-                Type::Class(_) => rust!(pub #name: Option<Box<#data>>,),
-                _ => rust!(pub #name: #data,),
+            declared.extend(match ty {
+                Type::Class(_) => quote!(pub #name: Option<Box<#data>>,),
+                _ => quote!(pub #name: #data,),
             });
         }
-        let read = commas(fields.iter().map(|&field| self.field_read(id, field)));
-        let written: Tokens = fields
+        let read = fields.iter().map(|&field| self.field_read(id, field));
+        let written: TokenStream = fields
             .iter()
             .map(|&field| self.field_written(field))
             .collect();
         let source = &self.program.class(id).name;
         let docs = format!("A copy of an object of class `{source}`.");
-        let docs = crate::format::documentation([docs.as_str()]);
+        let docs = documentation([docs]);
         let source = string(source);
-        let (read_class, made_class) = (class.clone(), class.clone());
-        rust! {
+        quote! {
             #docs
             #[derive(Debug, Clone, Default, PartialEq)]
             pub struct #name { #declared }
 
             impl #name {
-                pub(crate) fn of(object: &Ref<#read_class>, depth: u32, cx: &Context) -> Outcome<#name> {
+                pub(crate) fn of(object: &Ref<#class>, depth: u32, cx: &Context) -> Outcome<#name> {
                     within_depth(depth, #source)?;
-                    Ok(#name { #read })
+                    Ok(#name { #(#read),* })
                 }
 
-                pub(crate) fn make(self, cx: &mut Context) -> Outcome<Ref<#made_class>> {
+                pub(crate) fn make(self, cx: &mut Context) -> Outcome<Ref<#class>> {
                     let this = cx.create(#class::default());
                     #written
                     Ok(this)
@@ -467,7 +480,7 @@ impl Emitter<'_> {
     }
 
     /// Generates the initialiser of one field of a plain struct.
-    fn field_read(&self, class: ClassId, field: FieldId) -> Tokens {
+    fn field_read(&self, class: ClassId, field: FieldId) -> TokenStream {
         let name = &self.names.fields[field.index()];
         let field = self.program.field(field);
         let bases = self
@@ -475,15 +488,15 @@ impl Emitter<'_> {
             .ancestry(class)
             .position(|ancestor| ancestor == field.class)
             .unwrap_or(0);
-        let bases: Tokens = (0..bases).map(|_| rust!(base.)).collect();
-        let clone = (!is_copy(field.ty)).then(|| rust!(.clone()));
-        let value = rust!(object.read(cx)?.#bases #name #clone);
+        let bases: TokenStream = (0..bases).map(|_| quote!(base.)).collect();
+        let clone = (!is_copy(field.ty)).then(|| quote!(.clone()));
+        let value = quote!(object.read(cx)?.#bases #name #clone);
         if !matches!(field.ty, Type::Class(_)) {
-            let converted = self.to_data(field.ty, value, rust!(depth + 1), 0);
-            return rust!(#name: #converted);
+            let converted = self.to_data(field.ty, value, quote!(depth + 1), 0);
+            return quote!(#name: #converted);
         }
-        let copied = self.to_data(field.ty, rust!(related), rust!(depth + 1), 0);
-        rust!(#name: {
+        let copied = self.to_data(field.ty, quote!(related), quote!(depth + 1), 0);
+        quote!(#name: {
             let related = #value;
             if related.is_null() {
                 None
@@ -494,19 +507,19 @@ impl Emitter<'_> {
     }
 
     /// Generates the statements that store one field of a plain struct in the new object.
-    fn field_written(&self, field: FieldId) -> Tokens {
+    fn field_written(&self, field: FieldId) -> TokenStream {
         let name = &self.names.fields[field.index()];
         let constant = &self.names.field_constants[field.index()];
         let field = self.program.field(field);
         let owner = self.class_path(field.class, elsewhere());
         let value = match field.ty {
-            Type::Class(_) => rust!(match self.#name {
+            Type::Class(_) => quote!(match self.#name {
                 Some(data) => data.make(cx)?,
                 None => Ref::null(),
             }),
-            ty => self.of_data(ty, rust!(self.#name)),
+            ty => self.of_data(ty, quote!(self.#name)),
         };
-        rust! {
+        quote! {
             let value = #value;
             this.set(#owner::#constant, value, cx)?;
         }

@@ -1,8 +1,10 @@
 //! Assignments that can use Rust's compound operators, such as `+=`, because they need no overflow
 //! check.
 
+use proc_macro2::TokenStream;
+use quote::quote;
+
 use super::body::BodyEmitter;
-use crate::format::{Tokens, rust};
 use crate::ir::{AssignOp, BinaryOp, Expr, ExprKind, Literal, Place, PlaceRoot, StepOp, Type};
 
 impl BodyEmitter<'_> {
@@ -13,7 +15,7 @@ impl BodyEmitter<'_> {
         place: &Place,
         op: AssignOp,
         value: &Expr,
-    ) -> Option<Tokens> {
+    ) -> Option<TokenStream> {
         let (PlaceRoot::Local(id), []) = (&place.root, place.steps.as_slice()) else {
             return None;
         };
@@ -29,11 +31,11 @@ impl BodyEmitter<'_> {
         let sign = sign_in_place(op, place.ty)?;
         let value = self.owned(value).value();
         let name = &self.locals[id.index()];
-        Some(rust!(#name #sign #value;))
+        Some(quote!(#name #sign #value;))
     }
 
     /// Generates `x += 1.0` or `x -= 1.0` for `++` or `--` on a floating-point local.
-    pub(super) fn stepped_in_place(&self, op: StepOp, place: &Place) -> Option<Tokens> {
+    pub(super) fn stepped_in_place(&self, op: StepOp, place: &Place) -> Option<TokenStream> {
         let (PlaceRoot::Local(id), []) = (&place.root, place.steps.as_slice()) else {
             return None;
         };
@@ -43,8 +45,8 @@ impl BodyEmitter<'_> {
         let one = self.literal(&Literal::Float(1.0), place.ty).value();
         let name = &self.locals[id.index()];
         Some(match op {
-            StepOp::IncrementBefore | StepOp::IncrementAfter => rust!(#name += #one;),
-            StepOp::DecrementBefore | StepOp::DecrementAfter => rust!(#name -= #one;),
+            StepOp::IncrementBefore | StepOp::IncrementAfter => quote!(#name += #one;),
+            StepOp::DecrementBefore | StepOp::DecrementAfter => quote!(#name -= #one;),
         })
     }
 }
@@ -58,17 +60,17 @@ fn changes_locals(expr: &Expr) -> bool {
 }
 
 /// Returns Rust's compound assignment operator, if it has the semantics of `op` for this type.
-pub(super) fn sign_in_place(op: BinaryOp, ty: Type) -> Option<Tokens> {
+pub(super) fn sign_in_place(op: BinaryOp, ty: Type) -> Option<TokenStream> {
     let is_float = matches!(ty, Type::Float | Type::Double);
     Some(match op {
-        BinaryOp::Add if is_float => rust!(+=),
-        BinaryOp::Subtract if is_float => rust!(-=),
-        BinaryOp::Multiply if is_float => rust!(*=),
-        BinaryOp::Divide if is_float => rust!(/=),
-        BinaryOp::Remainder if is_float => rust!(%=),
-        BinaryOp::BitAnd => rust!(&=),
-        BinaryOp::BitOr => rust!(|=),
-        BinaryOp::BitXor => rust!(^=),
+        BinaryOp::Add if is_float => quote!(+=),
+        BinaryOp::Subtract if is_float => quote!(-=),
+        BinaryOp::Multiply if is_float => quote!(*=),
+        BinaryOp::Divide if is_float => quote!(/=),
+        BinaryOp::Remainder if is_float => quote!(%=),
+        BinaryOp::BitAnd => quote!(&=),
+        BinaryOp::BitOr => quote!(|=),
+        BinaryOp::BitXor => quote!(^=),
         _ => return None,
     })
 }

@@ -1,18 +1,21 @@
 //! The `ClassInfo` of a class: the parts of its declaration that the runtime compares with stored
 //! data and with the calls of other programs.
 
+use proc_macro2::TokenStream;
+use quote::quote;
+
 use super::Emitter;
-use crate::format::{Tokens, commas, rust, string};
+use super::literal::{number, string};
 use crate::ir::{Body, ClassId, ClassKind};
 
 impl Emitter<'_> {
     /// Generates the expression that builds the `ClassInfo`. Empty lists are omitted.
-    pub(super) fn info(&self, id: ClassId) -> Tokens {
+    pub(super) fn info(&self, id: ClassId) -> TokenStream {
         let program = self.program;
         let class = program.class(id);
         let pair = |first: &str, second: &str| {
             let (first, second) = (string(first), string(second));
-            rust!((#first, #second))
+            quote!((#first, #second))
         };
         let attributes = program.stored_attributes(class);
         let attributes = attributes.iter().map(|[_, name, ty]| pair(name, ty));
@@ -24,17 +27,18 @@ impl Emitter<'_> {
         let inverses = fields().filter_map(|(id, place)| {
             let other = string(&program.relation_name(program.field(id).inverse?));
             let own = string(&program.relation_name(id));
-            Some(rust!((#place, #own, #other)))
+            let place = number(place);
+            Some(quote!((#place, #own, #other)))
         });
         let invariants = program.invariants(id).map(|(_, condition, hash)| {
-            let text = string(&condition.text);
-            rust!((#hash, #text))
+            let (hash, text) = (number(hash), string(&condition.text));
+            quote!((#hash, #text))
         });
-        let lists: [(&str, Vec<Tokens>); 8] = [
+        let lists: [(&str, Vec<TokenStream>); 8] = [
             ("with", attributes.collect()),
             ("formerly", former.collect()),
             ("renamed", self.former_names(id)),
-            ("initialised", initial.map(|(_, at)| rust!(#at)).collect()),
+            ("initialised", initial.map(|(_, at)| number(at)).collect()),
             ("with_inverses", inverses.collect()),
             ("with_invariants", invariants.collect()),
             ("with_parameters", self.parameter_names(id)),
@@ -42,22 +46,22 @@ impl Emitter<'_> {
         ];
         let lists = lists.into_iter().filter(|(_, items)| !items.is_empty());
         let lists = lists.map(|(method, items)| {
-            let (method, items) = (super::name::ident(method), commas(items));
-            rust!(.#method(&[#items]))
+            let method = super::name::ident(method);
+            quote!(.#method(&[#(#items),*]))
         });
-        let lists: Tokens = lists.collect();
+        let lists: TokenStream = lists.collect();
         let (name, source) = (self.names.class(id), string(&program.class_name(id)));
-        rust!(ClassInfo::of::<#name>(#source)#lists)
+        quote!(ClassInfo::of::<#name>(#source)#lists)
     }
 
     /// Returns the former names of a class as string literals.
-    pub(super) fn former_names(&self, id: ClassId) -> Vec<Tokens> {
-        let names = self.program.class(id).was.iter().map(|name| string(name));
-        names.map(|name| rust!(#name)).collect()
+    pub(super) fn former_names(&self, id: ClassId) -> Vec<TokenStream> {
+        let names = self.program.class(id).was.iter();
+        names.map(|name| string(name)).collect()
     }
 
     /// Returns the name and call number of each constructor and public method of a server class.
-    fn call_names(&self, id: ClassId) -> Vec<Tokens> {
+    fn call_names(&self, id: ClassId) -> Vec<TokenStream> {
         let program = self.program;
         let class = program.class(id);
         if class.kind != ClassKind::Server {
@@ -65,7 +69,7 @@ impl Emitter<'_> {
         }
         let entry = |name: &str, owner: ClassId, call| {
             let (name, path) = (string(name), self.class_path(owner, class.module));
-            rust!((#name, #path::#call))
+            quote!((#name, #path::#call))
         };
         let constructors = class.constructors.iter();
         let constructors =
@@ -80,7 +84,7 @@ impl Emitter<'_> {
     /// Returns the parameter names of each call of a server class that has at least two parameters.
     /// The names come from the override that runs, and may differ from those of the original
     /// declaration.
-    fn parameter_names(&self, id: ClassId) -> Vec<Tokens> {
+    fn parameter_names(&self, id: ClassId) -> Vec<TokenStream> {
         let program = self.program;
         let class = program.class(id);
         if class.kind != ClassKind::Server {
@@ -90,8 +94,7 @@ impl Emitter<'_> {
             let path = self.class_path(owner, class.module);
             let names = body.locals.iter().take(body.parameters);
             let names = names.map(|local| string(&local.name));
-            let names = commas(names.map(|name| rust!(#name)));
-            (body.parameters > 1).then(|| rust!((#path::#call, &[#names])))
+            (body.parameters > 1).then(|| quote!((#path::#call, &[#(#names),*])))
         };
         let constructors = class.constructors.iter().filter_map(|&made| {
             let body = &program.constructor(made).body;

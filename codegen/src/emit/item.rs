@@ -1,10 +1,14 @@
 //! Modules, and the functions, enumerations, constants and variables declared outside classes.
 
+use proc_macro2::{Ident, TokenStream};
+use quote::quote;
+
 use super::Emitter;
 use super::body::BodyEmitter;
 use super::code::cx_of;
+use super::literal::{documentation, number, string};
+use super::print::{Printer, marker};
 use super::ty::is_copy;
-use crate::format::{Name, Position, Printer, Tokens, commas, rust, string};
 use crate::ir::{
     ClassId, ClassKind, EnumId, Enumeration, FunctionId, GlobalId, Literal, ModuleId, Program, Type,
 };
@@ -73,31 +77,27 @@ impl Contents {
     }
 }
 
-pub(super) fn documentation(lines: &[String]) -> Tokens {
-    crate::format::documentation(lines.iter().map(String::as_str))
-}
-
 impl Emitter<'_> {
     /// Prints the items of a module and of its submodules.
     pub(super) fn module(&self, id: ModuleId, printer: &mut Printer) {
         let contents = &self.contents[id.index()];
         for &id in &contents.enums {
-            printer.items(&self.enumeration(id, self.program.enumeration(id)));
+            printer.items(self.enumeration(id, self.program.enumeration(id)));
         }
         for &id in &contents.constants {
-            printer.items(&self.constant(id));
+            printer.items(self.constant(id));
         }
         for &id in &contents.classes {
-            printer.items(&self.class(id));
+            printer.items(self.class(id));
         }
         for &id in &contents.functions {
-            printer.items(&self.function(id));
+            printer.items(self.function(id));
         }
         for &id in &contents.modules {
             let name = &self.names.modules[id.index()];
-            printer.begin_module(&rust!(pub mod #name));
+            printer.begin_module(quote!(pub mod #name));
             if self.uses_the_prelude(id) {
-                printer.items(&rust!(
+                printer.items(quote!(
                     use cmsl_runtime::prelude::*;
                 ));
             }
@@ -128,33 +128,33 @@ impl Emitter<'_> {
             || !contents.functions.is_empty()
     }
 
-    fn enumeration(&self, id: EnumId, item: &Enumeration) -> Tokens {
+    fn enumeration(&self, id: EnumId, item: &Enumeration) -> TokenStream {
         let name = self.names.enumeration(id);
         let docs = documentation(&item.documentation);
-        let mut declared = rust!();
-        let mut names = rust!();
-        let mut numbers = rust!();
+        let mut declared = TokenStream::new();
+        let mut names = TokenStream::new();
+        let mut numbers = TokenStream::new();
         let variants = &self.names.variants[id.index()];
         for ((variant, name), position) in item.variants.iter().zip(variants).zip(0..) {
             let docs = documentation(&variant.documentation);
-            let default = (position == 0).then(|| rust!(#[default]));
-            let (source, number) = (string(&variant.name), variant.value);
+            let default = (position == 0).then(|| quote!(#[default]));
+            let (source, number) = (string(&variant.name), number(variant.value));
             // Rust's derived `Ord` compares discriminants, which matches the order in CMSL.
-            let value = (number != position).then(|| rust!(= #number));
-            declared.append(rust!(#docs #default #name #value,));
-            names.append(rust!(Self::#name => #source,));
-            numbers.append(rust!(Self::#name => #number,));
+            let value = (variant.value != position).then(|| quote!(= #number));
+            declared.extend(quote!(#docs #default #name #value,));
+            names.extend(quote!(Self::#name => #source,));
+            numbers.extend(quote!(Self::#name => #number,));
         }
-        let all = commas(variants.iter().map(|variant| rust!(Self::#variant)));
+        let all = variants.iter().map(|variant| quote!(Self::#variant));
         let derives = self.derives.attribute();
-        rust! {
+        quote! {
             #docs
             #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
             #derives
             pub enum #name { #declared }
 
             impl Enumeration for #name {
-                const ALL: &'static [Self] = &[#all];
+                const ALL: &'static [Self] = &[#(#all),*];
 
                 fn name(self) -> &'static str {
                     match self { #names }
@@ -176,12 +176,12 @@ impl Emitter<'_> {
     }
 
     /// Returns the name of the function that computes a constant.
-    pub(super) fn constant_function(&self, id: GlobalId) -> Name {
-        let name = self.names.global(id).as_str().to_ascii_lowercase();
+    pub(super) fn constant_function(&self, id: GlobalId) -> Ident {
+        let name = self.names.global(id).to_string().to_ascii_lowercase();
         super::name::ident(&format!("constant_{name}"))
     }
 
-    fn constant(&self, id: GlobalId) -> Tokens {
+    fn constant(&self, id: GlobalId) -> TokenStream {
         let global = self.program.global(id);
         let docs = documentation(&global.documentation);
         let name = self.names.global(id);
@@ -190,11 +190,11 @@ impl Emitter<'_> {
         match (self.constant_kind(id), &global.value) {
             (ConstantKind::Text, Some(Literal::String(text))) => {
                 let text = string(text);
-                rust!(#docs pub const #name: &str = #text;)
+                quote!(#docs pub const #name: &str = #text;)
             }
             (ConstantKind::Value, Some(value)) => {
                 let value = body.literal(value, global.ty).value();
-                rust!(#docs pub const #name: #ty = #value;)
+                quote!(#docs pub const #name: #ty = #value;)
             }
             _ => {
                 let function = self.constant_function(id);
@@ -202,11 +202,11 @@ impl Emitter<'_> {
                     Some(init) => body.result_of(Some(init)),
                     None => {
                         let zero = self.zero(global.ty);
-                        rust!(Ok(#zero))
+                        quote!(Ok(#zero))
                     }
                 };
                 let cx = cx_of(&value);
-                rust! {
+                quote! {
                     #docs
                     pub fn #function(#cx: &mut Context) -> Outcome<#ty> { #value }
                 }
@@ -215,38 +215,42 @@ impl Emitter<'_> {
     }
 
     /// Generates the struct of all global variables, and the function that initialises them.
-    pub(super) fn globals(&self) -> Tokens {
+    pub(super) fn globals(&self) -> TokenStream {
         let root = ModuleId::at(0);
         let variables: Vec<GlobalId> = (0..self.program.globals.len())
             .map(GlobalId::at)
             .filter(|&id| !self.program.global(id).is_const)
             .collect();
         if variables.is_empty() {
-            return rust!();
+            return TokenStream::new();
         }
-        let names: Vec<Name> = variables
+        let names: Vec<Ident> = variables
             .iter()
             .map(|&id| self.names.global_field(id))
             .collect();
-        let (mut fields, mut constants, mut initialised) = (rust!(), rust!(), rust!());
-        for ((&id, name), number) in variables.iter().zip(&names).zip(0_usize..) {
+        let (mut fields, mut constants, mut initialised) =
+            (TokenStream::new(), TokenStream::new(), TokenStream::new());
+        for ((&id, name), index) in variables.iter().zip(&names).zip(0_usize..) {
             let constant = self.names.global(id);
             let ty = self.ty(self.program.global(id).ty, root);
-            fields.append(rust!(pub #name: #ty,));
-            let ty = self.ty(self.program.global(id).ty, root);
-            constants.append(rust! {
+            fields.extend(quote!(pub #name: #ty,));
+            let index = number(index);
+            constants.extend(quote! {
                 pub const #constant: Field<Globals, #ty> =
-                    Field::new(#number, |this| &this.#name, |this| &mut this.#name);
+                    Field::new(#index, |this| &this.#name, |this| &mut this.#name);
             });
-            initialised.append(self.initialisation(id));
+            initialised.extend(self.initialisation(id));
         }
         let cx = cx_of(&initialised);
-        let each: Tokens = names.iter().map(|name| rust!(each(&self.#name);)).collect();
-        let each_mut: Tokens = names
+        let each: TokenStream = names
             .iter()
-            .map(|name| rust!(each(&mut self.#name);))
+            .map(|name| quote!(each(&self.#name);))
             .collect();
-        rust! {
+        let each_mut: TokenStream = names
+            .iter()
+            .map(|name| quote!(each(&mut self.#name);))
+            .collect();
+        quote! {
             /// The global variables of the program.
             #[derive(Clone, Default)]
             pub struct Globals { #fields }
@@ -275,21 +279,21 @@ impl Emitter<'_> {
 
     /// Generates the statement that initialises a global variable, unless it starts with the
     /// default value of its type.
-    fn initialisation(&self, id: GlobalId) -> Option<Tokens> {
+    fn initialisation(&self, id: GlobalId) -> Option<TokenStream> {
         let global = self.program.global(id);
         let init = global.init.as_ref().map(|init| {
             BodyEmitter::new(self, ModuleId::at(0), &global.body, global.ty)
                 .owned(init)
                 .value()
         });
-        let value = match (init, global.length) {
+        let value = match (init, global.length.map(number)) {
             (Some(init), None) => init,
-            (None, Some(length)) => rust!(Array::new(#length)?),
-            (Some(init), Some(length)) => rust!(Array::new(#length)?.assigned(#init)?),
+            (None, Some(length)) => quote!(Array::new(#length)?),
+            (Some(init), Some(length)) => quote!(Array::new(#length)?.assigned(#init)?),
             (None, None) => return None,
         };
-        let (place, constant) = (Position(global.span), self.names.global(id));
-        Some(rust! {
+        let (place, constant) = (marker(global.span), self.names.global(id));
+        Some(quote! {
             #place
             cx.globals::<Globals>()?.set(Globals::#constant, #value, cx)?;
         })
@@ -299,7 +303,7 @@ impl Emitter<'_> {
         self.program.globals.iter().any(|global| !global.is_const)
     }
 
-    fn function(&self, id: FunctionId) -> Tokens {
+    fn function(&self, id: FunctionId) -> TokenStream {
         let function = self.program.function(id);
         let mut body = BodyEmitter::new(self, function.module, &function.body, function.result);
         let docs = documentation(&function.documentation);
@@ -307,29 +311,29 @@ impl Emitter<'_> {
         let (parameters, result) = (body.parameters(), body.ty(function.result));
         let code = super::contract::function_code(&mut body, function);
         let cx = cx_of(&code);
-        rust! {
+        quote! {
             #docs
             pub fn #name(#parameters #cx: &mut Context) -> Outcome<#result> { #code }
         }
     }
 
     /// Generates the default value of a type.
-    pub(super) fn zero(&self, ty: Type) -> Tokens {
+    pub(super) fn zero(&self, ty: Type) -> TokenStream {
         match ty {
-            Type::Boolean => rust!(false),
-            Type::Char => rust!('\0'),
-            Type::Float | Type::Double => rust!(0.0),
-            Type::String => rust!(Text::default()),
-            Type::List(_) => rust!(List::new()),
-            Type::Set(_) => rust!(Set::new()),
-            Type::Bag(_) => rust!(Bag::new()),
-            Type::Map(..) => rust!(Map::new()),
-            Type::Class(id) if self.is_external(id) => rust!(Extern::null()),
-            Type::Class(_) => rust!(Ref::null()),
-            Type::Error => rust!(Error::ok()),
-            _ if ty.is_integer() => rust!(0),
-            _ if is_copy(ty) => rust!(Default::default()),
-            _ => rust!(Default::default()),
+            Type::Boolean => quote!(false),
+            Type::Char => quote!('\0'),
+            Type::Float | Type::Double => quote!(0.0),
+            Type::String => quote!(Text::default()),
+            Type::List(_) => quote!(List::new()),
+            Type::Set(_) => quote!(Set::new()),
+            Type::Bag(_) => quote!(Bag::new()),
+            Type::Map(..) => quote!(Map::new()),
+            Type::Class(id) if self.is_external(id) => quote!(Extern::null()),
+            Type::Class(_) => quote!(Ref::null()),
+            Type::Error => quote!(Error::ok()),
+            _ if ty.is_integer() => quote!(0),
+            _ if is_copy(ty) => quote!(Default::default()),
+            _ => quote!(Default::default()),
         }
     }
 

@@ -1,8 +1,13 @@
 //! Loops, `switch`, `break` and `continue`.
 
+use proc_macro2::{Span, TokenStream};
+use quote::quote;
+use syn::Lifetime;
+
 use super::body::{BodyEmitter, Scope};
 use super::code::{Cx, Level};
-use crate::format::{Token, Tokens, lifetime, rust, separated, string};
+use super::literal::{number, string};
+use super::print::marker;
 use crate::ir::{
     Block, Conversion, Expr, ExprKind, Label, Literal, LocalId, Stmt, StmtKind, SwitchCase, Type,
 };
@@ -13,7 +18,7 @@ use crate::ir::{
 const PLAIN_CASES_MAX: usize = 64;
 
 impl BodyEmitter<'_> {
-    pub(super) fn repetition(&mut self, stmt: &Stmt) -> Tokens {
+    pub(super) fn repetition(&mut self, stmt: &Stmt) -> TokenStream {
         match &stmt.kind {
             StmtKind::While {
                 label,
@@ -29,12 +34,12 @@ impl BodyEmitter<'_> {
                 condition,
             } => {
                 let ends = self.negated(condition);
-                let position = self.position(condition.span);
+                let position = marker(condition.span);
                 self.rounds(
                     *label,
-                    rust!(loop),
+                    quote!(loop),
                     body,
-                    |_| rust!(#position if #ends { break; }),
+                    |_| quote!(#position if #ends { break; }),
                 )
             }
             StmtKind::For {
@@ -63,21 +68,21 @@ impl BodyEmitter<'_> {
                 let low = self.owned(low).at_least(Level::BitOr);
                 let high = self.owned(high).at_least(Level::BitOr);
                 let range = if *high_inclusive {
-                    rust!(#low..=#high)
+                    quote!(#low..=#high)
                 } else {
-                    rust!(#low..#high)
+                    quote!(#low..#high)
                 };
                 let range = if *low_exclusive {
-                    rust!((#range).skip(1))
+                    quote!((#range).skip(1))
                 } else {
                     range
                 };
                 let pattern = self.pattern(*local);
-                self.repeated(*label, rust!(for #pattern in #range), |this| {
+                self.repeated(*label, quote!(for #pattern in #range), |this| {
                     this.block(body)
                 })
             }
-            _ => rust!(),
+            _ => TokenStream::new(),
         }
     }
 
@@ -89,8 +94,8 @@ impl BodyEmitter<'_> {
         condition: Option<&Expr>,
         step: &[Stmt],
         body: &Block,
-    ) -> Tokens {
-        let init: Tokens = init.iter().map(|stmt| self.stmt(stmt)).collect();
+    ) -> TokenStream {
+        let init: TokenStream = init.iter().map(|stmt| self.stmt(stmt)).collect();
         let head = self.head(condition);
         let repeated = self.rounds(label, head, body, |this| {
             step.iter().map(|stmt| this.stmt(stmt)).collect()
@@ -98,8 +103,8 @@ impl BodyEmitter<'_> {
         if init.is_empty() {
             return repeated;
         }
-        let position = condition.map(|it| self.position(it.span));
-        rust!({ #init #position #repeated })
+        let position = condition.map(|it| marker(it.span));
+        quote!({ #init #position #repeated })
     }
 
     fn for_each(
@@ -108,21 +113,21 @@ impl BodyEmitter<'_> {
         (local, conversion): (LocalId, Option<Conversion>),
         collection: &Expr,
         body: &Block,
-    ) -> Tokens {
+    ) -> TokenStream {
         let is_group = matches!(collection.ty, Type::Class(_));
         let collection = if is_group {
             let group = match collection.kind {
-                ExprKind::This => rust!(this),
+                ExprKind::This => quote!(this),
                 _ => self.place(collection).receiver(),
             };
-            rust!(#group.each()?)
+            quote!(#group.each()?)
         } else {
             let collection = self.owned(collection).value();
-            rust!(each(#collection))
+            quote!(each(#collection))
         };
         let pattern = self.pattern(local);
         let Some(conversion) = conversion else {
-            return self.repeated(label, rust!(for #pattern in #collection), |this| {
+            return self.repeated(label, quote!(for #pattern in #collection), |this| {
                 this.block(body)
             });
         };
@@ -130,14 +135,14 @@ impl BodyEmitter<'_> {
         let ty = self.body.locals[local.index()].ty;
         let converted = if conversion == Conversion::Upcast {
             let base = self.class_of(ty);
-            rust!(#name.upcast::<#base>())
+            quote!(#name.upcast::<#base>())
         } else {
             let target = self.ty(ty);
-            rust!(cast::<#target>(#name)?)
+            quote!(cast::<#target>(#name)?)
         };
-        self.repeated(label, rust!(for #name in #collection), |this| {
+        self.repeated(label, quote!(for #name in #collection), |this| {
             let body = this.block(body);
-            rust!(let #pattern = #converted; #body)
+            quote!(let #pattern = #converted; #body)
         })
     }
 
@@ -145,9 +150,9 @@ impl BodyEmitter<'_> {
     fn repeated(
         &mut self,
         label: Label,
-        head: Tokens,
-        body: impl FnOnce(&mut Self) -> Tokens,
-    ) -> Tokens {
+        head: TokenStream,
+        body: impl FnOnce(&mut Self) -> TokenStream,
+    ) -> TokenStream {
         self.scopes.push(Scope::Loop {
             label,
             has_rounds: false,
@@ -155,17 +160,17 @@ impl BodyEmitter<'_> {
         });
         let body = body(self);
         let name = self.leave_scope();
-        rust!(#name #head { in_time(); #body })
+        quote!(#name #head { in_time(); #body })
     }
 
     /// Generates a loop that runs `after` at the end of each iteration, also after a `continue`.
     fn rounds(
         &mut self,
         label: Label,
-        head: Tokens,
+        head: TokenStream,
         body: &Block,
-        after: impl FnOnce(&mut Self) -> Tokens,
-    ) -> Tokens {
+        after: impl FnOnce(&mut Self) -> TokenStream,
+    ) -> TokenStream {
         let has_rounds = continues(body, label);
         self.scopes.push(Scope::Loop {
             label,
@@ -177,14 +182,14 @@ impl BodyEmitter<'_> {
         let after = after(self);
         if has_rounds {
             let round = round(label);
-            rust!(#name #head { in_time(); #round: { #body } #after })
+            quote!(#name #head { in_time(); #round: { #body } #after })
         } else {
-            rust!(#name #head { in_time(); #body #after })
+            quote!(#name #head { in_time(); #body #after })
         }
     }
 
     /// Pops the innermost loop or switch, and returns its label declaration if a jump refers to it.
-    fn leave_scope(&mut self) -> Tokens {
+    fn leave_scope(&mut self) -> TokenStream {
         match self.scopes.pop() {
             Some(
                 Scope::Loop {
@@ -198,21 +203,21 @@ impl BodyEmitter<'_> {
                 },
             ) => {
                 let name = leave(label);
-                rust!(#name:)
+                quote!(#name:)
             }
-            _ => rust!(),
+            _ => TokenStream::new(),
         }
     }
 
     /// Generates a `break` out of the loop or switch with this label.
-    pub(super) fn break_out(&mut self, label: Label) -> Tokens {
+    pub(super) fn break_out(&mut self, label: Label) -> TokenStream {
         let name = leave(label);
         let mut innermost = true;
         for scope in self.scopes.iter_mut().rev() {
             match scope {
                 Scope::Attempt(_) => {
-                    let number = label.0;
-                    return rust!(return Ok(Flow::Break(#number)););
+                    let number = number(label.0);
+                    return quote!(return Ok(Flow::Break(#number)););
                 }
                 Scope::Loop {
                     label: target,
@@ -220,32 +225,32 @@ impl BodyEmitter<'_> {
                     is_named,
                 } if *target == label => {
                     if innermost && !*has_rounds {
-                        return rust!(break;);
+                        return quote!(break;);
                     }
                     *is_named = true;
-                    return rust!(break #name;);
+                    return quote!(break #name;);
                 }
                 Scope::Switch {
                     label: target,
                     is_named,
                 } if *target == label => {
                     *is_named = true;
-                    return rust!(break #name;);
+                    return quote!(break #name;);
                 }
                 Scope::Loop { .. } | Scope::Switch { .. } => innermost = false,
             }
         }
-        rust!()
+        TokenStream::new()
     }
 
     /// Generates a `continue` of the loop with this label.
-    pub(super) fn continue_with(&mut self, label: Label) -> Tokens {
+    pub(super) fn continue_with(&mut self, label: Label) -> TokenStream {
         let mut innermost = true;
         for scope in self.scopes.iter_mut().rev() {
             match scope {
                 Scope::Attempt(_) => {
-                    let number = label.0;
-                    return rust!(return Ok(Flow::Continue(#number)););
+                    let number = number(label.0);
+                    return quote!(return Ok(Flow::Continue(#number)););
                 }
                 Scope::Loop {
                     label: target,
@@ -254,49 +259,54 @@ impl BodyEmitter<'_> {
                 } if *target == label => {
                     if *has_rounds {
                         let round = round(label);
-                        return rust!(break #round;);
+                        return quote!(break #round;);
                     }
                     if innermost {
-                        return rust!(continue;);
+                        return quote!(continue;);
                     }
                     *is_named = true;
                     let name = leave(label);
-                    return rust!(continue #name;);
+                    return quote!(continue #name;);
                 }
                 Scope::Loop { .. } | Scope::Switch { .. } => innermost = false,
             }
         }
-        rust!()
+        TokenStream::new()
     }
 
     /// Generates the pattern that declares a local.
-    pub(super) fn pattern(&self, local: LocalId) -> Tokens {
+    pub(super) fn pattern(&self, local: LocalId) -> TokenStream {
         let declared = &self.body.locals[local.index()];
         let name = &self.locals[local.index()];
         if declared.is_mutable && declared.is_used {
-            rust!(mut #name)
+            quote!(mut #name)
         } else {
-            rust!(#name)
+            quote!(#name)
         }
     }
 
     /// Generates `while condition`, or `loop` if the condition is absent or `true`.
-    fn head(&mut self, condition: Option<&Expr>) -> Tokens {
+    fn head(&mut self, condition: Option<&Expr>) -> TokenStream {
         match condition {
-            None => rust!(loop),
+            None => quote!(loop),
             Some(condition)
                 if matches!(condition.kind, ExprKind::Literal(Literal::Boolean(true))) =>
             {
-                rust!(loop)
+                quote!(loop)
             }
             Some(condition) => {
                 let condition = self.owned(condition).value();
-                rust!(while #condition)
+                quote!(while #condition)
             }
         }
     }
 
-    pub(super) fn switch(&mut self, label: Label, value: &Expr, cases: &[SwitchCase]) -> Tokens {
+    pub(super) fn switch(
+        &mut self,
+        label: Label,
+        value: &Expr,
+        cases: &[SwitchCase],
+    ) -> TokenStream {
         self.switch_with(label, value, cases, Self::block)
     }
 
@@ -306,25 +316,29 @@ impl BodyEmitter<'_> {
         label: Label,
         value: &Expr,
         cases: &[SwitchCase],
-        mut print: impl FnMut(&mut Self, &Block) -> Tokens,
-    ) -> Tokens {
+        mut print: impl FnMut(&mut Self, &Block) -> TokenStream,
+    ) -> TokenStream {
         let (before, selected) = self.selector(value);
         self.scopes.push(Scope::Switch {
             label,
             is_named: false,
         });
-        let mut bodies: Vec<Tokens> = cases.iter().map(|case| print(self, &case.body)).collect();
+        let mut bodies: Vec<TokenStream> =
+            cases.iter().map(|case| print(self, &case.body)).collect();
         let name = self.leave_scope();
         if cases.iter().any(|case| case.falls_through) {
-            let entry = self.selection(value.ty, selected, cases, |number| rust!(#number,));
+            let entry = self.selection(value.ty, selected, cases, |index| {
+                let index = number(index);
+                quote!(#index,)
+            });
             let entry = if cases.len() > PLAIN_CASES_MAX {
-                rust!(std::hint::black_box(#entry))
+                quote!(std::hint::black_box(#entry))
             } else {
                 entry
             };
             let steps = steps(label, cases, bodies);
             let label = leave(label);
-            return rust!({
+            return quote!({
                 #before
                 let entry = #entry;
                 #label: { #steps }
@@ -332,17 +346,17 @@ impl BodyEmitter<'_> {
         }
         let tokens = self.selection(value.ty, selected, cases, |number| {
             let body = bodies.get_mut(number).map(std::mem::take);
-            rust!({ #body })
+            quote!({ #body })
         });
         let tokens = if name.is_empty() {
             tokens
         } else {
-            rust!(#name { #tokens })
+            quote!(#name { #tokens })
         };
         if before.is_empty() {
             tokens
         } else {
-            rust!({ #before #tokens })
+            quote!({ #before #tokens })
         }
     }
 
@@ -351,27 +365,27 @@ impl BodyEmitter<'_> {
     fn selection(
         &self,
         ty: Type,
-        value: Tokens,
+        value: TokenStream,
         cases: &[SwitchCase],
-        mut arm: impl FnMut(usize) -> Tokens,
-    ) -> Tokens {
+        mut arm: impl FnMut(usize) -> TokenStream,
+    ) -> TokenStream {
         // `_` matches everything, so the default goes last. It is omitted if the other cases are
         // exhaustive.
         let takes_all = self.takes_all(ty, cases);
         let default = cases.iter().position(|case| case.is_default);
         let others = (0..cases.len()).filter(|&number| Some(number) != default);
-        let arms: Tokens = others
+        let arms: TokenStream = others
             .chain(default.filter(|_| !takes_all))
             .map(|number| {
                 let (pattern, arm) = (self.case_pattern(&cases[number]), arm(number));
-                rust!(#pattern => #arm)
+                quote!(#pattern => #arm)
             })
             .collect();
         let none = (default.is_none() && !takes_all).then(|| {
             let arm = arm(cases.len());
-            rust!(_ => #arm)
+            quote!(_ => #arm)
         });
-        rust!(match #value { #arms #none })
+        quote!(match #value { #arms #none })
     }
 
     /// Whether the cases other than the default cover every value of an enumeration.
@@ -388,43 +402,43 @@ impl BodyEmitter<'_> {
     }
 
     /// Returns the statements that must precede the `match`, and its scrutinee.
-    fn selector(&mut self, value: &Expr) -> (Tokens, Tokens) {
+    fn selector(&mut self, value: &Expr) -> (TokenStream, TokenStream) {
         if value.ty != Type::String {
-            return (rust!(), self.owned(value).value());
+            return (TokenStream::new(), self.owned(value).value());
         }
         let code = self.owned(value);
         if code.cx == Cx::Unused {
             let place = self.place(value).at_least(Level::Unary);
-            return (rust!(), rust!(&*#place));
+            return (TokenStream::new(), quote!(&*#place));
         }
         // A place in the heap must not stay borrowed while the arms run.
         let tokens = code.value();
-        (rust!(let value = #tokens;), rust!(&*value))
+        (quote!(let value = #tokens;), quote!(&*value))
     }
 
-    fn case_pattern(&self, case: &SwitchCase) -> Tokens {
+    fn case_pattern(&self, case: &SwitchCase) -> TokenStream {
         if case.is_default {
-            return rust!(_);
+            return quote!(_);
         }
         let values = case.values.iter().map(|value| match value {
             Literal::String(text) => string(text),
             Literal::Integer(number) => super::expr::integer(*number, Type::Int).value(),
             other => self.literal(other, Type::Void).value(),
         });
-        separated(values, const { &Token::sign("|") })
+        quote!(#(#values)|*)
     }
 }
 
 /// Generates the cases of a `switch` with fall-through. A case runs if its index is at least
 /// `entry`.
-fn steps(label: Label, cases: &[SwitchCase], bodies: Vec<Tokens>) -> Tokens {
+fn steps(label: Label, cases: &[SwitchCase], bodies: Vec<TokenStream>) -> TokenStream {
     let cases = cases.iter().zip(bodies).zip(0_usize..);
     cases
-        .map(|((case, body), number)| {
+        .map(|((case, body), index)| {
             let label = leave(label);
-            let leave = (!case.falls_through).then(|| rust!(break #label;));
-            let reached = const { &Token::sign("<=") };
-            rust!(if entry #reached #number { #body #leave })
+            let leave = (!case.falls_through).then(|| quote!(break #label;));
+            let index = number(index);
+            quote!(if entry <= #index { #body #leave })
         })
         .collect()
 }
@@ -441,11 +455,11 @@ fn continues(block: &Block, label: Label) -> bool {
 }
 
 /// Returns the Rust label of a loop or switch.
-fn leave(label: Label) -> Tokens {
-    lifetime(&format!("leave_{}", label.0))
+fn leave(label: Label) -> Lifetime {
+    Lifetime::new(&format!("'leave_{}", label.0), Span::call_site())
 }
 
 /// Returns the Rust label of the block that holds one iteration of a loop.
-fn round(label: Label) -> Tokens {
-    lifetime(&format!("round_{}", label.0))
+fn round(label: Label) -> Lifetime {
+    Lifetime::new(&format!("'round_{}", label.0), Span::call_site())
 }

@@ -3,33 +3,47 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use proc_macro2::{Ident, Span};
+
 use super::reserved::{FUNCTIONS, TYPES, is_keyword, is_printed_local};
-use crate::format::Name;
 use crate::ir::{self, ClassId, ClassKind, EnumId, FunctionId, GlobalId, MethodId, ModuleId};
 
 /// The Rust names of a program's items, indexed by their ids.
 pub(super) struct Names {
-    pub modules: Vec<Name>,
-    pub classes: Vec<Name>,
+    pub modules: Vec<Ident>,
+    pub classes: Vec<Ident>,
     /// Names of the plain structs, which all share one module.
-    plain: Vec<Name>,
-    pub enums: Vec<Name>,
-    pub variants: Vec<Vec<Name>>,
-    pub functions: Vec<Name>,
-    pub globals: Vec<Name>,
-    pub fields: Vec<Name>,
-    pub field_constants: Vec<Name>,
-    pub methods: Vec<Name>,
+    plain: Vec<Ident>,
+    pub enums: Vec<Ident>,
+    pub variants: Vec<Vec<Ident>>,
+    pub functions: Vec<Ident>,
+    pub globals: Vec<Ident>,
+    pub fields: Vec<Ident>,
+    pub field_constants: Vec<Ident>,
+    pub methods: Vec<Ident>,
     /// The `new` and `construct` functions of each constructor.
-    pub constructors: Vec<(Name, Name)>,
+    pub constructors: Vec<(Ident, Ident)>,
 }
 
 /// Escapes a name if it is a Rust keyword.
-pub(super) fn ident(name: &str) -> Name {
+pub(super) fn escape(name: &str) -> String {
     match name {
-        "self" | "super" | "crate" | "Self" | "_" => Name::new(&format!("{name}_")),
-        _ if is_keyword(name) => Name::new(&format!("r#{name}")),
-        _ => Name::new(name),
+        "self" | "super" | "crate" | "Self" | "_" => format!("{name}_"),
+        _ if is_keyword(name) => format!("r#{name}"),
+        _ => name.to_owned(),
+    }
+}
+
+/// Returns the identifier for a name, escaped if it is a Rust keyword.
+pub(super) fn ident(name: &str) -> Ident {
+    escaped_ident(&escape(name))
+}
+
+/// Returns the identifier for a name that is already escaped.
+pub(super) fn escaped_ident(name: &str) -> Ident {
+    match name.strip_prefix("r#") {
+        Some(keyword) => Ident::new_raw(keyword, Span::call_site()),
+        None => Ident::new(name, Span::call_site()),
     }
 }
 
@@ -148,7 +162,7 @@ impl Names {
             modules,
             plain: classes
                 .iter()
-                .map(|name| ident(&data.unique(name.as_str())))
+                .map(|name| ident(&data.unique(&name.to_string())))
                 .collect(),
             classes,
             enums: enum_names(program, &mut types),
@@ -204,48 +218,48 @@ impl Names {
         }
     }
 
-    pub(super) fn class(&self, id: ClassId) -> &Name {
+    pub(super) fn class(&self, id: ClassId) -> &Ident {
         &self.classes[id.index()]
     }
 
     /// Returns the name of the plain struct for a class.
-    pub(super) fn plain(&self, id: ClassId) -> &Name {
+    pub(super) fn plain(&self, id: ClassId) -> &Ident {
         &self.plain[id.index()]
     }
 
-    pub(super) fn enumeration(&self, id: EnumId) -> &Name {
+    pub(super) fn enumeration(&self, id: EnumId) -> &Ident {
         &self.enums[id.index()]
     }
 
-    pub(super) fn function(&self, id: FunctionId) -> &Name {
+    pub(super) fn function(&self, id: FunctionId) -> &Ident {
         &self.functions[id.index()]
     }
 
-    pub(super) fn global(&self, id: GlobalId) -> &Name {
+    pub(super) fn global(&self, id: GlobalId) -> &Ident {
         &self.globals[id.index()]
     }
 
     /// Returns the name of a variable's field in the `Globals` struct.
-    pub(super) fn global_field(&self, id: GlobalId) -> Name {
-        ident(&self.globals[id.index()].as_str().to_ascii_lowercase())
+    pub(super) fn global_field(&self, id: GlobalId) -> Ident {
+        ident(&self.globals[id.index()].to_string().to_ascii_lowercase())
     }
 
-    pub(super) fn method(&self, id: MethodId) -> &Name {
+    pub(super) fn method(&self, id: MethodId) -> &Ident {
         &self.methods[id.index()]
     }
 
     /// Returns the name of the function that runs this method without dynamic dispatch.
-    pub(super) fn exact(&self, id: MethodId) -> Name {
-        let name = self.methods[id.index()].as_str();
+    pub(super) fn exact(&self, id: MethodId) -> Ident {
+        let name = self.methods[id.index()].to_string();
         ident(&exact_name(name.trim_start_matches("r#")))
     }
 }
 
-fn module_names(program: &ir::Program, values: &mut [Scope]) -> Vec<Name> {
+fn module_names(program: &ir::Program, values: &mut [Scope]) -> Vec<Ident> {
     let name = |module: &ir::Module| {
         // The root is the crate and needs no name.
         let Some(parent) = module.parent.map(ModuleId::index) else {
-            return Name::new("crate");
+            return escaped_ident("crate");
         };
         let name = match snaked(&module.name) {
             // The generated clients are in a module named `client`.
@@ -257,7 +271,7 @@ fn module_names(program: &ir::Program, values: &mut [Scope]) -> Vec<Name> {
     program.modules.iter().map(name).collect()
 }
 
-fn class_names(program: &ir::Program, types: &mut [Scope]) -> Vec<Name> {
+fn class_names(program: &ir::Program, types: &mut [Scope]) -> Vec<Ident> {
     let name = |class: &ir::Class| match class.kind {
         ClassKind::Predefined(_) => ident(&camel(&class.name)),
         // The name must match the user's Rust code.
@@ -267,12 +281,12 @@ fn class_names(program: &ir::Program, types: &mut [Scope]) -> Vec<Name> {
     program.classes.iter().map(name).collect()
 }
 
-fn enum_names(program: &ir::Program, types: &mut [Scope]) -> Vec<Name> {
+fn enum_names(program: &ir::Program, types: &mut [Scope]) -> Vec<Ident> {
     let name = |item: &ir::Enumeration| unique_type(&mut types[item.module.index()], &item.name);
     program.enums.iter().map(name).collect()
 }
 
-fn variant_names(item: &ir::Enumeration) -> Vec<Name> {
+fn variant_names(item: &ir::Enumeration) -> Vec<Ident> {
     let mut scope = Scope::with(&[]);
     item.variants
         .iter()
@@ -280,7 +294,7 @@ fn variant_names(item: &ir::Enumeration) -> Vec<Name> {
         .collect()
 }
 
-fn function_names(program: &ir::Program, values: &mut [Scope]) -> Vec<Name> {
+fn function_names(program: &ir::Program, values: &mut [Scope]) -> Vec<Ident> {
     let name = |function: &ir::Function| {
         // The generated crate has its own `main`.
         let name = match snaked(&function.name) {
@@ -294,7 +308,7 @@ fn function_names(program: &ir::Program, values: &mut [Scope]) -> Vec<Name> {
 
 /// Names the globals. They share one scope, because the variables of all modules are fields of one
 /// struct.
-fn global_names(program: &ir::Program) -> Vec<Name> {
+fn global_names(program: &ir::Program) -> Vec<Ident> {
     let mut constants = Scope::with(&["PROGRAM", "CODE", "INFO"]);
     let name = |global: &ir::Global| {
         let name = snaked(&global.name).to_ascii_uppercase();
@@ -307,7 +321,7 @@ fn exact_name(name: &str) -> String {
     format!("{}_exact", name.trim_end_matches('_'))
 }
 
-fn unique_type(scope: &mut Scope, name: &str) -> Name {
+fn unique_type(scope: &mut Scope, name: &str) -> Ident {
     let name = camel(name);
     if TYPES.contains(&name.as_str()) {
         return ident(&scope.unique(&format!("{name}Class")));
@@ -322,7 +336,7 @@ fn plain(name: &str) -> &str {
 
 /// Returns the Rust name of each local of a body. Locals with the same name in the source get the
 /// same Rust name, which preserves shadowing.
-pub(super) fn locals(body: &ir::Body) -> Vec<Name> {
+pub(super) fn locals(body: &ir::Body) -> Vec<Ident> {
     let mut chosen: BTreeMap<&str, String> = BTreeMap::new();
     let mut taken = BTreeSet::new();
     body.locals

@@ -4,10 +4,12 @@
 //! inside a state variable, the code takes the element out, changes it and puts it back, so that
 //! only that element is recorded.
 
+use proc_macro2::{Ident, TokenStream};
+use quote::quote;
+
 use super::body::BodyEmitter;
 use super::code::{Code, Cx, Level};
 use super::ty::is_copy;
-use crate::format::{Name, Tokens, commas, rust};
 use crate::ir::{
     AssignOp, BinaryOp, Expr, ExprKind, FieldId, Mutation, Place, PlaceRoot, PlaceStep, StepKind,
     StepOp, Type,
@@ -16,15 +18,15 @@ use crate::ir::{
 /// A place whose object and indexes have been evaluated.
 struct Prepared {
     /// The `let` statements that evaluate the object and the indexes.
-    before: Tokens,
+    before: TokenStream,
     /// The reference to the object that holds the state variable, as in `object.set(…)`.
-    object: Tokens,
+    object: TokenStream,
     /// The index or key of each step. It is empty for the code or message of an `error`.
-    steps: Vec<Tokens>,
+    steps: Vec<TokenStream>,
 }
 
 impl BodyEmitter<'_> {
-    pub(super) fn assign(&mut self, place: &Place, op: AssignOp, value: &Expr) -> Tokens {
+    pub(super) fn assign(&mut self, place: &Place, op: AssignOp, value: &Expr) -> TokenStream {
         if let Some(computed) = self.computed_in_place(place, op, value) {
             return computed;
         }
@@ -40,7 +42,7 @@ impl BodyEmitter<'_> {
             // An array keeps its length.
             (true, Type::Array(_), _) => {
                 let old = self.read(place, &prepared);
-                rust!(#old.assigned(#new)?)
+                quote!(#old.assigned(#new)?)
             }
             _ => new,
         };
@@ -55,7 +57,7 @@ impl BodyEmitter<'_> {
         prepared: &Prepared,
         op: BinaryOp,
         value: (Code, Type),
-    ) -> Tokens {
+    ) -> TokenStream {
         let old = Code::atom(self.read(place, prepared), Cx::Reads);
         let shift = matches!(op, BinaryOp::ShiftLeft | BinaryOp::ShiftRight);
         if shift || !place.ty.is_number() || place.ty == value.1 {
@@ -63,14 +65,14 @@ impl BodyEmitter<'_> {
         }
         let (wide, narrow) = (self.ty(value.1), self.ty(place.ty));
         let old = old.value();
-        let old = Code::fallible(rust!(cast::<#wide>(#old)), Cx::Reads);
+        let old = Code::fallible(quote!(cast::<#wide>(#old)), Cx::Reads);
         let ty = value.1;
         let computed = self.binary(op, (old, ty), value).value();
-        rust!(cast::<#narrow>(#computed)?)
+        quote!(cast::<#narrow>(#computed)?)
     }
 
     /// Generates `++` or `--` as a statement.
-    pub(super) fn step_stmt(&mut self, op: StepOp, place: &Place) -> Tokens {
+    pub(super) fn step_stmt(&mut self, op: StepOp, place: &Place) -> TokenStream {
         if let Some(stepped) = self.stepped_in_place(op, place) {
             return stepped;
         }
@@ -86,7 +88,7 @@ impl BodyEmitter<'_> {
         let new = self.stepped(op, place, &prepared);
         let (value, write) = match op {
             StepOp::IncrementBefore | StepOp::DecrementBefore => {
-                (new, self.write(place, &prepared, rust!(value)))
+                (new, self.write(place, &prepared, quote!(value)))
             }
             StepOp::IncrementAfter | StepOp::DecrementAfter => {
                 let old = self.read(place, &prepared);
@@ -98,11 +100,11 @@ impl BodyEmitter<'_> {
             }
         };
         let before = prepared.before;
-        let tokens = rust!({ #before let value = #value; #write value });
+        let tokens = quote!({ #before let value = #value; #write value });
         Code::new(tokens, Level::Block, Cx::Writes)
     }
 
-    fn stepped(&mut self, op: StepOp, place: &Place, prepared: &Prepared) -> Tokens {
+    fn stepped(&mut self, op: StepOp, place: &Place, prepared: &Prepared) -> TokenStream {
         let old = Code::atom(self.read(place, prepared), Cx::Reads);
         let one = if place.ty.is_integer() {
             super::expr::integer(1, place.ty)
@@ -121,7 +123,7 @@ impl BodyEmitter<'_> {
         place: &Place,
         mutation: Mutation,
         arguments: &[Expr],
-    ) -> Tokens {
+    ) -> TokenStream {
         let prepared = self.prepare(place);
         let arguments: Vec<Code> = arguments.iter().map(|one| self.owned(one)).collect();
         let write = match &place.root {
@@ -139,38 +141,38 @@ impl BodyEmitter<'_> {
 
     /// Generates the evaluation of the object and the indexes of a place.
     fn prepare(&mut self, place: &Place) -> Prepared {
-        let mut before = rust!();
+        let mut before = TokenStream::new();
         let object = match &place.root {
             PlaceRoot::Field(object, field) => {
                 let class = self.program().field(*field).class;
                 match (&object.kind, object.ty == Type::Class(class)) {
-                    (ExprKind::This, true) => rust!(this),
+                    (ExprKind::This, true) => quote!(this),
                     (ExprKind::Local(id), true) => {
                         let name = &self.locals[id.index()];
-                        rust!(#name)
+                        quote!(#name)
                     }
                     (kind, same) => {
                         let value = if same {
                             self.owned(object).value()
                         } else {
                             let receiver = match kind {
-                                ExprKind::This => rust!(this),
+                                ExprKind::This => quote!(this),
                                 _ => self.place(object).receiver(),
                             };
                             let class = self.emitter.class_path(class, self.here);
-                            rust!(#receiver.upcast::<#class>())
+                            quote!(#receiver.upcast::<#class>())
                         };
-                        before.append(rust!(let object = #value;));
-                        rust!(object)
+                        before.extend(quote!(let object = #value;));
+                        quote!(object)
                     }
                 }
             }
             PlaceRoot::Global(_) => {
                 let root = self.emitter.root();
-                before.append(rust!(let object = cx.globals::<#root Globals>()?;));
-                rust!(object)
+                before.extend(quote!(let object = cx.globals::<#root Globals>()?;));
+                quote!(object)
             }
-            PlaceRoot::Local(_) => rust!(),
+            PlaceRoot::Local(_) => TokenStream::new(),
         };
         let last = place.steps.len();
         let steps = place
@@ -190,15 +192,15 @@ impl BodyEmitter<'_> {
                     } else {
                         format!("key_{number}")
                     };
-                    let name = &super::name::ident(&name);
-                    before.append(rust!(let #name = #code;));
+                    let name = super::name::ident(&name);
+                    before.extend(quote!(let #name = #code;));
                     if is_copy(index.ty) {
-                        rust!(#name)
+                        quote!(#name)
                     } else {
-                        rust!(#name.clone())
+                        quote!(#name.clone())
                     }
                 }
-                StepKind::ErrorCode | StepKind::ErrorMessage => rust!(),
+                StepKind::ErrorCode | StepKind::ErrorMessage => TokenStream::new(),
             })
             .collect();
         Prepared {
@@ -209,34 +211,34 @@ impl BodyEmitter<'_> {
     }
 
     /// Generates a read of a prepared place.
-    fn read(&self, place: &Place, prepared: &Prepared) -> Tokens {
+    fn read(&self, place: &Place, prepared: &Prepared) -> TokenStream {
         self.read_steps(place, prepared, place.steps.len())
     }
 
     /// Generates a read of a prepared place, following only its first `count` steps.
-    fn read_steps(&self, place: &Place, prepared: &Prepared, count: usize) -> Tokens {
+    fn read_steps(&self, place: &Place, prepared: &Prepared, count: usize) -> TokenStream {
         let root = match &place.root {
             PlaceRoot::Local(id) => {
                 let name = &self.locals[id.index()];
-                rust!(#name)
+                quote!(#name)
             }
             PlaceRoot::Global(id) => {
                 let (object, name) = (&prepared.object, self.emitter.names.global_field(*id));
-                rust!(#object.read(cx)?.#name)
+                quote!(#object.read(cx)?.#name)
             }
             PlaceRoot::Field(_, field) => {
                 let (object, name) = (&prepared.object, &self.emitter.names.fields[field.index()]);
-                rust!(#object.read(cx)?.#name)
+                quote!(#object.read(cx)?.#name)
             }
         };
         let mut tokens = root;
         let mut ty = place.root_ty;
         for (step, key) in place.steps.iter().zip(&prepared.steps).take(count) {
             tokens = match step.kind {
-                StepKind::Index(_) => rust!(#tokens.at(#key)?),
-                StepKind::Key(_) => rust!(#tokens.get(&#key)?),
-                StepKind::ErrorCode => rust!(#tokens.code),
-                StepKind::ErrorMessage => rust!(#tokens.message),
+                StepKind::Index(_) => quote!(#tokens.at(#key)?),
+                StepKind::Key(_) => quote!(#tokens.get(&#key)?),
+                StepKind::ErrorCode => quote!(#tokens.code),
+                StepKind::ErrorMessage => quote!(#tokens.message),
             };
             ty = step.ty;
         }
@@ -254,18 +256,18 @@ impl BodyEmitter<'_> {
             None => true,
         };
         if is_place && !is_copy(ty) {
-            rust!(#tokens.clone())
+            quote!(#tokens.clone())
         } else {
             tokens
         }
     }
 
     /// Generates the statements that store `new` in a prepared place.
-    fn write(&mut self, place: &Place, prepared: &Prepared, new: Tokens) -> Tokens {
+    fn write(&mut self, place: &Place, prepared: &Prepared, new: TokenStream) -> TokenStream {
         match (&place.root, place.steps.as_slice()) {
             (PlaceRoot::Local(id), []) => {
                 let name = &self.locals[id.index()];
-                rust!(#name = #new;)
+                quote!(#name = #new;)
             }
             (PlaceRoot::Global(id), []) => self.set_global(*id, new),
             (PlaceRoot::Field(_, field), []) => self.set_field(*field, prepared, new),
@@ -277,48 +279,48 @@ impl BodyEmitter<'_> {
         }
     }
 
-    fn set_global(&self, id: crate::ir::GlobalId, new: Tokens) -> Tokens {
+    fn set_global(&self, id: crate::ir::GlobalId, new: TokenStream) -> TokenStream {
         let name = self.emitter.names.global(id);
         let root = self.emitter.root();
-        rust!(object.set(#root Globals::#name, #new, cx)?;)
+        quote!(object.set(#root Globals::#name, #new, cx)?;)
     }
 
-    fn set_field(&self, field: FieldId, prepared: &Prepared, new: Tokens) -> Tokens {
+    fn set_field(&self, field: FieldId, prepared: &Prepared, new: TokenStream) -> TokenStream {
         let object = &prepared.object;
         let constant = self.field_constant(field);
         match self.program().field(field).inverse {
             Some(inverse) => {
                 let inverse = self.field_constant(inverse);
-                rust!(#object.relate(#constant, #inverse, #new, cx)?;)
+                quote!(#object.relate(#constant, #inverse, #new, cx)?;)
             }
-            None => rust!(#object.set(#constant, #new, cx)?;),
+            None => quote!(#object.set(#constant, #new, cx)?;),
         }
     }
 
-    fn edit_field(&self, field: FieldId, prepared: &Prepared, edit: Tokens) -> Tokens {
+    fn edit_field(&self, field: FieldId, prepared: &Prepared, edit: TokenStream) -> TokenStream {
         let object = &prepared.object;
         let constant = self.field_constant(field);
         match self.program().field(field).inverse {
             Some(inverse) => {
                 let inverse = self.field_constant(inverse);
-                rust!(#object.relate_by(#constant, #inverse, #edit, cx)?;)
+                quote!(#object.relate_by(#constant, #inverse, #edit, cx)?;)
             }
-            None => rust!(#object.edit(#constant, #edit, cx)?;),
+            None => quote!(#object.edit(#constant, #edit, cx)?;),
         }
     }
 
     /// Returns the path of a field's constant, such as `Track::CALLSIGN`.
-    fn field_constant(&self, field: FieldId) -> Tokens {
+    fn field_constant(&self, field: FieldId) -> TokenStream {
         let class = self
             .emitter
             .class_path(self.program().field(field).class, self.here);
         let name = &self.emitter.names.field_constants[field.index()];
-        rust!(#class::#name)
+        quote!(#class::#name)
     }
 
     /// Generates a change to a nested part of a variable. Each level is taken out, changed and put
     /// back.
-    fn change(&mut self, place: &Place, prepared: &Prepared, change: Change) -> Tokens {
+    fn change(&mut self, place: &Place, prepared: &Prepared, change: Change) -> TokenStream {
         let depth = match &change {
             Change::Part(_) => place.steps.len(),
             Change::Call(_) => place.steps.len() + 1,
@@ -329,28 +331,28 @@ impl BodyEmitter<'_> {
             (0, _) => super::name::ident("whole"),
             (level, _) => super::name::ident(&format!("part_{level}")),
         };
-        let mut tokens = rust!();
+        let mut tokens = TokenStream::new();
         if !matches!(place.root, PlaceRoot::Local(_)) {
             let (whole, value) = (holder(0), self.read_steps(place, prepared, 0));
             // A collection that is updated by a recorded edit is not modified through this
             // variable.
             let is_logged_here = matches!(place.root, PlaceRoot::Field(..))
                 && place.steps.first().is_some_and(is_logged);
-            let mutable = (!is_logged_here).then(|| rust!(mut));
-            tokens.append(rust!(let #mutable #whole = #value;));
+            let mutable = (!is_logged_here).then(|| quote!(mut));
+            tokens.extend(quote!(let #mutable #whole = #value;));
         }
         for level in 1..depth {
             let (outer, inner) = (holder(level - 1), holder(level));
             let (step, key) = (&place.steps[level - 1], &prepared.steps[level - 1]);
             let part = taken(&step.kind, &outer, key);
-            tokens.append(rust!(let mut #inner = #part;));
+            tokens.extend(quote!(let mut #inner = #part;));
         }
         let mut new = match change {
             Change::Part(new) => new,
             Change::Call(call) => {
                 let inner = &holder(depth - 1);
-                tokens.append(rust!(#inner.#call;));
-                rust!(#inner)
+                tokens.extend(quote!(#inner.#call;));
+                quote!(#inner)
             }
         };
         let puts = place.steps.len();
@@ -361,27 +363,27 @@ impl BodyEmitter<'_> {
                 && is_logged(step)
             {
                 let edit = edit_of_part(step, prepared, new);
-                tokens.append(self.edit_field(*field, prepared, edit));
-                return rust!({ #tokens });
+                tokens.extend(self.edit_field(*field, prepared, edit));
+                return quote!({ #tokens });
             }
-            tokens.append(put_back(&step.kind, outer, key, new));
-            new = rust!(#outer);
+            tokens.extend(put_back(&step.kind, outer, key, new));
+            new = quote!(#outer);
         }
         match &place.root {
             PlaceRoot::Local(_) => {
                 if depth > 1 {
-                    rust!({ #tokens })
+                    quote!({ #tokens })
                 } else {
                     tokens
                 }
             }
             PlaceRoot::Global(id) => {
-                let set = self.set_global(*id, rust!(whole));
-                rust!({ #tokens #set })
+                let set = self.set_global(*id, quote!(whole));
+                quote!({ #tokens #set })
             }
             PlaceRoot::Field(_, field) => {
-                let set = self.set_field(*field, prepared, rust!(whole));
-                rust!({ #tokens #set })
+                let set = self.set_field(*field, prepared, quote!(whole));
+                quote!({ #tokens #set })
             }
         }
     }
@@ -390,37 +392,37 @@ impl BodyEmitter<'_> {
 /// The change to the innermost part of a place.
 enum Change {
     /// Replaces the part with this value.
-    Part(Tokens),
+    Part(TokenStream),
     /// Calls this method on the part. The tokens include a `?` if the call needs one.
-    Call(Tokens),
+    Call(TokenStream),
 }
 
 /// Generates a copy of one part of `holder`.
-fn taken(kind: &StepKind, holder: &Name, key: &Tokens) -> Tokens {
+fn taken(kind: &StepKind, holder: &Ident, key: &TokenStream) -> TokenStream {
     match kind {
-        StepKind::Index(_) => rust!(#holder.at(#key)?),
-        StepKind::Key(_) => rust!(#holder.get(&#key)?),
-        StepKind::ErrorCode => rust!(#holder.code),
-        StepKind::ErrorMessage => rust!(#holder.message.clone()),
+        StepKind::Index(_) => quote!(#holder.at(#key)?),
+        StepKind::Key(_) => quote!(#holder.get(&#key)?),
+        StepKind::ErrorCode => quote!(#holder.code),
+        StepKind::ErrorMessage => quote!(#holder.message.clone()),
     }
 }
 
 /// Generates the statement that stores a part back in `holder`.
-fn put_back(kind: &StepKind, holder: &Name, key: &Tokens, part: Tokens) -> Tokens {
+fn put_back(kind: &StepKind, holder: &Ident, key: &TokenStream, part: TokenStream) -> TokenStream {
     match kind {
-        StepKind::Index(_) => rust!(#holder.put(#key, #part)?;),
-        StepKind::Key(_) => rust!(#holder.set(#key, #part);),
-        StepKind::ErrorCode => rust!(#holder.code = #part;),
-        StepKind::ErrorMessage => rust!(#holder.message = #part;),
+        StepKind::Index(_) => quote!(#holder.put(#key, #part)?;),
+        StepKind::Key(_) => quote!(#holder.set(#key, #part);),
+        StepKind::ErrorCode => quote!(#holder.code = #part;),
+        StepKind::ErrorMessage => quote!(#holder.message = #part;),
     }
 }
 
 /// Wraps the statements in a block if `before` declares variables, to limit their scope.
-fn scoped(before: Tokens, statements: Tokens) -> Tokens {
+fn scoped(before: TokenStream, statements: TokenStream) -> TokenStream {
     if before.is_empty() {
         statements
     } else {
-        rust!({ #before #statements })
+        quote!({ #before #statements })
     }
 }
 
@@ -430,36 +432,35 @@ fn is_logged(step: &PlaceStep) -> bool {
 }
 
 /// Generates the recorded edit that stores a value in an element of a collection.
-fn edit_of_part(step: &PlaceStep, prepared: &Prepared, new: Tokens) -> Tokens {
+fn edit_of_part(step: &PlaceStep, prepared: &Prepared, new: TokenStream) -> TokenStream {
     let key = prepared.steps.first();
     match step.kind {
-        StepKind::Index(_) => rust!(ListEdit::Put(#key, #new)),
-        _ => rust!(MapEdit::Set(#key, #new)),
+        StepKind::Index(_) => quote!(ListEdit::Put(#key, #new)),
+        _ => quote!(MapEdit::Set(#key, #new)),
     }
 }
 
 /// Generates a mutation as a recorded edit.
-fn edit(mutation: Mutation, arguments: Vec<Tokens>) -> Tokens {
+fn edit(mutation: Mutation, arguments: Vec<TokenStream>) -> TokenStream {
     let name = match mutation {
-        Mutation::ListAppend => rust!(ListEdit::Append),
-        Mutation::ListInsert => rust!(ListEdit::Insert),
-        Mutation::ListRemove => rust!(ListEdit::Remove),
-        Mutation::ListClear => rust!(ListEdit::Clear),
-        Mutation::SetInsert => rust!(SetEdit::Insert),
-        Mutation::SetRemove => rust!(SetEdit::Remove),
-        Mutation::SetClear => rust!(SetEdit::Clear),
-        Mutation::BagInsert => rust!(BagEdit::Insert),
-        Mutation::BagRemove => rust!(BagEdit::Remove),
-        Mutation::BagClear => rust!(BagEdit::Clear),
-        Mutation::MapSet => rust!(MapEdit::Set),
-        Mutation::MapRemove => rust!(MapEdit::Remove),
-        Mutation::MapClear => rust!(MapEdit::Clear),
+        Mutation::ListAppend => quote!(ListEdit::Append),
+        Mutation::ListInsert => quote!(ListEdit::Insert),
+        Mutation::ListRemove => quote!(ListEdit::Remove),
+        Mutation::ListClear => quote!(ListEdit::Clear),
+        Mutation::SetInsert => quote!(SetEdit::Insert),
+        Mutation::SetRemove => quote!(SetEdit::Remove),
+        Mutation::SetClear => quote!(SetEdit::Clear),
+        Mutation::BagInsert => quote!(BagEdit::Insert),
+        Mutation::BagRemove => quote!(BagEdit::Remove),
+        Mutation::BagClear => quote!(BagEdit::Clear),
+        Mutation::MapSet => quote!(MapEdit::Set),
+        Mutation::MapRemove => quote!(MapEdit::Remove),
+        Mutation::MapClear => quote!(MapEdit::Clear),
     };
     if arguments.is_empty() {
         name
     } else {
-        let arguments = commas(arguments);
-        rust!(#name(#arguments))
+        quote!(#name(#(#arguments),*))
     }
 }
 
@@ -469,24 +470,24 @@ fn change(mutation: Mutation, arguments: Vec<Code>) -> Change {
         mutation,
         Mutation::SetRemove | Mutation::BagRemove | Mutation::MapRemove
     );
-    let arguments = commas(arguments.into_iter().map(|argument| {
+    let arguments = arguments.into_iter().map(|argument| {
         if by_reference {
             argument.reference()
         } else {
             argument.value()
         }
-    }));
+    });
     Change::Call(match mutation {
-        Mutation::ListAppend => rust!(append(#arguments)),
-        Mutation::ListInsert => rust!(insert(#arguments)?),
-        Mutation::ListRemove => rust!(remove(#arguments)?),
-        Mutation::SetInsert | Mutation::BagInsert => rust!(insert(#arguments)),
+        Mutation::ListAppend => quote!(append(#(#arguments),*)),
+        Mutation::ListInsert => quote!(insert(#(#arguments),*)?),
+        Mutation::ListRemove => quote!(remove(#(#arguments),*)?),
+        Mutation::SetInsert | Mutation::BagInsert => quote!(insert(#(#arguments),*)),
         Mutation::SetRemove | Mutation::BagRemove | Mutation::MapRemove => {
-            rust!(remove(#arguments))
+            quote!(remove(#(#arguments),*))
         }
-        Mutation::MapSet => rust!(set(#arguments)),
+        Mutation::MapSet => quote!(set(#(#arguments),*)),
         Mutation::ListClear | Mutation::SetClear | Mutation::BagClear | Mutation::MapClear => {
-            rust!(clear())
+            quote!(clear())
         }
     })
 }

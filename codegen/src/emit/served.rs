@@ -1,17 +1,20 @@
 //! Server classes: the dispatch from a call number to a constructor or method, and the registration
 //! with the runtime.
 
+use proc_macro2::{Ident, TokenStream};
+use quote::quote;
+
 use super::Emitter;
 use super::arguments::{types, values};
-use crate::format::{Name, Tokens, commas, rust, string};
+use super::literal::{number, string};
 use crate::ir::{Body, ClassId, MethodId, ModuleId, Type};
 
 impl Emitter<'_> {
     /// Generates the implementation of `Served`.
-    pub(super) fn served(&self, id: ClassId) -> Tokens {
+    pub(super) fn served(&self, id: ClassId) -> TokenStream {
         let class = self.program.class(id);
         let name = self.names.class(id);
-        let constructors: Tokens = class
+        let constructors: TokenStream = class
             .constructors
             .iter()
             .map(|&constructor| {
@@ -19,12 +22,12 @@ impl Emitter<'_> {
                 let (new, _) = &self.names.constructors[constructor.index()];
                 let (take, arguments) =
                     self.take(&self.program.constructor(constructor).body, class.module);
-                rust! {
+                quote! {
                     #name::#call => { #take #name::#new(#(#arguments,)* cx) }
                 }
             })
             .collect();
-        let methods: Tokens = self
+        let methods: TokenStream = self
             .program
             .public_methods(id)
             .into_iter()
@@ -41,25 +44,24 @@ impl Emitter<'_> {
                     self.names.method(own).clone()
                 };
                 let this = if own_declared.class == id {
-                    rust!(this)
+                    quote!(this)
                 } else {
-                    let own_path = own_path.clone();
-                    rust!(&this.upcast::<#own_path>())
+                    quote!(&this.upcast::<#own_path>())
                 };
                 let (take, arguments) = self.take(&declared.body, class.module);
-                let run = rust!(#own_path::#run(#this, #(#arguments,)* cx)?);
+                let run = quote!(#own_path::#run(#this, #(#arguments,)* cx)?);
                 let answer = if declared.result == Type::Void {
-                    rust!(#run; answer(&(), cx))
+                    quote!(#run; answer(&(), cx))
                 } else {
-                    rust!(let result = #run; answer(&result, cx))
+                    quote!(let result = #run; answer(&result, cx))
                 };
-                rust! {
+                quote! {
                     #path::#call => { #take #answer }
                 }
             })
             .collect();
         let (constructor, method) = (chosen(constructors), chosen(methods));
-        rust! {
+        quote! {
             impl Served for #name {
                 fn construct_served(call: &Call<'_>, cx: &mut Context) -> Outcome<Ref<Self>> {
                     #constructor
@@ -73,22 +75,22 @@ impl Emitter<'_> {
     }
 
     /// Returns the statement that decodes the arguments of a call, and the variables that it binds.
-    fn take(&self, body: &Body, here: ModuleId) -> (Tokens, Vec<Name>) {
-        let names: Vec<Name> = (1..=body.parameters)
+    fn take(&self, body: &Body, here: ModuleId) -> (TokenStream, Vec<Ident>) {
+        let names: Vec<Ident> = (1..=body.parameters)
             .map(|number| super::name::ident(&format!("argument_{number}")))
             .collect();
         if names.is_empty() {
-            return (rust!(), names);
+            return (TokenStream::new(), names);
         }
         let declared = body
             .parameter_ids()
             .map(|id| self.ty(body.locals[id.index()].ty, here));
         let (pattern, types) = (values(&names), types(declared));
-        (rust!(let #pattern: #types = call.arguments(cx)?;), names)
+        (quote!(let #pattern: #types = call.arguments(cx)?;), names)
     }
 
     /// Generates the `ServerClass` that registers a server class with the runtime.
-    pub(super) fn registration(&self, id: ClassId) -> Tokens {
+    pub(super) fn registration(&self, id: ClassId) -> TokenStream {
         let class = self.program.class(id);
         let source = string(&self.source_name(&class.name, class.module));
         let path = &self.class_path(id, ModuleId::at(0));
@@ -101,7 +103,7 @@ impl Emitter<'_> {
                 .any(|&field| self.holds_external(self.program.field(field).ty, 0))
         });
         let calls_rust = class.calls_rust;
-        let (code, was) = (class.code, commas(self.former_names(id)));
+        let (code, was) = (number(class.code), self.former_names(id));
         let queries = self
             .program
             .public_methods(id)
@@ -115,36 +117,35 @@ impl Emitter<'_> {
             .map(|id| {
                 let name = string(&self.program.method(id).name);
                 let call = self.call_path(id);
-                rust!((#name, #call))
+                quote!((#name, #call))
             });
-        let queries = commas(queries);
         let methods = self.program.public_methods(id).into_iter();
         let open = methods.filter(|&id| calls_servers && !self.program.method(id).reads_only());
-        let first_calls = commas(open.map(|id| {
-            let (call, number) = (self.call_path(id), FIRST_METHOD_CALL + id.index());
-            rust!((#number, #call))
-        }));
-        rust! {
+        let first_calls = open.map(|id| {
+            let (call, number) = (self.call_path(id), number(FIRST_METHOD_CALL + id.index()));
+            quote!((#number, #call))
+        });
+        quote! {
             ServerClass {
                 name: #source,
-                was: &[#was],
+                was: &[#(#was),*],
                 calls_servers: #calls_servers,
                 calls_rust: #calls_rust,
                 code: #code,
                 unreplicable: #unreplicable,
                 blank: || ServerObject::<#path>::boxed(&CODE),
-                queries: &[#queries],
+                queries: &[#(#queries),*],
                 calls: #path::INFO.calls,
-                first_calls: &[#first_calls],
+                first_calls: &[#(#first_calls),*],
             }
         }
     }
 
     /// Returns the path, from the root module, of the constant that holds a method's call number.
-    fn call_path(&self, id: MethodId) -> Tokens {
+    fn call_path(&self, id: MethodId) -> TokenStream {
         let class = self.class_path(self.program.method(id).class, ModuleId::at(0));
         let call = self.method_call(id);
-        rust!(#class::#call)
+        quote!(#class::#call)
     }
 
     /// Whether values of a type can contain `extern` objects.
@@ -165,11 +166,11 @@ impl Emitter<'_> {
 const FIRST_METHOD_CALL: usize = 1000;
 
 /// Generates a `match` on the call number that rejects unknown calls.
-fn chosen(arms: Tokens) -> Tokens {
+fn chosen(arms: TokenStream) -> TokenStream {
     if arms.is_empty() {
-        return rust!(Err(call.unknown()));
+        return quote!(Err(call.unknown()));
     }
-    rust! {
+    quote! {
         match call.number {
             #arms
             _ => Err(call.unknown()),

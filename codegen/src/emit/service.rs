@@ -12,14 +12,17 @@ mod types;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cmsl_parser::Sources;
+use proc_macro2::{Ident, TokenStream};
+use quote::quote;
 
-use super::Emitter;
 use super::client::unique;
 use super::embed::begin;
 use super::external::elsewhere;
 use super::item::Contents;
+use super::literal::documentation;
 use super::name::{Names, ident};
-use crate::format::{Name, Tokens, documentation, rust};
+use super::print::InvalidRust;
+use super::{Emitter, on_large_stack};
 use crate::ir::{ClassId, EnumId, Program};
 use raises::Raises;
 pub use raises::raised_by_servers;
@@ -35,8 +38,8 @@ pub enum Derives {
 }
 
 impl Derives {
-    pub(super) fn attribute(self) -> Option<Tokens> {
-        (self == Self::Serde).then(|| rust!(#[derive(serde::Serialize, serde::Deserialize)]))
+    pub(super) fn attribute(self) -> Option<TokenStream> {
+        (self == Self::Serde).then(|| quote!(#[derive(serde::Serialize, serde::Deserialize)]))
     }
 }
 
@@ -45,34 +48,47 @@ struct Service<'a> {
     emitter: &'a Emitter<'a>,
     program: &'a Program,
     raises: Raises,
-    enums: Vec<Name>,
+    enums: Vec<Ident>,
     /// The name of the struct for each class, or of the client for a server class.
-    classes: Vec<Name>,
+    classes: Vec<Ident>,
     /// The name of the error enum for each server class.
-    errors: BTreeMap<ClassId, Name>,
+    errors: BTreeMap<ClassId, Ident>,
 }
 
 /// Generates the program as the module `name`, which must be included at the root of a crate.
 ///
 /// # Errors
 /// Fails only if the compiler has a bug.
-#[must_use]
-pub fn service(program: &Program, sources: &Sources, name: &str, derives: Derives) -> String {
+pub fn service(
+    program: &Program,
+    sources: &Sources,
+    name: &str,
+    derives: Derives,
+) -> Result<String, InvalidRust> {
+    on_large_stack(|| module_text(program, sources, name, derives))
+}
+
+fn module_text(
+    program: &Program,
+    sources: &Sources,
+    name: &str,
+    derives: Derives,
+) -> Result<String, InvalidRust> {
     let module = ident(name);
     let emitter = Emitter {
         program,
         names: Names::of(program),
         contents: Contents::of(program),
-        module: Some(rust!(#module::program)),
+        module: Some(quote!(#module::program)),
         derives,
     };
     let service = Service::of(&emitter);
     let mut printer = begin(name, service.about(name));
-    printer.begin_module(&rust!(#[doc(hidden)] pub mod program));
+    printer.begin_module(quote!(#[doc(hidden)] pub mod program));
     let positions = emitter.included(name, sources, &mut printer);
     emitter.data_module(emitter.external_data(), &mut printer);
-    printer.items(&positions);
-    printer.items(&rust! {
+    printer.items(positions);
+    printer.items(quote! {
         pub mod client {
             use cmsl_runtime::prelude::*;
 
@@ -81,24 +97,24 @@ pub fn service(program: &Program, sources: &Sources, name: &str, derives: Derive
         }
     });
     printer.end_module();
-    printer.items(&service.imports());
-    printer.items(&entries());
+    printer.items(service.imports());
+    printer.items(entries());
     let mut passed = BTreeSet::new();
     for id in emitter.server_classes() {
-        printer.items(&service.client(id));
-        printer.items(&service.error_enum(id));
+        printer.items(service.client(id));
+        printer.items(service.error_enum(id));
         service.passed_by(id, &mut passed);
     }
     for id in passed {
-        printer.items(&service.structure(id));
+        printer.items(service.structure(id));
     }
     printer.end_module();
-    printer.finish().0
+    Ok(printer.finish()?.0)
 }
 
 /// Generates the functions that start a host or connect to a cluster.
-fn entries() -> Tokens {
-    rust! {
+fn entries() -> TokenStream {
+    quote! {
         /// Returns a builder for a host that runs in this process. Configure it, then call
         /// `.spawn().await`.
         pub fn host(name: impl std::convert::Into<String>) -> embed::HostBuilder {
@@ -129,11 +145,15 @@ impl<'a> Service<'a> {
         let mut taken = Vec::new();
         let mut take = |name: &str| ident(&unique(name, &mut taken));
         let all = (0..program.classes.len()).map(ClassId::at);
-        let mut classes: Vec<Name> = all.map(|id| take(names.plain(id).as_str())).collect();
-        let enums = names.enums.iter().map(|name| take(name.as_str())).collect();
+        let mut classes: Vec<Ident> = all.map(|id| take(&names.plain(id).to_string())).collect();
+        let enums = names
+            .enums
+            .iter()
+            .map(|name| take(&name.to_string()))
+            .collect();
         let mut errors = BTreeMap::new();
         for id in emitter.server_classes() {
-            let name = names.plain(id).as_str();
+            let name = names.plain(id);
             classes[id.index()] = take(&format!("{name}Client"));
             errors.insert(id, take(&format!("{name}Error")));
         }
@@ -147,7 +167,7 @@ impl<'a> Service<'a> {
         }
     }
 
-    fn about(&self, name: &str) -> Tokens {
+    fn about(&self, name: &str) -> TokenStream {
         let mut text = format!("Hosts and clients for the program `{name}`.");
         if let Some(&id) = self.errors.keys().next() {
             let found = self.example_of_finding(id);
@@ -164,19 +184,19 @@ impl<'a> Service<'a> {
         documentation(text.lines())
     }
 
-    fn imports(&self) -> Tokens {
+    fn imports(&self) -> TokenStream {
         let enums = self.enums.iter().enumerate().map(|(index, name)| {
             let path = self.emitter.enum_path(EnumId::at(index), elsewhere());
-            rust!(#[doc(inline)] pub use #path as #name;)
+            quote!(#[doc(inline)] pub use #path as #name;)
         });
-        let enums: Tokens = enums.collect();
+        let enums: TokenStream = enums.collect();
         let data = self.program.has_externals().then(|| {
-            rust!(
+            quote!(
                 #[doc(inline)]
                 pub use program::data;
             )
         });
-        rust! {
+        quote! {
             use cmsl_runtime::embed;
             pub use cmsl_runtime::embed::Call;
             pub use cmsl_runtime::embed::common::*;

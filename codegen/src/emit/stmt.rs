@@ -1,12 +1,16 @@
 //! Statements.
 
+use proc_macro2::TokenStream;
+use quote::quote;
+
 use super::body::BodyEmitter;
-use crate::format::{Tokens, rust, string};
+use super::literal::string;
+use super::print::marker;
 use crate::ir::{Block, Builtin, Expr, ExprKind, LocalId, Stmt, StmtKind, Type};
 
 impl BodyEmitter<'_> {
     /// Generates the statements of a block, without braces.
-    pub(super) fn block(&mut self, block: &Block) -> Tokens {
+    pub(super) fn block(&mut self, block: &Block) -> TokenStream {
         block
             .statements
             .iter()
@@ -14,16 +18,16 @@ impl BodyEmitter<'_> {
             .collect()
     }
 
-    pub(super) fn stmt(&mut self, stmt: &Stmt) -> Tokens {
-        let position = self.position(stmt.span);
+    pub(super) fn stmt(&mut self, stmt: &Stmt) -> TokenStream {
+        let position = marker(stmt.span);
         let tokens = self.unplaced(stmt);
         if tokens.is_empty() {
             return tokens;
         }
-        rust!(#position #tokens)
+        quote!(#position #tokens)
     }
 
-    fn unplaced(&mut self, stmt: &Stmt) -> Tokens {
+    fn unplaced(&mut self, stmt: &Stmt) -> TokenStream {
         match &stmt.kind {
             StmtKind::Declare {
                 local,
@@ -39,7 +43,7 @@ impl BodyEmitter<'_> {
             } => self.mutate(place, *mutation, arguments),
             StmtKind::Block(block) => {
                 let block = self.block(block);
-                rust!({ #block })
+                quote!({ #block })
             }
             StmtKind::If {
                 condition,
@@ -62,49 +66,54 @@ impl BodyEmitter<'_> {
             StmtKind::Try { body, catches } => self.attempt(body, catches),
             StmtKind::Throw(object) => {
                 let raised = self.thrown(object);
-                rust!(return Err(#raised);)
+                quote!(return Err(#raised);)
             }
-            StmtKind::Rethrow => rust!(return Err(raised.clone());),
+            StmtKind::Rethrow => quote!(return Err(raised.clone());),
             StmtKind::Assert { condition, text } => {
                 let condition = self.owned(condition).value();
                 let text = string(text);
-                rust!(assertion(#condition, #text)?;)
+                quote!(assertion(#condition, #text)?;)
             }
             StmtKind::Delete(server) => {
                 let server = self.borrowed_from_outside(server).value();
-                rust!(delete(#server, cx)?;)
+                quote!(delete(#server, cx)?;)
             }
         }
     }
 
-    fn declare(&mut self, local: LocalId, length: Option<&Expr>, init: Option<&Expr>) -> Tokens {
+    fn declare(
+        &mut self,
+        local: LocalId,
+        length: Option<&Expr>,
+        init: Option<&Expr>,
+    ) -> TokenStream {
         let declared = &self.body.locals[local.index()];
         let name = self.locals[local.index()].clone();
         let ty = self.ty(declared.ty);
-        let mutable = (declared.is_mutable && declared.is_used).then(|| rust!(mut));
+        let mutable = (declared.is_mutable && declared.is_used).then(|| quote!(mut));
         let value = match (init, length) {
             (Some(init), Some(length)) => {
                 let length = self.owned(length).value();
                 let init = self.owned(init).value();
-                rust!(Array::new(#length)?.assigned(#init)?)
+                quote!(Array::new(#length)?.assigned(#init)?)
             }
             (Some(init), None) => self.owned(init).value(),
             (None, Some(length)) => {
                 let length = self.owned(length).value();
-                rust!(Array::new(#length)?)
+                quote!(Array::new(#length)?)
             }
             (None, None) => self.emitter.zero(declared.ty),
         };
         let inferred = init.is_some_and(shows_its_type) && length.is_none();
         if inferred {
-            rust!(let #mutable #name = #value;)
+            quote!(let #mutable #name = #value;)
         } else {
-            rust!(let #mutable #name: #ty = #value;)
+            quote!(let #mutable #name: #ty = #value;)
         }
     }
 
     /// Generates an expression statement, whose value is discarded.
-    fn effect(&mut self, expr: &Expr) -> Tokens {
+    fn effect(&mut self, expr: &Expr) -> TokenStream {
         if let ExprKind::Step(op, place) = &expr.kind {
             return self.step_stmt(*op, place);
         }
@@ -119,17 +128,22 @@ impl BodyEmitter<'_> {
                 | ExprKind::Builtin(Builtin::Sleep, _)
         );
         if expr.ty == Type::Void || (is_call && is_fallible) {
-            rust!(#tokens;)
+            quote!(#tokens;)
         } else {
-            rust!(let _ = #tokens;)
+            quote!(let _ = #tokens;)
         }
     }
 
-    fn conditional(&mut self, condition: &Expr, then: &Block, otherwise: Option<&Block>) -> Tokens {
+    fn conditional(
+        &mut self,
+        condition: &Expr,
+        then: &Block,
+        otherwise: Option<&Block>,
+    ) -> TokenStream {
         let condition = self.owned(condition).value();
         let then = self.block(then);
         match otherwise {
-            None => rust!(if #condition { #then }),
+            None => quote!(if #condition { #then }),
             Some(block) => {
                 if let [
                     Stmt {
@@ -141,31 +155,31 @@ impl BodyEmitter<'_> {
                     let chained = self.unplaced(&block.statements[0]);
                     // The next condition is on the line that closes this branch, so its marker goes
                     // at the end of the branch.
-                    let position = self.position(block.statements[0].span);
+                    let position = marker(block.statements[0].span);
                     let position = (!then.is_empty()).then_some(position);
-                    return rust!(if #condition { #then #position } else #chained);
+                    return quote!(if #condition { #then #position } else #chained);
                 }
                 let otherwise = self.block(block);
-                rust!(if #condition { #then } else { #otherwise })
+                quote!(if #condition { #then } else { #otherwise })
             }
         }
     }
 
     /// Generates the `Outcome` that `return value` yields.
-    pub(super) fn result_of(&mut self, value: Option<&Expr>) -> Tokens {
+    pub(super) fn result_of(&mut self, value: Option<&Expr>) -> TokenStream {
         let Some(value) = value else {
-            return rust!(Ok(()));
+            return quote!(Ok(()));
         };
         if let (ExprKind::Local(id), true) = (&value.kind, self.may_move()) {
             let name = &self.locals[id.index()];
-            return rust!(Ok(#name));
+            return quote!(Ok(#name));
         }
         self.owned(value).outcome()
     }
 
-    pub(super) fn thrown(&mut self, object: &Expr) -> Tokens {
+    pub(super) fn thrown(&mut self, object: &Expr) -> TokenStream {
         let object = self.borrowed_from_outside(object).value();
-        rust!(throw(#object, cx))
+        quote!(throw(#object, cx))
     }
 }
 

@@ -1,14 +1,16 @@
 //! Rust types, and the paths of items relative to a module.
 
+use proc_macro2::TokenStream;
+use quote::quote;
+
 use super::Emitter;
-use crate::format::{Tokens, rust};
 use crate::ir::{ClassId, ClassKind, EnumId, ModuleId, Type};
 
 impl Emitter<'_> {
     /// Returns the path prefix with which code in module `here` refers to an item in module `item`.
-    pub(super) fn prefix(&self, item: ModuleId, here: ModuleId) -> Tokens {
+    pub(super) fn prefix(&self, item: ModuleId, here: ModuleId) -> TokenStream {
         if item == here {
-            return rust!();
+            return TokenStream::new();
         }
         let mut path = Vec::new();
         let mut next = Some(item);
@@ -18,94 +20,94 @@ impl Emitter<'_> {
         }
         let mut tokens = self.root();
         for name in path.into_iter().rev() {
-            tokens.append(rust!(#name::));
+            tokens.extend(quote!(#name::));
         }
         tokens
     }
 
     /// Returns the path prefix of the program's root module.
-    pub(super) fn root(&self) -> Tokens {
-        match self.module.clone() {
-            Some(module) => rust!(crate::#module::),
-            None => rust!(crate::),
+    pub(super) fn root(&self) -> TokenStream {
+        match &self.module {
+            Some(module) => quote!(crate::#module::),
+            None => quote!(crate::),
         }
     }
 
     /// Returns the path of the struct for a class.
-    pub(super) fn class_path(&self, id: ClassId, here: ModuleId) -> Tokens {
+    pub(super) fn class_path(&self, id: ClassId, here: ModuleId) -> TokenStream {
         let class = self.program.class(id);
         let name = self.names.class(id);
         match class.kind {
-            ClassKind::Predefined(_) => rust!(#name),
-            ClassKind::External => rust!(crate::externs::#name),
+            ClassKind::Predefined(_) => quote!(#name),
+            ClassKind::External => quote!(crate::externs::#name),
             ClassKind::Ordinary | ClassKind::Server => {
                 let prefix = self.prefix(class.module, here);
-                rust!(#prefix #name)
+                quote!(#prefix #name)
             }
         }
     }
 
     /// Returns the path of an enumeration.
-    pub(super) fn enum_path(&self, id: EnumId, here: ModuleId) -> Tokens {
+    pub(super) fn enum_path(&self, id: EnumId, here: ModuleId) -> TokenStream {
         let prefix = self.prefix(self.program.enumeration(id).module, here);
         let name = self.names.enumeration(id);
-        rust!(#prefix #name)
+        quote!(#prefix #name)
     }
 
     /// Returns the Rust type that represents `ty`.
-    pub(super) fn ty(&self, ty: Type, here: ModuleId) -> Tokens {
+    pub(super) fn ty(&self, ty: Type, here: ModuleId) -> TokenStream {
         let inner = |id| self.ty(self.program.types.at(id), here);
         match ty {
-            Type::Void | Type::Poison | Type::Null => rust!(()),
-            Type::Boolean => rust!(bool),
-            Type::Char => rust!(char),
-            Type::Octet => rust!(u8),
-            Type::Short => rust!(i16),
-            Type::Int => rust!(i32),
-            Type::Long => rust!(i64),
-            Type::UnsignedShort => rust!(u16),
-            Type::UnsignedInt => rust!(u32),
-            Type::UnsignedLong => rust!(u64),
-            Type::Float => rust!(f32),
-            Type::Double => rust!(f64),
-            Type::String => rust!(Text),
-            Type::Date => rust!(Date),
-            Type::Time => rust!(Time),
-            Type::Timestamp => rust!(Timestamp),
-            Type::Interval => rust!(Interval),
-            Type::Host => rust!(Host),
-            Type::Error => rust!(Error),
+            Type::Void | Type::Poison | Type::Null => quote!(()),
+            Type::Boolean => quote!(bool),
+            Type::Char => quote!(char),
+            Type::Octet => quote!(u8),
+            Type::Short => quote!(i16),
+            Type::Int => quote!(i32),
+            Type::Long => quote!(i64),
+            Type::UnsignedShort => quote!(u16),
+            Type::UnsignedInt => quote!(u32),
+            Type::UnsignedLong => quote!(u64),
+            Type::Float => quote!(f32),
+            Type::Double => quote!(f64),
+            Type::String => quote!(Text),
+            Type::Date => quote!(Date),
+            Type::Time => quote!(Time),
+            Type::Timestamp => quote!(Timestamp),
+            Type::Interval => quote!(Interval),
+            Type::Host => quote!(Host),
+            Type::Error => quote!(Error),
             Type::Enum(id) => self.enum_path(id, here),
             Type::Class(id) => {
                 let path = self.class_path(id, here);
                 match self.program.class(id).kind {
-                    ClassKind::External => rust!(Extern<#path>),
-                    _ => rust!(Ref<#path>),
+                    ClassKind::External => quote!(Extern<#path>),
+                    _ => quote!(Ref<#path>),
                 }
             }
             Type::Set(id) => {
                 let item = inner(id);
-                rust!(Set<#item>)
+                quote!(Set<#item>)
             }
             Type::Bag(id) => {
                 let item = inner(id);
-                rust!(Bag<#item>)
+                quote!(Bag<#item>)
             }
             Type::List(id) => {
                 let item = inner(id);
-                rust!(List<#item>)
+                quote!(List<#item>)
             }
             Type::Map(key, value) => {
                 let (key, value) = (inner(key), inner(value));
-                rust!(Map<#key, #value>)
+                quote!(Map<#key, #value>)
             }
             Type::Array(id) => {
                 let item = inner(id);
-                rust!(Array<#item>)
+                quote!(Array<#item>)
             }
             Type::Future(id) => {
                 let item = inner(id);
-                rust!(Future<#item>)
+                quote!(Future<#item>)
             }
         }
     }

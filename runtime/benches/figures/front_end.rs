@@ -67,6 +67,7 @@ fn compile(corpus: &str) -> Result<usize, String> {
         ));
     }
     let program = program.ok_or("the corpus produced no program")?;
-    let (files, _) = cmsl_codegen::package(&program, &loaded.sources, "corpus");
+    let (files, _) = cmsl_codegen::package(&program, &loaded.sources, "corpus")
+        .map_err(|why| why.to_string())?;
     Ok(files.values().map(String::len).sum())
 }

@@ -227,7 +227,7 @@ fn emit(
     path: &Path,
 ) -> (cmsl_codegen::emit::Emitted, Vec<String>) {
     let name = path.file_stem().unwrap().to_string_lossy();
-    let rust = cmsl_codegen::emit::emit(program, sources, &name);
+    let rust = cmsl_codegen::emit::emit(program, sources, &name).unwrap();
     let servers = rust
         .main
         .split("ServerClass {\n")

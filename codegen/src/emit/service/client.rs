@@ -1,10 +1,13 @@
 //! The typed client of a server class, with its documentation.
 
+use proc_macro2::{Ident, TokenStream};
+use quote::quote;
+
 use super::Service;
 use crate::emit::client::unique;
 use crate::emit::external::elsewhere;
+use crate::emit::literal::{documentation, string};
 use crate::emit::name::{ident, snake};
-use crate::format::{Name, Tokens, commas, documentation, rust, string};
 use crate::ir::{Body, ClassId, ConstructorId, MethodId, Type};
 
 /// Names of the functions that every client has, apart from those that create a server.
@@ -16,10 +19,10 @@ const LOCALS: [&str; 3] = ["cluster", "server_name", "arguments"];
 #[derive(Default)]
 struct Parameters {
     /// The lifetime parameter for borrowed objects, if there are any.
-    generics: Tokens,
-    declared: Vec<Tokens>,
+    generics: TokenStream,
+    declared: Vec<TokenStream>,
     /// The closure that encodes the arguments.
-    write: Tokens,
+    write: TokenStream,
     /// The arguments as written in the documentation example.
     shown: Vec<String>,
 }
@@ -50,17 +53,17 @@ impl Service<'_> {
         parameters.all(|local| self.emitter.is_plain(local.ty))
     }
 
-    pub(super) fn client(&self, id: ClassId) -> Tokens {
+    pub(super) fn client(&self, id: ClassId) -> TokenStream {
         let (name, about) = (&self.classes[id.index()], self.about_client(id));
         let path = &self.emitter.class_path(id, elsewhere());
         let mut taken = OWN.map(str::to_owned).to_vec();
         let constructors = self.constructors(id).into_iter();
-        let created: Tokens = constructors.map(|id| self.create(id, &mut taken)).collect();
+        let created: TokenStream = constructors.map(|id| self.create(id, &mut taken)).collect();
         let (methods, variants) = (self.methods(id).into_iter(), self.variants(id));
-        let methods: Tokens = methods
+        let methods: TokenStream = methods
             .map(|method| self.method(id, method, &variants, &mut taken))
             .collect();
-        rust! {
+        quote! {
             #about
             #[derive(Clone, Debug)]
             pub struct #name {
@@ -111,7 +114,7 @@ impl Service<'_> {
     /// Returns the line of a documentation example that obtains a client.
     pub(super) fn example_of_finding(&self, class: ClassId) -> String {
         let (client, name) = (
-            self.classes[class.index()].as_str(),
+            &self.classes[class.index()],
             &self.program.class(class).name,
         );
         let Some(&id) = self.constructors(class).first() else {
@@ -123,7 +126,7 @@ impl Service<'_> {
         format!("let client = {client}::find_or_{create}({arguments}).tolerance(1).await?;")
     }
 
-    fn about_client(&self, id: ClassId) -> Tokens {
+    fn about_client(&self, id: ClassId) -> TokenStream {
         let class = self.program.class(id);
         let (own, name, example) = (
             class.documentation.join("\n"),
@@ -153,7 +156,7 @@ impl Service<'_> {
         documentation(text.trim_start().lines())
     }
 
-    fn create(&self, id: ConstructorId, taken: &mut Vec<String>) -> Tokens {
+    fn create(&self, id: ConstructorId, taken: &mut Vec<String>) -> TokenStream {
         let constructor = self.program.constructor(id);
         let Parameters {
             generics,
@@ -166,21 +169,18 @@ impl Service<'_> {
         let name = self.emitter.create_name(id);
         let create = ident(&unique(&name, taken));
         let find_or_create = ident(&unique(&format!("find_or_{name}"), taken));
-        let docs = &crate::emit::item::documentation(&constructor.documentation);
-        let after = |first: Tokens| commas([first].into_iter().chain(declared.clone()));
-        let named = after(rust!(cluster: &embed::Cluster, server_name: &str));
-        let unnamed = after(rust!(cluster: &embed::Cluster));
-        rust! {
+        let docs = &documentation(&constructor.documentation);
+        quote! {
             /// Finds the server with this name, or creates it with the properties set before
             /// `.await`. Waits up to a minute for the cluster and for enough hosts.
             #docs
-            pub fn #find_or_create #generics(#named) -> embed::Creation<Self> {
+            pub fn #find_or_create #generics(cluster: &embed::Cluster, server_name: &str #(, #declared)*) -> embed::Creation<Self> {
                 embed::Creation::with(cluster, Some(server_name), #path::#call, #write)
             }
 
             /// Creates a server. Set its properties on the result before `.await`.
             #docs
-            pub fn #create #generics(#unnamed) -> embed::Creation<Self> {
+            pub fn #create #generics(cluster: &embed::Cluster #(, #declared)*) -> embed::Creation<Self> {
                 embed::Creation::with(cluster, None, #path::#call, #write)
             }
         }
@@ -190,9 +190,9 @@ impl Service<'_> {
         &self,
         class: ClassId,
         id: MethodId,
-        variants: &[(ClassId, Name)],
+        variants: &[(ClassId, Ident)],
         taken: &mut Vec<String>,
-    ) -> Tokens {
+    ) -> TokenStream {
         let method = self.program.method(id);
         let Parameters {
             generics,
@@ -205,22 +205,21 @@ impl Service<'_> {
             other => format!("{}_{}", snake(&method.name), other + 1),
         };
         let (name, errors) = (ident(&unique(&name, taken)), &self.errors[&class]);
-        let example = format!("client.{}({})", name.as_str(), shown.join(", "));
-        let about = self.about_method(id, &example, errors.as_str(), variants);
-        let declared = commas([rust!(&self)].into_iter().chain(declared));
+        let example = format!("client.{name}({})", shown.join(", "));
+        let about = self.about_method(id, &example, errors, variants);
         let (value, owned) = (
             self.emitter.ty(method.result, elsewhere()),
             self.owned(method.result),
         );
         let result = match method.result {
-            Type::Class(_) => rust!(Option<#owned>),
+            Type::Class(_) => quote!(Option<#owned>),
             _ => owned,
         };
         let owner = self.emitter.class_path(method.class, elsewhere());
         let (call, source) = (self.emitter.method_call(id), string(&method.name));
-        rust! {
+        quote! {
             #about
-            pub fn #name #generics(#declared) -> Call<#result, #errors> {
+            pub fn #name #generics(&self #(, #declared)*) -> Call<#result, #errors> {
                 self.remote.call::<#value, _, _>(#source, #owner::#call, #write)
             }
         }
@@ -230,15 +229,15 @@ impl Service<'_> {
         &self,
         id: MethodId,
         call: &str,
-        errors: &str,
-        variants: &[(ClassId, Name)],
-    ) -> Tokens {
+        errors: &Ident,
+        variants: &[(ClassId, Ident)],
+    ) -> TokenStream {
         let method = self.program.method(id);
         let mut text = method.documentation.join("\n");
         let raised = variants
             .iter()
             .filter(|(class, _)| self.raises.by(id).any(|other| other == *class));
-        let raised = raised.map(|(_, name)| format!("\n- [`{errors}::{}`]", name.as_str()));
+        let raised = raised.map(|(_, name)| format!("\n- [`{errors}::{name}`]"));
         let conditions = method.pre.iter().map(|pre| {
             let condition = pre.text.split_whitespace().collect::<Vec<_>>().join(" ");
             format!("\n- [`{errors}::PreconditionFailed`] unless `{condition}`")
@@ -265,37 +264,37 @@ impl Service<'_> {
     }
 
     fn parameters(&self, body: &Body) -> Parameters {
-        let (mut all, mut pushed) = (Parameters::default(), rust!());
+        let (mut all, mut pushed) = (Parameters::default(), TokenStream::new());
         let mut taken = LOCALS.map(str::to_owned).to_vec();
         for local in body.locals.iter().take(body.parameters) {
-            let name = &ident(&unique(&snake(&local.name), &mut taken));
+            let name = ident(&unique(&snake(&local.name), &mut taken));
             let owned = self.owned(local.ty);
             let (ty, passed, borrow) = match local.ty {
-                Type::String => (rust!(impl std::convert::AsRef<str>), rust!(&#name), ""),
+                Type::String => (quote!(impl std::convert::AsRef<str>), quote!(&#name), ""),
                 Type::List(id) | Type::Bag(id) => {
                     let item = self.owned(self.program.types.at(id));
-                    (rust!(&[#item]), rust!(#name), "&")
+                    (quote!(&[#item]), quote!(#name), "&")
                 }
-                Type::Set(_) | Type::Map(..) => (rust!(&#owned), rust!(#name), "&"),
+                Type::Set(_) | Type::Map(..) => (quote!(&#owned), quote!(#name), "&"),
                 Type::Class(_) => {
-                    all.generics = rust!(<'a>);
+                    all.generics = quote!(<'a>);
                     (
-                        rust!(impl std::convert::Into<Option<&'a #owned>>),
-                        rust!(&#name.into()),
+                        quote!(impl std::convert::Into<Option<&'a #owned>>),
+                        quote!(&#name.into()),
                         "&",
                     )
                 }
-                _ => (owned, rust!(&#name), ""),
+                _ => (owned, quote!(&#name), ""),
             };
             let value = self.emitter.ty(local.ty, elsewhere());
-            pushed.append(rust!(arguments.push::<#value>(#passed)?;));
-            all.declared.push(rust!(#name: #ty));
-            all.shown.push(format!("{borrow}{}", name.as_str()));
+            pushed.extend(quote!(arguments.push::<#value>(#passed)?;));
+            all.declared.push(quote!(#name: #ty));
+            all.shown.push(format!("{borrow}{name}"));
         }
         all.write = if pushed.is_empty() {
-            rust!(|_| Ok(()))
+            quote!(|_| Ok(()))
         } else {
-            rust!(|arguments| { #pushed Ok(()) })
+            quote!(|arguments| { #pushed Ok(()) })
         };
         all
     }

@@ -3,17 +3,19 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use proc_macro2::{Ident, TokenStream};
+use quote::quote;
+
 use super::Service;
 use crate::emit::client::unique;
-use crate::emit::item;
+use crate::emit::literal::{documentation, string};
 use crate::emit::name::ident;
-use crate::format::{Name, Tokens, documentation, rust, string};
 use crate::ir::ClassId;
 
 impl Service<'_> {
     /// Returns the program's exception classes that the methods of a class can raise, with their
     /// variant names. Derived classes come before their bases.
-    pub(super) fn variants(&self, class: ClassId) -> Vec<(ClassId, Name)> {
+    pub(super) fn variants(&self, class: ClassId) -> Vec<(ClassId, Ident)> {
         let methods = self.methods(class).into_iter();
         let raised: BTreeSet<ClassId> = methods.flat_map(|id| self.raises.by(id)).collect();
         // The names of the other fixed variants are reserved, so no class can have them.
@@ -21,7 +23,7 @@ impl Service<'_> {
         let named = |id: ClassId| {
             (
                 id,
-                ident(&unique(self.classes[id.index()].as_str(), &mut taken)),
+                ident(&unique(&self.classes[id.index()].to_string(), &mut taken)),
             )
         };
         let mut variants: Vec<_> = raised.into_iter().map(named).collect();
@@ -29,28 +31,25 @@ impl Service<'_> {
         variants
     }
 
-    pub(super) fn error_enum(&self, class: ClassId) -> Tokens {
+    pub(super) fn error_enum(&self, class: ClassId) -> TokenStream {
         let name = &self.errors[&class];
-        let client = self.classes[class.index()].as_str();
-        let about =
-            documentation([format!("The error of a call through a [`{client}`].").as_str()]);
-        let (mut declared, mut caught, mut shown) = (rust!(), rust!(), rust!());
+        let client = &self.classes[class.index()];
+        let about = documentation([format!("The error of a call through a [`{client}`].")]);
+        let (mut declared, mut caught, mut shown) =
+            (TokenStream::new(), TokenStream::new(), TokenStream::new());
         for (id, variant) in &self.variants(class) {
             let (class, data) = (self.program.class(*id), &self.classes[id.index()]);
-            let (docs, source) = (
-                item::documentation(&class.documentation),
-                string(&class.name),
-            );
-            declared.append(rust!(#docs #variant(#data),));
-            caught.append(rust! {
+            let (docs, source) = (documentation(&class.documentation), string(&class.name));
+            declared.extend(quote!(#docs #variant(#data),));
+            caught.extend(quote! {
                 if let Some(exception) = from.caught(raised) {
                     return Some(Self::#variant(exception));
                 }
             });
-            shown.append(rust!(Self::#variant(exception) => generated::describe(#source, &exception.message, f),));
+            shown.extend(quote!(Self::#variant(exception) => generated::describe(#source, &exception.message, f),));
         }
         let traits = traits(name, shown);
-        rust! {
+        quote! {
             #about
             #[derive(Clone, Debug, PartialEq)]
             pub enum #name {
@@ -86,8 +85,8 @@ impl Service<'_> {
 
 /// Generates the `From`, `Display` and `Error` implementations. `shown` holds the `Display` arms
 /// for the program's own exceptions.
-fn traits(name: &Name, shown: Tokens) -> Tokens {
-    rust! {
+fn traits(name: &Ident, shown: TokenStream) -> TokenStream {
+    quote! {
         impl std::convert::From<embed::Failure> for #name {
             fn from(failure: embed::Failure) -> Self {
                 match generated::Kind::of(&failure) {

@@ -3,26 +3,28 @@
 
 use std::collections::BTreeSet;
 
+use proc_macro2::TokenStream;
+use quote::quote;
+
 use super::Service;
 use crate::emit::external::elsewhere;
-use crate::emit::item;
-use crate::format::{Tokens, commas, documentation, rust};
+use crate::emit::literal::documentation;
 use crate::ir::{ClassId, ClassKind, FieldId, Type};
 
 impl Service<'_> {
     /// Returns the owned Rust type, which is used for results and for the elements of collections.
-    pub(super) fn owned(&self, ty: Type) -> Tokens {
+    pub(super) fn owned(&self, ty: Type) -> TokenStream {
         let inner = |id| self.owned(self.program.types.at(id));
         match ty {
-            Type::Timestamp => rust!(std::time::SystemTime),
-            Type::Interval | Type::Time => rust!(std::time::Duration),
+            Type::Timestamp => quote!(std::time::SystemTime),
+            Type::Interval | Type::Time => quote!(std::time::Duration),
             Type::Enum(id) => {
                 let name = &self.enums[id.index()];
-                rust!(#name)
+                quote!(#name)
             }
             Type::Class(id) => {
                 let name = &self.classes[id.index()];
-                rust!(#name)
+                quote!(#name)
             }
             Type::Array(_) => self.emitter.data_type(ty),
             _ => crate::emit::external::collection(ty, inner)
@@ -60,38 +62,31 @@ impl Service<'_> {
         fields
     }
 
-    pub(super) fn structure(&self, id: ClassId) -> Tokens {
+    pub(super) fn structure(&self, id: ClassId) -> TokenStream {
         let (name, class) = (&self.classes[id.index()], self.program.class(id));
         let docs = if class.documentation.is_empty() {
-            documentation([format!("A copy of an object of class `{}`.", class.name).as_str()])
+            documentation([format!("A copy of an object of class `{}`.", class.name)])
         } else {
-            item::documentation(&class.documentation)
+            documentation(&class.documentation)
         };
-        let (mut declared, mut zeros) = (rust!(), Vec::new());
+        let (mut declared, mut zeros) = (TokenStream::new(), Vec::new());
         for id in self.fields(id) {
             let (name, field) = (
                 &self.emitter.names.fields[id.index()],
                 self.program.field(id),
             );
-            let (docs, ty) = (
-                item::documentation(&field.documentation),
-                self.owned(field.ty),
-            );
-            declared.append(match field.ty {
-                Type::Class(_) => rust!(#docs pub #name: Option<Box<#ty>>,),
-                _ => rust!(#docs pub #name: #ty,),
+            let (docs, ty) = (documentation(&field.documentation), self.owned(field.ty));
+            declared.extend(match field.ty {
+                Type::Class(_) => quote!(#docs pub #name: Option<Box<#ty>>,),
+                _ => quote!(#docs pub #name: #ty,),
             });
             zeros.push(match field.ty {
-                Type::Timestamp => rust!(#name: std::time::UNIX_EPOCH),
-                _ => rust!(#name: Default::default()),
+                Type::Timestamp => quote!(#name: std::time::UNIX_EPOCH),
+                _ => quote!(#name: Default::default()),
             });
         }
-        let (derives, zeros, copied) = (
-            self.emitter.derives.attribute(),
-            commas(zeros),
-            self.copied(id),
-        );
-        rust! {
+        let (derives, copied) = (self.emitter.derives.attribute(), self.copied(id));
+        quote! {
             #docs
             #[derive(Clone, Debug, PartialEq)]
             #derives
@@ -99,7 +94,7 @@ impl Service<'_> {
 
             impl Default for #name {
                 fn default() -> Self {
-                    Self { #zeros }
+                    Self { #(#zeros),* }
                 }
             }
 
@@ -108,32 +103,32 @@ impl Service<'_> {
     }
 
     /// Generates the conversions between an object and its struct.
-    fn copied(&self, class: ClassId) -> Tokens {
-        let (mut read, mut written) = (Vec::new(), rust!());
+    fn copied(&self, class: ClassId) -> TokenStream {
+        let (mut read, mut written) = (Vec::new(), TokenStream::new());
         for id in self.fields(class) {
             let (name, owner) = (
                 &self.emitter.names.fields[id.index()],
                 self.program.field(id).class,
             );
             let bases = self.program.ancestry(class).take_while(|&id| id != owner);
-            let bases: Tokens = bases.map(|_| rust!(base.)).collect();
-            read.push(rust!(#name: from.copy(&object.#bases #name)?));
+            let bases: TokenStream = bases.map(|_| quote!(base.)).collect();
+            read.push(quote!(#name: from.copy(&object.#bases #name)?));
             let owner = self.emitter.class_path(owner, elsewhere());
             let constant = &self.emitter.names.field_constants[id.index()];
-            written.append(rust! {
+            written.extend(quote! {
                 let value = generated::ToValue::to_value(&self.#name, cx)?;
                 object.set(#owner::#constant, value, cx)?;
             });
         }
-        let (name, read) = (&self.classes[class.index()], commas(read));
+        let name = &self.classes[class.index()];
         let path = self.emitter.class_path(class, elsewhere());
-        rust! {
+        quote! {
             impl generated::Copied for #name {
                 type Class = #path;
 
                 fn copy(object: &Ref<Self::Class>, from: &mut generated::Copying<'_>) -> Outcome<Self> {
                     let object = std::clone::Clone::clone(object.read(from.cx)?);
-                    Ok(Self { #read })
+                    Ok(Self { #(#read),* })
                 }
 
                 fn make(&self, cx: &mut Context) -> Outcome<Ref<Self::Class>> {

@@ -1,4 +1,4 @@
-//! The program `service`, as Rust.
+//! Generated from the CMSL program `service`.
 
 mod positions;
 
@@ -41,12 +41,15 @@ pub struct Part {
 }
 
 impl Class for Part {
-    const INFO: ClassInfo = ClassInfo::of::<Part>("part").with(&[
-        ("name", "string"),
-        ("sizes", "list<long>"),
-        ("next", "part"),
-        ("around", "part[3]"),
-    ]);
+    const INFO: ClassInfo = ClassInfo::of::<Part>("part")
+        .with(
+            &[
+                ("name", "string"),
+                ("sizes", "list<long>"),
+                ("next", "part"),
+                ("around", "part[3]"),
+            ],
+        );
 
     fn attributes<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute)) {
         each(&self.name);
@@ -64,15 +67,28 @@ impl Class for Part {
 }
 
 impl Part {
-    pub const NAME: Field<Part, Text> = Field::new(0, |this| &this.name, |this| &mut this.name);
-    pub const SIZES: Field<Part, List<i64>> =
-        Field::new(1, |this| &this.sizes, |this| &mut this.sizes);
-    pub const NEXT: Field<Part, Ref<Part>> =
-        Field::new(2, |this| &this.next, |this| &mut this.next);
-    pub const AROUND: Field<Part, Array<Ref<Part>>> =
-        Field::new(3, |this| &this.around, |this| &mut this.around);
+    pub const NAME: Field<Part, Text> = Field::new(
+        0,
+        |this| &this.name,
+        |this| &mut this.name,
+    );
+    pub const SIZES: Field<Part, List<i64>> = Field::new(
+        1,
+        |this| &this.sizes,
+        |this| &mut this.sizes,
+    );
+    pub const NEXT: Field<Part, Ref<Part>> = Field::new(
+        2,
+        |this| &this.next,
+        |this| &mut this.next,
+    );
+    pub const AROUND: Field<Part, Array<Ref<Part>>> = Field::new(
+        3,
+        |this| &this.around,
+        |this| &mut this.around,
+    );
 
-    /// The object before its constructor runs.
+    /// Returns the object as it is before its constructor runs.
     fn initial(_cx: &mut Context) -> Outcome<Self> {
         Ok(Self {
             name: Text::default(),
@@ -89,7 +105,7 @@ impl Part {
         Ok(this)
     }
 
-    /// Runs the constructor for an object of this class or of one derived from it.
+    /// Runs the constructor on an object of this class or of a derived class.
     pub fn construct(this: &Ref<Part>, name: Text, cx: &mut Context) -> Outcome<()> {
         this.set(Part::NAME, name.clone(), cx)?;
         Ok(())
@@ -98,19 +114,22 @@ impl Part {
 
 #[derive(Clone, Default)]
 pub struct Wheel {
-    /// The class it derives from.
+    /// The state of the base class.
     pub base: Part,
     pub radius: f64,
 }
 
 impl Class for Wheel {
-    const INFO: ClassInfo = ClassInfo::of::<Wheel>("wheel").with(&[
-        ("name", "string"),
-        ("sizes", "list<long>"),
-        ("next", "part"),
-        ("around", "part[3]"),
-        ("radius", "double"),
-    ]);
+    const INFO: ClassInfo = ClassInfo::of::<Wheel>("wheel")
+        .with(
+            &[
+                ("name", "string"),
+                ("sizes", "list<long>"),
+                ("next", "part"),
+                ("around", "part[3]"),
+                ("radius", "double"),
+            ],
+        );
 
     fn base(&self) -> Option<&dyn Object> {
         Some(&self.base)
@@ -132,10 +151,13 @@ impl Class for Wheel {
 }
 
 impl Wheel {
-    pub const RADIUS: Field<Wheel, f64> =
-        Field::new(4, |this| &this.radius, |this| &mut this.radius);
+    pub const RADIUS: Field<Wheel, f64> = Field::new(
+        4,
+        |this| &this.radius,
+        |this| &mut this.radius,
+    );
 
-    /// The object before its constructor runs.
+    /// Returns the object as it is before its constructor runs.
     fn initial(cx: &mut Context) -> Outcome<Self> {
         Ok(Self {
             base: Part::initial(cx)?,
@@ -150,8 +172,13 @@ impl Wheel {
         Ok(this)
     }
 
-    /// Runs the constructor for an object of this class or of one derived from it.
-    pub fn construct(this: &Ref<Wheel>, name: Text, radius: f64, cx: &mut Context) -> Outcome<()> {
+    /// Runs the constructor on an object of this class or of a derived class.
+    pub fn construct(
+        this: &Ref<Wheel>,
+        name: Text,
+        radius: f64,
+        cx: &mut Context,
+    ) -> Outcome<()> {
         Part::construct(&this.upcast::<Part>(), name.clone(), cx)?;
         this.set(Wheel::RADIUS, radius, cx)?;
         Ok(())
@@ -160,14 +187,14 @@ impl Wheel {
 
 #[derive(Clone, Default)]
 pub struct Full {
-    /// The class it derives from.
+    /// The state of the base class.
     pub base: Exception,
     pub limit: i32,
 }
 
 impl Class for Full {
-    const INFO: ClassInfo =
-        ClassInfo::of::<Full>("full").with(&[("message", "string"), ("limit", "int")]);
+    const INFO: ClassInfo = ClassInfo::of::<Full>("full")
+        .with(&[("message", "string"), ("limit", "int")]);
 
     fn base(&self) -> Option<&dyn Object> {
         Some(&self.base)
@@ -189,7 +216,11 @@ impl Class for Full {
 }
 
 impl Full {
-    pub const LIMIT: Field<Full, i32> = Field::new(1, |this| &this.limit, |this| &mut this.limit);
+    pub const LIMIT: Field<Full, i32> = Field::new(
+        1,
+        |this| &this.limit,
+        |this| &mut this.limit,
+    );
 
     pub fn new(limit: i32, cx: &mut Context) -> Outcome<Ref<Full>> {
         let this = cx.create(Full::default());
@@ -197,7 +228,7 @@ impl Full {
         Ok(this)
     }
 
-    /// Runs the constructor for an object of this class or of one derived from it.
+    /// Runs the constructor on an object of this class or of a derived class.
     pub fn construct(this: &Ref<Full>, limit: i32, cx: &mut Context) -> Outcome<()> {
         this.set(Full::LIMIT, limit, cx)?;
         Ok(())
@@ -231,46 +262,52 @@ pub struct Store {
 
 impl Class for Store {
     const INFO: ClassInfo = ClassInfo::of::<Store>("store")
-        .with(&[
-            ("title", "string"),
-            ("limit", "int"),
-            ("parts", "list<part>"),
-            ("names", "set<string>"),
-            ("last", "part"),
-            ("k", "kind {small, large, huge}"),
-            ("counts", "map<string, int>"),
-            ("letters", "set<char>"),
-            ("numbers", "bag<short>"),
-            ("day", "date"),
-            ("hour", "time"),
-            ("moment", "timestamp"),
-            ("pause", "interval"),
-            ("truth", "boolean"),
-            ("bits", "octet"),
-            ("positive", "unsigned int"),
-            ("most", "unsigned long"),
-            ("real", "float"),
-            ("reason", "error"),
-            ("grid", "int[4]"),
-            ("other", "store"),
-        ])
-        .with_parameters(&[
-            (Store::CALL_NEW, &["title", "limit"]),
-            (Store::CALL_ADD, &["name", "radius"]),
-            (Store::CALL_NOTE, &["k", "counts", "letters", "numbers"]),
-            (Store::CALL_TIMES, &["d", "t", "at", "length"]),
-            (Store::CALL_VALUES, &["b", "o", "u", "v", "w", "f", "e"]),
-        ])
-        .with_calls(&[
-            ("store", Store::CALL_NEW),
-            ("add", Store::CALL_ADD),
-            ("take", Store::CALL_TAKE),
-            ("note", Store::CALL_NOTE),
-            ("times", Store::CALL_TIMES),
-            ("values", Store::CALL_VALUES),
-            ("all", Store::CALL_ALL),
-            ("self", Store::CALL_SELF_),
-        ]);
+        .with(
+            &[
+                ("title", "string"),
+                ("limit", "int"),
+                ("parts", "list<part>"),
+                ("names", "set<string>"),
+                ("last", "part"),
+                ("k", "kind {small, large, huge}"),
+                ("counts", "map<string, int>"),
+                ("letters", "set<char>"),
+                ("numbers", "bag<short>"),
+                ("day", "date"),
+                ("hour", "time"),
+                ("moment", "timestamp"),
+                ("pause", "interval"),
+                ("truth", "boolean"),
+                ("bits", "octet"),
+                ("positive", "unsigned int"),
+                ("most", "unsigned long"),
+                ("real", "float"),
+                ("reason", "error"),
+                ("grid", "int[4]"),
+                ("other", "store"),
+            ],
+        )
+        .with_parameters(
+            &[
+                (Store::CALL_NEW, &["title", "limit"]),
+                (Store::CALL_ADD, &["name", "radius"]),
+                (Store::CALL_NOTE, &["k", "counts", "letters", "numbers"]),
+                (Store::CALL_TIMES, &["d", "t", "at", "length"]),
+                (Store::CALL_VALUES, &["b", "o", "u", "v", "w", "f", "e"]),
+            ],
+        )
+        .with_calls(
+            &[
+                ("store", Store::CALL_NEW),
+                ("add", Store::CALL_ADD),
+                ("take", Store::CALL_TAKE),
+                ("note", Store::CALL_NOTE),
+                ("times", Store::CALL_TIMES),
+                ("values", Store::CALL_VALUES),
+                ("all", Store::CALL_ALL),
+                ("self", Store::CALL_SELF_),
+            ],
+        );
 
     fn attributes<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute)) {
         each(&self.title);
@@ -322,44 +359,113 @@ impl Class for Store {
 }
 
 impl Store {
-    pub const TITLE: Field<Store, Text> = Field::new(0, |this| &this.title, |this| &mut this.title);
-    pub const LIMIT: Field<Store, i32> = Field::new(1, |this| &this.limit, |this| &mut this.limit);
-    pub const PARTS: Field<Store, List<Ref<Part>>> =
-        Field::new(2, |this| &this.parts, |this| &mut this.parts);
-    pub const NAMES: Field<Store, Set<Text>> =
-        Field::new(3, |this| &this.names, |this| &mut this.names);
-    pub const LAST: Field<Store, Ref<Part>> =
-        Field::new(4, |this| &this.last, |this| &mut this.last);
+    pub const TITLE: Field<Store, Text> = Field::new(
+        0,
+        |this| &this.title,
+        |this| &mut this.title,
+    );
+    pub const LIMIT: Field<Store, i32> = Field::new(
+        1,
+        |this| &this.limit,
+        |this| &mut this.limit,
+    );
+    pub const PARTS: Field<Store, List<Ref<Part>>> = Field::new(
+        2,
+        |this| &this.parts,
+        |this| &mut this.parts,
+    );
+    pub const NAMES: Field<Store, Set<Text>> = Field::new(
+        3,
+        |this| &this.names,
+        |this| &mut this.names,
+    );
+    pub const LAST: Field<Store, Ref<Part>> = Field::new(
+        4,
+        |this| &this.last,
+        |this| &mut this.last,
+    );
     pub const K: Field<Store, Kind> = Field::new(5, |this| &this.k, |this| &mut this.k);
-    pub const COUNTS: Field<Store, Map<Text, i32>> =
-        Field::new(6, |this| &this.counts, |this| &mut this.counts);
-    pub const LETTERS: Field<Store, Set<char>> =
-        Field::new(7, |this| &this.letters, |this| &mut this.letters);
-    pub const NUMBERS: Field<Store, Bag<i16>> =
-        Field::new(8, |this| &this.numbers, |this| &mut this.numbers);
-    pub const DAY: Field<Store, Date> = Field::new(9, |this| &this.day, |this| &mut this.day);
-    pub const HOUR: Field<Store, Time> = Field::new(10, |this| &this.hour, |this| &mut this.hour);
-    pub const MOMENT: Field<Store, Timestamp> =
-        Field::new(11, |this| &this.moment, |this| &mut this.moment);
-    pub const PAUSE: Field<Store, Interval> =
-        Field::new(12, |this| &this.pause, |this| &mut this.pause);
-    pub const TRUTH: Field<Store, bool> =
-        Field::new(13, |this| &this.truth, |this| &mut this.truth);
-    pub const BITS: Field<Store, u8> = Field::new(14, |this| &this.bits, |this| &mut this.bits);
-    pub const POSITIVE: Field<Store, u32> =
-        Field::new(15, |this| &this.positive, |this| &mut this.positive);
-    pub const MOST: Field<Store, u64> = Field::new(16, |this| &this.most, |this| &mut this.most);
-    pub const REAL: Field<Store, f32> = Field::new(17, |this| &this.real, |this| &mut this.real);
-    pub const REASON: Field<Store, Error> =
-        Field::new(18, |this| &this.reason, |this| &mut this.reason);
-    pub const GRID: Field<Store, Array<i32>> =
-        Field::new(19, |this| &this.grid, |this| &mut this.grid);
-    pub const OTHER: Field<Store, Ref<Store>> =
-        Field::new(20, |this| &this.other, |this| &mut this.other);
+    pub const COUNTS: Field<Store, Map<Text, i32>> = Field::new(
+        6,
+        |this| &this.counts,
+        |this| &mut this.counts,
+    );
+    pub const LETTERS: Field<Store, Set<char>> = Field::new(
+        7,
+        |this| &this.letters,
+        |this| &mut this.letters,
+    );
+    pub const NUMBERS: Field<Store, Bag<i16>> = Field::new(
+        8,
+        |this| &this.numbers,
+        |this| &mut this.numbers,
+    );
+    pub const DAY: Field<Store, Date> = Field::new(
+        9,
+        |this| &this.day,
+        |this| &mut this.day,
+    );
+    pub const HOUR: Field<Store, Time> = Field::new(
+        10,
+        |this| &this.hour,
+        |this| &mut this.hour,
+    );
+    pub const MOMENT: Field<Store, Timestamp> = Field::new(
+        11,
+        |this| &this.moment,
+        |this| &mut this.moment,
+    );
+    pub const PAUSE: Field<Store, Interval> = Field::new(
+        12,
+        |this| &this.pause,
+        |this| &mut this.pause,
+    );
+    pub const TRUTH: Field<Store, bool> = Field::new(
+        13,
+        |this| &this.truth,
+        |this| &mut this.truth,
+    );
+    pub const BITS: Field<Store, u8> = Field::new(
+        14,
+        |this| &this.bits,
+        |this| &mut this.bits,
+    );
+    pub const POSITIVE: Field<Store, u32> = Field::new(
+        15,
+        |this| &this.positive,
+        |this| &mut this.positive,
+    );
+    pub const MOST: Field<Store, u64> = Field::new(
+        16,
+        |this| &this.most,
+        |this| &mut this.most,
+    );
+    pub const REAL: Field<Store, f32> = Field::new(
+        17,
+        |this| &this.real,
+        |this| &mut this.real,
+    );
+    pub const REASON: Field<Store, Error> = Field::new(
+        18,
+        |this| &this.reason,
+        |this| &mut this.reason,
+    );
+    pub const GRID: Field<Store, Array<i32>> = Field::new(
+        19,
+        |this| &this.grid,
+        |this| &mut this.grid,
+    );
+    pub const OTHER: Field<Store, Ref<Store>> = Field::new(
+        20,
+        |this| &this.other,
+        |this| &mut this.other,
+    );
     pub const CALL_NEW: u64 = method("store(string, int)");
     pub const CALL_ADD: u64 = method("void add(string, double)");
     pub const CALL_TAKE: u64 = method("part take(part)");
-    pub const CALL_NOTE: u64 = method("void note(kind, map<string, int>, set<char>, bag<short>)");
+    pub const CALL_NOTE: u64 = method(
+        "void note(kind, map<string, int>, set<char>, bag<short>)",
+    );
     pub const CALL_TIMES: u64 = method("void times(date, time, timestamp, interval)");
     pub const CALL_VALUES: u64 = method(
         "void values(boolean, octet, unsigned short, unsigned int, unsigned long, float, error)",
@@ -367,7 +473,7 @@ impl Store {
     pub const CALL_ALL: u64 = read_only(method("list<string> all()"));
     pub const CALL_SELF_: u64 = read_only(method("store self()"));
 
-    /// The object before its constructor runs.
+    /// Returns the object as it is before its constructor runs.
     fn initial(_cx: &mut Context) -> Outcome<Self> {
         Ok(Self {
             title: Text::default(),
@@ -401,22 +507,37 @@ impl Store {
         Ok(this)
     }
 
-    /// Runs the constructor for an object of this class or of one derived from it.
-    pub fn construct(this: &Ref<Store>, title: Text, limit: i32, cx: &mut Context) -> Outcome<()> {
+    /// Runs the constructor on an object of this class or of a derived class.
+    pub fn construct(
+        this: &Ref<Store>,
+        title: Text,
+        limit: i32,
+        cx: &mut Context,
+    ) -> Outcome<()> {
         this.set(Store::TITLE, title.clone(), cx)?;
         this.set(Store::LIMIT, limit, cx)?;
         Ok(())
     }
 
-    pub fn add(this: &Ref<Store>, name: Text, radius: f64, cx: &mut Context) -> Outcome<()> {
+    pub fn add(
+        this: &Ref<Store>,
+        name: Text,
+        radius: f64,
+        cx: &mut Context,
+    ) -> Outcome<()> {
         if let Some(server) = this.server()? {
             return call(server, Store::CALL_ADD, (name, radius), cx);
         }
         Store::add_exact(this, name, radius, cx)
     }
 
-    /// Runs `add` of this very class, here.
-    pub fn add_exact(this: &Ref<Store>, name: Text, radius: f64, cx: &mut Context) -> Outcome<()> {
+    /// Runs this class's own `add` locally, without dispatch.
+    pub fn add_exact(
+        this: &Ref<Store>,
+        name: Text,
+        radius: f64,
+        cx: &mut Context,
+    ) -> Outcome<()> {
         if this.read(cx)?.parts.length() >= this.read(cx)?.limit {
             return Err(throw(&Full::new(this.read(cx)?.limit, cx)?, cx));
         }
@@ -434,15 +555,23 @@ impl Store {
         Ok(())
     }
 
-    pub fn take(this: &Ref<Store>, p: Ref<Part>, cx: &mut Context) -> Outcome<Ref<Part>> {
+    pub fn take(
+        this: &Ref<Store>,
+        p: Ref<Part>,
+        cx: &mut Context,
+    ) -> Outcome<Ref<Part>> {
         if let Some(server) = this.server()? {
             return call(server, Store::CALL_TAKE, (p,), cx);
         }
         Store::take_exact(this, p, cx)
     }
 
-    /// Runs `take` of this very class, here.
-    pub fn take_exact(this: &Ref<Store>, p: Ref<Part>, cx: &mut Context) -> Outcome<Ref<Part>> {
+    /// Runs this class's own `take` locally, without dispatch.
+    pub fn take_exact(
+        this: &Ref<Store>,
+        p: Ref<Part>,
+        cx: &mut Context,
+    ) -> Outcome<Ref<Part>> {
         this.edit(Store::PARTS, ListEdit::Append(p.clone()), cx)?;
         this.set(Store::LAST, p.clone(), cx)?;
         Ok(p.read(cx)?.next.clone())
@@ -462,7 +591,7 @@ impl Store {
         Store::note_exact(this, k, counts, letters, numbers, cx)
     }
 
-    /// Runs `note` of this very class, here.
+    /// Runs this class's own `note` locally, without dispatch.
     pub fn note_exact(
         this: &Ref<Store>,
         k: Kind,
@@ -492,7 +621,7 @@ impl Store {
         Store::times_exact(this, d, t, at, length, cx)
     }
 
-    /// Runs `times` of this very class, here.
+    /// Runs this class's own `times` locally, without dispatch.
     pub fn times_exact(
         this: &Ref<Store>,
         d: Date,
@@ -525,7 +654,7 @@ impl Store {
         Store::values_exact(this, b, o, u, v, w, f, e, cx)
     }
 
-    /// Runs `values` of this very class, here.
+    /// Runs this class's own `values` locally, without dispatch.
     pub fn values_exact(
         this: &Ref<Store>,
         b: bool,
@@ -553,7 +682,7 @@ impl Store {
         Store::all_exact(this, cx)
     }
 
-    /// Runs `all` of this very class, here.
+    /// Runs this class's own `all` locally, without dispatch.
     pub fn all_exact(this: &Ref<Store>, cx: &mut Context) -> Outcome<List<Text>> {
         let mut found: List<Text> = List::new();
         for p in each(this.read(cx)?.parts.clone()) {
@@ -570,7 +699,7 @@ impl Store {
         Store::self_exact(this, cx)
     }
 
-    /// Runs `self` of this very class, here.
+    /// Runs this class's own `self` locally, without dispatch.
     pub fn self_exact(this: &Ref<Store>, _cx: &mut Context) -> Outcome<Ref<Store>> {
         Ok(this.clone())
     }
@@ -600,20 +729,49 @@ impl Served for Store {
                 answer(&result, cx)
             }
             Store::CALL_NOTE => {
-                let (argument_1, argument_2, argument_3, argument_4): (Kind, Map<Text, i32>, Set<char>, Bag<i16>) =
-                    call.arguments(cx)?;
-                Store::note_exact(this, argument_1, argument_2, argument_3, argument_4, cx)?;
+                let (
+                    argument_1,
+                    argument_2,
+                    argument_3,
+                    argument_4,
+                ): (Kind, Map<Text, i32>, Set<char>, Bag<i16>) = call.arguments(cx)?;
+                Store::note_exact(
+                    this,
+                    argument_1,
+                    argument_2,
+                    argument_3,
+                    argument_4,
+                    cx,
+                )?;
                 answer(&(), cx)
             }
             Store::CALL_TIMES => {
-                let (argument_1, argument_2, argument_3, argument_4): (Date, Time, Timestamp, Interval) =
-                    call.arguments(cx)?;
-                Store::times_exact(this, argument_1, argument_2, argument_3, argument_4, cx)?;
+                let (
+                    argument_1,
+                    argument_2,
+                    argument_3,
+                    argument_4,
+                ): (Date, Time, Timestamp, Interval) = call.arguments(cx)?;
+                Store::times_exact(
+                    this,
+                    argument_1,
+                    argument_2,
+                    argument_3,
+                    argument_4,
+                    cx,
+                )?;
                 answer(&(), cx)
             }
             Store::CALL_VALUES => {
-                let (argument_1, argument_2, argument_3, argument_4, argument_5, argument_6, argument_7): (bool, u8, u16, u32, u64, f32, Error) =
-                    call.arguments(cx)?;
+                let (
+                    argument_1,
+                    argument_2,
+                    argument_3,
+                    argument_4,
+                    argument_5,
+                    argument_6,
+                    argument_7,
+                ): (bool, u8, u16, u32, u64, f32, Error) = call.arguments(cx)?;
                 Store::values_exact(
                     this,
                     argument_1,
@@ -641,42 +799,39 @@ impl Served for Store {
 }
 
 pub fn program_main(cx: &mut Context) -> Outcome<()> {
-    let s = start_server::<Store, _>(
-        Store::CALL_NEW,
-        (Text::from("a"), 3),
-        ServerOptions::default(),
-        cx,
-    )?;
+    let s = start_server::<
+        Store,
+        _,
+    >(Store::CALL_NEW, (Text::from("a"), 3), ServerOptions::default(), cx)?;
     Store::add(&s.one()?, Text::from("b"), 1.5, cx)?;
-    println(
-        format!("{}", show(&Store::all(&s.one()?, cx)?.length())),
-        cx,
-    );
+    println(format!("{}", show(&Store::all(&s.one()?, cx)?.length())), cx);
     Ok(())
 }
 
-/// What the runtime knows of this code.
+/// The classes and source positions of the program, for the runtime.
 static CODE: Code = Code {
     classes: &[Part::INFO, Wheel::INFO, Full::INFO, Store::INFO],
     positions: positions::POSITIONS,
 };
 
-/// What the runtime knows of this program.
+/// The server classes and entry point of the program, for the runtime.
 static PROGRAM: Program = Program {
     name: "service",
     fingerprint: "f887a70389c9e3d7",
-    classes: &[ServerClass {
-        name: "store",
-        was: &[],
-        calls_servers: false,
-        calls_rust: false,
-        code: 1003539441856229276,
-        unreplicable: false,
-        blank: || ServerObject::<Store>::boxed(&CODE),
-        queries: &[],
-        calls: Store::INFO.calls,
-        first_calls: &[],
-    }],
+    classes: &[
+        ServerClass {
+            name: "store",
+            was: &[],
+            calls_servers: false,
+            calls_rust: false,
+            code: 1003539441856229276,
+            unreplicable: false,
+            blank: || ServerObject::<Store>::boxed(&CODE),
+            queries: &[],
+            calls: Store::INFO.calls,
+            first_calls: &[],
+        },
+    ],
     main: start_main,
 };
 
@@ -685,10 +840,14 @@ fn main() {
 }
 
 fn start_main(start: Start) -> i32 {
-    run_main(&CODE, start, |cx| {
-        program_main(cx)?;
-        Ok(0)
-    })
+    run_main(
+        &CODE,
+        start,
+        |cx| {
+            program_main(cx)?;
+            Ok(0)
+        },
+    )
 }
 
 pub static REGISTERED: &Program = &PROGRAM;
