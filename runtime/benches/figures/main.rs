@@ -12,7 +12,7 @@
 mod cluster;
 mod compare;
 mod etcd;
-mod front_end;
+
 mod grpc;
 mod load;
 mod logical;
@@ -80,9 +80,7 @@ fn measure(options: &Options) -> Result<(), String> {
     if options.wants("logical") {
         logical::measure(options, folder.path(), &mut report)?;
     }
-    if options.wants("front-end") {
-        front_end::measure(options, &mut report)?;
-    }
+
     report.print();
     Ok(())
 }

@@ -16,7 +16,7 @@ pub struct Options {
     pub data: Option<PathBuf>,
 }
 
-const PARTS: [&str; 9] = [
+const PARTS: [&str; 8] = [
     "raw",
     "stores",
     "latency",
@@ -25,7 +25,6 @@ const PARTS: [&str; 9] = [
     "reads",
     "failover",
     "logical",
-    "front-end",
 ];
 
 impl Options {
