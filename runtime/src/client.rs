@@ -117,7 +117,7 @@ impl fmt::Display for CallError {
             Self::Stopped => f.write_str("this server was stopped, or is led by another host"),
             Self::Diverged => f.write_str(
                 "the method was executed again and did not repeat what it had done before: it \
- depends on something that is not recorded",
+                 depends on something that is not recorded",
             ),
         }
     }

@@ -8,11 +8,14 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 /// Rust keywords, names used in generated code, and CMSL's contextual keywords.
-const WORDS: &str = "abstract as async await become box crate dyn final fn gen impl in let loop macro match mod move mut \
-    override priv pub ref self Self static struct super trait type typeof union unsafe unsized use virtual where yield \
-    find model protocol replicas tolerance tolerate hosts disjoint priority name durable every timeout pre post inverse \
-    result println print format now host date time timestamp interval error ok std core alloc Some None Ok Err Box Vec \
-    String Option Result main args Context cx object index entry value raised whole external client kernel";
+const WORDS: &str = "abstract as async await become box crate dyn final fn gen impl in let loop \
+                     macro match mod move mut override priv pub ref self Self static struct super \
+                     trait type typeof union unsafe unsized use virtual where yield find model \
+                     protocol replicas tolerance tolerate hosts disjoint priority name durable \
+                     every timeout pre post inverse result println print format now host date time \
+                     timestamp interval error ok std core alloc Some None Ok Err Box Vec String \
+                     Option Result main args Context cx object index entry value raised whole \
+                     external client kernel";
 
 /// Names of built-in types and functions. They are used only for variables and members.
 const TYPES: &str = "list set bag map future exception length";

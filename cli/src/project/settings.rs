@@ -93,7 +93,7 @@ impl Place<'_> {
             return Ok(name);
         }
         let what = "`name` must be a letter followed by letters, digits, `-` or `_`, such as \
-             \"air-traffic\"";
+                    \"air-traffic\"";
         Err(self.error(&item.span(), what))
     }
 

@@ -153,7 +153,7 @@ impl<'a> Lower<'_, 'a> {
                         .note("only servers can be deleted")
                         .help(
                             "remove this statement: objects are freed automatically when nothing \
-                               refers to them",
+                             refers to them",
                         ),
                 );
                 None

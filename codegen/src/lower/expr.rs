@@ -316,7 +316,7 @@ impl<'a> Lower<'_, 'a> {
                         Type::Set(_) | Type::Bag(_) => "iterate over it instead: `for (T x : c)`",
                         _ => {
                             "only lists, arrays, strings, maps and groups of objects can be \
-                              indexed"
+                             indexed"
                         }
                     };
                     self.report(

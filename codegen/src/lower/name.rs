@@ -145,8 +145,7 @@ impl<'a> Lower<'_, 'a> {
                     .take(most)
                     .collect();
                 let message = format!(
-                    "`{path}` is ambiguous: several enumerations have a value \
-                                       with this name"
+                    "`{path}` is ambiguous: several enumerations have a value with this name"
                 );
                 self.report(
                     Diagnostic::new(names::AMBIGUOUS_NAME, span, message)

@@ -98,8 +98,7 @@ impl<'a> Checker<'a> {
                     Some((first, other)) if first != symbol => {
                         let (one, two) = (self.module_path(other), self.module_path(opened));
                         let message = format!(
-                            "`{name}` is ambiguous: it is declared in both \
-                                               `{one}` and `{two}`"
+                            "`{name}` is ambiguous: it is declared in both `{one}` and `{two}`"
                         );
                         self.report(
                             Diagnostic::new(names::AMBIGUOUS_NAME, name.span, message)

@@ -464,8 +464,7 @@ impl<'a> Checker<'a> {
         let help = match known {
             Some((declaration, _)) => {
                 format!(
-                    "remove the declaration to use the predefined `{declaration}`, or add a \
-                         body"
+                    "remove the declaration to use the predefined `{declaration}`, or add a body"
                 )
             }
             None => format!("add a body: `{name} (…) {{ … }}`"),

@@ -106,8 +106,7 @@ pub fn measure(options: &Options, folder: &Path, report: &mut Report) -> Result<
             match losing(lost, folder, time) {
                 Ok(rate) => drop(round.insert(what, rate)),
                 Err(why) => report.warn(&format!(
-                    "cannot measure {what:?} (needs unshare, ip, \
-                                                  nft): {why}"
+                    "cannot measure {what:?} (needs unshare, ip, nft): {why}"
                 )),
             }
         }

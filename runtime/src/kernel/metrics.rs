@@ -155,8 +155,7 @@ impl Metrics {
             &mut text,
             "cmsl_info",
             "gauge",
-            "CMSL version and program fingerprint of this host. \
-                                               Always 1.",
+            "CMSL version and program fingerprint of this host. Always 1.",
         );
         let program = self.program;
         let _ = writeln!(

@@ -30,8 +30,8 @@ const REPAIR: &str = "A rollback can drop only additions. Start the later progra
                       up, and stop the hosts with SIGTERM. If the later program has renamed, \
                       removed or widened an attribute, roll back to a version that declares the \
                       attribute as the later program does.";
-const SAVE: &str = "Start the later program again, wait until the server is available, and stop the hosts \
-     with SIGTERM.";
+const SAVE: &str = "Start the later program again, wait until the server is available, and stop \
+                    the hosts with SIGTERM.";
 
 /// Whether the operator has confirmed that the listed data may be dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,9 +65,8 @@ pub fn rollback(
     let losses = plan(program, &status)?;
     if losses.is_empty() {
         return Ok(
-            "nothing to drop: no replica has data that this program lacks. To roll back, \
-                   start the previous program on all hosts and run this command with its \
-                   executable"
+            "nothing to drop: no replica has data that this program lacks. To roll back, start the \
+             previous program on all hosts and run this command with its executable"
                 .to_owned(),
         );
     }

@@ -170,7 +170,7 @@ impl<'a> Builder<'a> {
         let name = name.single()?.clone();
         let message = format!("unexpected `{}` between a type and a name", op.symbol());
         let help = "remove it; there are no pointers, and a variable of a class type is already a \
-             reference";
+                    reference";
         self.error(UNEXPECTED, *op_span, message, help);
         let span = value.map_or(name.span, |value| name.span.to(value.span));
         Some(Variables {

@@ -83,8 +83,7 @@ fn chosen(directory: &[u8], names: &[String]) -> Result<Vec<Arc<Entry>>, Failed>
         }
         if found.is_empty() {
             return Err(Failed::new(format_args!(
-                "there is no durable server with the name or class \
-                                                 {name}"
+                "there is no durable server with the name or class {name}"
             )));
         }
         chosen.extend(found.iter().map(|entry| (entry.id, Arc::clone(entry))));
@@ -127,8 +126,7 @@ impl Hosts {
             let Some(piece) = self.ask(server, number, offset) else {
                 if offset > 0 {
                     let why = format_args!(
-                        "the host that leads {server} failed during the backup; \
-                                            try again"
+                        "the host that leads {server} failed during the backup; try again"
                     );
                     return Err(Failed::new(why));
                 }

@@ -233,12 +233,8 @@ fn list(reader: &mut BufReader<&File>, end: u64) -> io::Result<(String, Vec<Plac
         reader.read_exact(&mut number)?;
         let length = u64::from_le_bytes(number);
         let next = place.checked_add(16 + length).filter(|next| *next <= end);
-        let next = next.ok_or_else(|| {
-            io::Error::other(
-                "a server's part extends past the end of \
-                                                        the file",
-            )
-        })?;
+        let next = next
+            .ok_or_else(|| io::Error::other("a server's part extends past the end of the file"))?;
         parts.push((server, place + 16, length));
         reader.seek(SeekFrom::Start(next))?;
         place = next;

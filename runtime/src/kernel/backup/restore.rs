@@ -53,8 +53,7 @@ pub fn restore(
         let entry = catalogue.entry(*server);
         let entry = entry.ok_or_else(|| {
             Failed::new(format_args!(
-                "{server} is missing from the \
-                                             directory in the backup"
+                "{server} is missing from the directory in the backup"
             ))
         })?;
         let state = match entry.group {

@@ -47,8 +47,7 @@ fn member(data: &Path) -> Result<(NodeIdentity, u128), String> {
             Ok((node_identity, JoinState::Member(cluster))) => return Ok((node_identity, cluster)),
             Ok(_) if Instant::now() > deadline => {
                 return Err(
-                    "the cluster has not been bootstrapped yet: are all of its hosts \
-                            running?"
+                    "the cluster has not been bootstrapped yet: are all of its hosts running?"
                         .to_owned(),
                 );
             }

@@ -73,8 +73,7 @@ pub(super) fn announce(
                 return driver.fail(&why);
             }
             Err(why) => driver.note(format_args!(
-                "cannot announce this host to the cluster, will \
-                                                  retry: {why}"
+                "cannot announce this host to the cluster, will retry: {why}"
             )),
         }
         drop(driver);

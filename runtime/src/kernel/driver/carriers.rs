@@ -215,8 +215,7 @@ impl Driver {
         let (driver, shared, cluster) = (Arc::clone(self), Arc::clone(&ports), core.host.cluster());
         if let Err(error) = thread::spawn("datagrams", move || driver.receive(shared, cluster)) {
             return self.note(format_args!(
-                "using TCP only: cannot start the thread for UDP: \
-                                           {error}"
+                "using TCP only: cannot start the thread for UDP: {error}"
             ));
         }
         core.carriers.ports = Some(ports);

@@ -129,8 +129,8 @@ impl Handler for Connections {
                 } = connection.peer();
                 let name = &identity.host;
                 let why = format!(
-                    "host {name} has the same number as this host; check whether a peer \
-                             address points to this host itself"
+                    "host {name} has the same number as this host; check whether a peer address \
+                     points to this host itself"
                 );
                 self.refused(address, &why);
                 connection.close();

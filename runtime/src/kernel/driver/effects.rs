@@ -261,8 +261,7 @@ impl Driver {
         let Some(connection) = connection else { return };
         let address = &connection.peer().address;
         self.note(format_args!(
-            "closed the connection from {address}: malformed or forbidden \
-                                message"
+            "closed the connection from {address}: malformed or forbidden message"
         ));
         connection.close();
     }

@@ -125,8 +125,8 @@ pub(super) fn drain(driver: &Arc<Driver>) {
         }
         if Instant::now() > deadline {
             return driver.note(
-                "stopping although a method that calls other servers is still \
-                                running; only the same version of the program can finish it",
+                "stopping although a method that calls other servers is still running; only the \
+                 same version of the program can finish it",
             );
         }
         std::thread::sleep(POLL_INTERVAL);

@@ -24,10 +24,8 @@ impl Logger {
         ];
         for (count, what) in dropped {
             if let Some(count) = count {
-                let report = format_args!(
-                    "dropped {count} {what} because the reader did not keep \
-                                           up"
-                );
+                let report =
+                    format_args!("dropped {count} {what} because the reader did not keep up");
                 self.write(now, Level::Warning, report);
             }
         }

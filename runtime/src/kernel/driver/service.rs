@@ -53,8 +53,8 @@ fn supervise_main(driver: &Weak<Driver>, arguments: &[String]) {
         match &mut running {
             Some((main, _)) if !is_here => {
                 driver.note(
-                    "stopping main: this host no longer leads the directory, and main runs \
-                             on the leader",
+                    "stopping main: this host no longer leads the directory, and main runs on the \
+                     leader",
                 );
                 end(main);
                 running = None;

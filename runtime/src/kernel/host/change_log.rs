@@ -132,14 +132,12 @@ impl Host {
             let name = self.name_of(*host);
             match self.membership.program(*host) {
                 "" => format!("host {name} is reachable"),
-                program if program == self.options.fingerprint => format!(
-                    "host {name} is \
-                                                      reachable"
-                ),
-                program => format!(
-                    "host {name} is reachable, and runs a different program \
-                                    ({program})"
-                ),
+                program if program == self.options.fingerprint => {
+                    format!("host {name} is reachable")
+                }
+                program => {
+                    format!("host {name} is reachable, and runs a different program ({program})")
+                }
             }
         });
         lost.chain(found).collect()

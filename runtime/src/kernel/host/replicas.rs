@@ -273,8 +273,8 @@ fn note_kept(entry: &Entry, kept: Kept, effects: &mut Vec<Effect>) {
             "the data of this replica is missing: it copies the state from a member"
         }
         Kept::Lost => {
-            "the data of this replica is missing: it copies the state from the other \
-                       replicas, and does not vote"
+            "the data of this replica is missing: it copies the state from the other replicas, and \
+             does not vote"
         }
     };
     effects.push(Effect::Note(format!("{server} ({}): {what}", entry.class)));

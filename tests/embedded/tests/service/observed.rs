@@ -78,7 +78,7 @@ async fn each_call_has_a_span_and_is_counted_with_its_outcome() {
         [("add", "ok"), ("take", "raised"), ("add_slowly", "unknown")].map(|(method, outcome)| {
             format!(
                 "class=\"account\" method={method:?} outcome={outcome:?} \
-             cmsl_client_calls_total(account,{method},{outcome}) cmsl_client_call_seconds"
+                 cmsl_client_calls_total(account,{method},{outcome}) cmsl_client_call_seconds"
             )
         });
     assert_eq!(notes.0.lock().unwrap().join(" "), expected.join(" "));

@@ -125,10 +125,9 @@ fn text_of(message: &Message) -> Option<String> {
             "state for recovery, promised ballot {}",
             peer_state.promised
         ),
-        Message::Answered(Answered { ballot, .. }) => format!(
-            "the receiver once promised ballot \
-                                          {ballot}"
-        ),
+        Message::Answered(Answered { ballot, .. }) => {
+            format!("the receiver once promised ballot {ballot}")
+        }
         Message::Snapshot {
             log_index: number,
             offset,

@@ -20,10 +20,7 @@ pub(super) fn told(messages: &[Message]) -> Option<(Sort, String)> {
         }
         Message::MoreCut(epoch, _) => (
             Sort::Election,
-            format!(
-                "request for the cut of epoch \
-                                           {epoch}"
-            ),
+            format!("request for the cut of epoch {epoch}"),
         ),
         Message::Installed(epoch) => (
             Sort::Election,
