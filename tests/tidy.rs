@@ -1,6 +1,5 @@
-//! Style as a test: layers, banned words, dependencies and their licences.
-//!
-//! What clippy and rustfmt see is theirs; here stands what they cannot know about this project.
+//! Checks the project rules that clippy and rustfmt cannot: layering, banned words, dependencies
+//! and their licences.
 
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,10 +7,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// What stays out of every listing.
+/// Folders that are skipped when listing files.
 const FOREIGN: [&str; 3] = ["target", ".git", "snapshots"];
 
-/// Which of our crates each crate may use.
+/// The workspace crates that each crate may depend on.
 const CRATES: [(&str, &[&str]); 9] = [
     ("cmsl-parser", &[]),
     ("codegen", &["cmsl-parser"]),
@@ -27,7 +26,7 @@ const CRATES: [(&str, &[&str]); 9] = [
     ("tests/embedded", &["cmsl-codegen", "cmsl-runtime"]),
 ];
 
-/// Which modules of the runtime each of its lower modules may use; the others are above all of
+/// The modules that each low-level module of the runtime may use. Unlisted modules are above all of
 /// these.
 const RUNTIME: [(&str, &[&str]); 9] = [
     ("clock", &["clock"]),
@@ -62,7 +61,8 @@ const RUNTIME: [(&str, &[&str]); 9] = [
     ),
 ];
 
-/// What a sans-io module must not name: the world comes in as arguments.
+/// Names that a sans-io module must not use. Time, I/O results and randomness are passed in as
+/// arguments.
 const WORLD: [&str; 14] = [
     "std::net",
     "std::thread",
@@ -84,7 +84,7 @@ fn root() -> PathBuf {
     cmsl_tests::repository()
 }
 
-/// All files below a folder, in order.
+/// Returns all files below a folder, sorted.
 fn files(folder: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut folders = vec![folder.to_path_buf()];
@@ -130,32 +130,32 @@ fn assert_none(what: &str, found: &[String]) {
 }
 
 #[test]
-fn every_source_file_opens_with_what_it_is() {
+fn every_source_file_starts_with_a_module_comment() {
     let found: Vec<String> = files_with(&["rs"])
         .into_iter()
         .filter(|(_, text)| !text.starts_with("//! "))
         .map(|(name, _)| name)
         .collect();
-    assert_none("these files do not open with `//!`", &found);
+    assert_none("these files do not start with `//!`", &found);
 }
 
 #[test]
-fn modules_stand_beside_their_folders() {
+fn no_module_is_named_mod_rs() {
     let found: Vec<String> = files_with(&["rs"])
         .into_iter()
         .map(|(name, _)| name)
         .filter(|name| name.ends_with("/mod.rs"))
         .collect();
-    assert_none("write `foo.rs` beside `foo/` instead of", &found);
+    assert_none("use `foo.rs` next to `foo/` instead of", &found);
 }
 
-/// What is banned from our sources may stand in what we print: the lints of generated code.
+/// The emitter may contain `allow` attributes, because it writes them into generated code.
 const PRINTS_RUST: &str = "codegen/src/emit";
 
-/// The words are put together here, so that this file does not hold them itself. An ignored test
-/// says why it is.
+/// The words are built with `concat!` so that this file does not contain them. A bare `ignore`
+/// attribute is banned because an ignored test must give a reason.
 #[test]
-fn no_source_file_holds_a_banned_word() {
+fn no_source_file_contains_a_banned_word() {
     let words = [
         concat!("TO", "DO"),
         concat!("FIX", "ME"),
@@ -199,16 +199,17 @@ fn crates_use_only_the_crates_below_them() {
             }
             let name = line.split(['.', ' ', '=']).next().unwrap_or("");
             let used = section.contains("dependencies") && ours.contains(name);
-            // A test may look at a program from above; what ships may not.
+            // Dev-dependencies are exempt from the layering.
             if used && !section.contains("dev-") && !allowed.contains(&name) {
                 found.push(format!("{folder}: {name}"));
             }
         }
     }
-    assert_none("crates that use what is not below them", &found);
+    assert_none("dependencies that violate the layering", &found);
 }
 
-/// The text of each lower module of the runtime, its tests left out.
+/// Returns the path, module name, allowed modules and source code (without tests) of each file in
+/// the runtime's low-level modules.
 fn runtime_modules() -> Vec<(String, &'static str, &'static [&'static str], String)> {
     let mut modules = Vec::new();
     for (name, text) in files_with(&["rs"]) {
@@ -231,7 +232,7 @@ fn runtime_modules() -> Vec<(String, &'static str, &'static [&'static str], Stri
     modules
 }
 
-/// A line of code without its comment.
+/// Returns a line of code without its comment.
 fn code_of(line: &str) -> &str {
     line.split("//").next().unwrap_or("")
 }
@@ -252,13 +253,13 @@ fn modules_of_the_runtime_use_only_the_modules_below_them() {
             }
         }
     }
-    assert_none("modules that use what is not below them", &found);
+    assert_none("imports that violate the layering", &found);
 }
 
-/// A closure does not know who called the function that it stands in: the position of what it
-/// raises would be a line of the runtime.
+/// `#[track_caller]` does not extend into closures, so an exception raised in one would report a
+/// position in the runtime instead of in the program.
 #[test]
-fn nothing_that_programs_call_raises_in_a_closure() {
+fn runtime_raises_no_exception_inside_a_closure() {
     let mut found = Vec::new();
     let modules = ["runtime/src/object/", "runtime/src/value/"];
     for (path, text) in files_with(&["rs"]) {
@@ -278,7 +279,7 @@ fn nothing_that_programs_call_raises_in_a_closure() {
 }
 
 #[test]
-fn protocols_know_no_clock_no_network_no_disk_and_no_random_order() {
+fn protocols_use_no_clock_network_disk_or_random_order() {
     let mut found = Vec::new();
     for (name, module, _, text) in runtime_modules() {
         if !["clock", "wire", "protocol"].contains(&module) {
@@ -290,7 +291,7 @@ fn protocols_know_no_clock_no_network_no_disk_and_no_random_order() {
             }
         }
     }
-    assert_none("the world in sans-io code", &found);
+    assert_none("I/O or nondeterminism in sans-io code", &found);
 }
 
 fn cargo(words: &[&str]) -> String {
@@ -351,11 +352,12 @@ fn allowed_licences() -> BTreeSet<String> {
         .collect()
 }
 
-/// Whether a choice of the expression's alternatives is allowed; `/` is an old way to write `OR`.
+/// Whether a licence expression can be satisfied with allowed licences. `/` is an old spelling of
+/// `OR`.
 fn is_allowed(expression: &str, allowed: &BTreeSet<String>) -> bool {
     let flat = expression.replace('/', " OR ").replace(['(', ')'], "");
-    // With the parentheses gone, each part between ANDs must offer an allowed choice: at least as
-    // strict as the expression for what crates write.
+    // Ignore parentheses, and require an allowed alternative in each operand of AND. For the
+    // expressions that crates use in practice, this is at least as strict as the real meaning.
     flat.split(" AND ").all(|part| {
         part.split(" OR ")
             .any(|name| allowed.contains(name.trim().trim_end_matches('+')))
@@ -378,10 +380,7 @@ fn every_dependency_has_a_permissive_licence() {
             ));
         }
     }
-    assert!(
-        packages.len() > 20,
-        "cargo lists too few packages to be true"
-    );
+    assert!(packages.len() > 20, "cargo lists implausibly few packages");
     assert_none("licences that deny.toml does not allow", &found);
 }
 
@@ -401,12 +400,12 @@ fn licence_expressions_are_understood() {
 }
 
 #[test]
-fn every_dependency_of_the_workspace_says_why() {
+fn every_workspace_dependency_has_a_comment() {
     let text = fs::read_to_string(root().join("Cargo.toml")).unwrap();
     let section = text.split("[workspace.dependencies]").nth(1).unwrap();
     let section = section.split("\n[").next().unwrap();
     let mut why: BTreeMap<&str, bool> = BTreeMap::new();
-    // A comment holds for the lines up to the next blank line or comment.
+    // A comment covers the lines up to the next blank line or comment.
     let mut explained = false;
     for line in section.lines().map(str::trim) {
         match line.split([' ', '=']).next() {
@@ -423,5 +422,5 @@ fn every_dependency_of_the_workspace_says_why() {
         .filter(|(_, told)| !**told)
         .map(|(name, _)| (*name).to_owned())
         .collect();
-    assert_none("dependencies without a line that says why", &silent);
+    assert_none("dependencies without a comment that explains them", &silent);
 }

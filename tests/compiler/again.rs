@@ -1,5 +1,4 @@
-//! A program that is analysed again after each change: nothing differs from an analysis from
-//! scratch.
+//! Incremental analysis: after each edit, the result equals that of an analysis from scratch.
 
 use super::mutate::{changed, programs, tokens};
 use cmsl_codegen::index::{Entity, Index, declared, describe};
@@ -11,7 +10,7 @@ use std::fmt::Write as _;
 use std::ops::Range;
 use std::path::Path;
 
-/// How often each program is changed.
+/// Number of edits applied to each program.
 const CHANGES: usize = 60;
 
 type Ranges<'t> = &'t dyn Fn(Span) -> Option<(FileId, Range<usize>)>;
@@ -20,7 +19,8 @@ fn read(path: &Path) -> std::io::Result<Vec<u8>> {
     std::fs::read(path)
 }
 
-/// All that an editor would be told of a text.
+/// Analyses `text` from scratch, and returns everything that an editor could display: diagnostics,
+/// descriptions, declarations and uses.
 fn from_scratch(path: &Path, text: &str) -> String {
     let loaded = cmsl_codegen::load(path, text.as_bytes().to_vec(), &mut read);
     let analysis = cmsl_codegen::analyse(&loaded.sources, &loaded.files, &loaded.diagnostics);
@@ -107,7 +107,7 @@ fn names_of(
 }
 
 #[test]
-fn a_program_that_changes_is_told_of_as_if_it_were_new() {
+fn incremental_analysis_matches_analysis_from_scratch() {
     for (seed, (path, text)) in (1..).zip(programs()) {
         let path = Path::new(&path);
         let mut dice = Dice::new(seed);
@@ -123,14 +123,14 @@ fn a_program_that_changes_is_told_of_as_if_it_were_new() {
                     .zip(anew.lines())
                     .find(|(one, two)| one != two);
                 panic!(
-                    "{}, change {change}: {:#?}\n{} lines and {}\n{now}",
+                    "{}, change {change}: {:#?}\n{} lines incrementally, {} from scratch\n{now}",
                     path.display(),
                     different,
                     again.lines().count(),
                     anew.lines().count(),
                 );
             }
-            // Most people mend what they broke.
+            // Restore the original now and then, as users fix their errors.
             now = match dice.below(3) {
                 0 => text.clone(),
                 _ => changed(&now, &mut dice),
@@ -140,7 +140,7 @@ fn a_program_that_changes_is_told_of_as_if_it_were_new() {
 }
 
 #[test]
-fn a_change_in_a_body_checks_that_body_alone() {
+fn editing_a_body_rechecks_only_that_body() {
     let text = super::corpus::program(2_000);
     let path = Path::new("corpus.cmsl");
     let mut kept = Incremental::default();
@@ -149,7 +149,7 @@ fn a_change_in_a_body_checks_that_body_alone() {
     assert!(first.parsed > 150 && first.checked > 150, "{first:?}");
     assert_eq!(work(&text), Work::default());
     let inside = text.replacen("return sum;", "return sum + 1;", 1);
-    // The server class that it stands in is one piece.
+    // The enclosing server class is reparsed as one unit.
     let second = work(&inside);
     assert!(second.parsed == 1 && second.checked <= 4, "{second:?}");
     let moved = format!("\n\n{inside}");

@@ -1,4 +1,5 @@
-//! What a class's methods do has a number, and no more of the program goes into it.
+//! The code fingerprint of a server class covers exactly the code that its methods can run. The
+//! program's fingerprint covers stored attributes and method signatures.
 
 use cmsl_tests::programs::compile;
 use std::path::Path;
@@ -18,7 +19,8 @@ server class teller {
 void main () {}
 ";
 
-/// The numbers in the Rust that is printed for a program, and the fingerprint.
+/// Returns the code fingerprints of the server classes and the program's fingerprint, as they
+/// appear in the generated Rust.
 fn codes(text: &str) -> (Vec<String>, String) {
     let (rust, _) = compile(Path::new("bank.cmsl"), text).unwrap();
     let after = |mark: &str| -> Vec<String> {
@@ -31,7 +33,7 @@ fn codes(text: &str) -> (Vec<String>, String) {
 }
 
 #[test]
-fn only_what_a_method_uses_changes_its_code() {
+fn code_fingerprint_depends_only_on_code_that_methods_use() {
     let (first, fingerprint) = codes(PROGRAM);
     let mut seen = vec![first.clone()];
     for (was, is, changes) in [
@@ -56,7 +58,7 @@ fn only_what_a_method_uses_changes_its_code() {
 }
 
 #[test]
-fn the_code_of_a_logical_server_covers_all_that_it_can_run() {
+fn code_fingerprint_of_a_logical_server_covers_all_reachable_code() {
     let program = r#"const string greeting = format ("{}", 101);
 const int step = 102;
 int helper () { return 103; }
@@ -80,7 +82,7 @@ void main () { store s = server store protocol logical; }
 }
 
 #[test]
-fn the_runtime_is_told_of_rust_code_exactly_where_protocol_logical_is_refused() {
+fn calls_rust_is_set_exactly_when_protocol_logical_is_rejected() {
     let others = r#"extern "rust" { int probe (); }
 server class remote { public: remote () { probe (); } int ask () { return probe (); } }
 server class either { public: either () { probe (); } int ask () { return probe (); } }
@@ -122,7 +124,7 @@ class square : shape { public: int area () { return probe (); } }
 }
 
 #[test]
-fn order_changes_no_fingerprint_and_what_is_stored_or_called_does() {
+fn program_fingerprint_depends_on_attributes_and_methods_but_not_on_order() {
     let (codes_before, fingerprint) = codes(PROGRAM);
     let (teller, rest) = PROGRAM.split_once("long doubled").unwrap();
     let (functions, main) = rest.split_once("void main").unwrap();

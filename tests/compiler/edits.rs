@@ -128,7 +128,7 @@ fn edited(edits: &[(&str, &str)]) -> Program {
     compiled(&text)
 }
 
-/// The schema of a program, written and read again.
+/// Returns the schema of a program after a round trip through its text format.
 fn schema(program: &Program) -> Schema {
     Schema::read(cmsl::schema(program).text().as_bytes()).unwrap()
 }
@@ -175,7 +175,7 @@ fn the_oldest_name_of_a_class_must_stay() {
 }
 
 #[test]
-fn a_schema_of_release_0_2_0_refuses_nothing_that_it_does_not_show() {
+fn schema_of_release_0_2_0_causes_no_errors_for_facts_that_it_lacks() {
     let mut deployed = schema(&compiled(DEPLOYED));
     (deployed.is_complete, deployed.enums) = (false, Vec::new());
     for class in &mut deployed.classes {
@@ -194,7 +194,7 @@ fn a_schema_of_release_0_2_0_refuses_nothing_that_it_does_not_show() {
     assert_eq!(codes(&found), "W0806", "{found:#?}");
     let facts = "base classes, inverses, invariants, constructors, parameter names";
     assert!(found[0].message.contains(facts), "{found:#?}");
-    // Its methods show that this one was a server class.
+    // Even the old schema identifies a server class, because it lists the methods.
     let program = edited(&[("server class club", "class club")]);
     assert!(codes(&cmsl::misfits(&program, &deployed)).contains("E0807"));
 }
@@ -225,7 +225,7 @@ fn an_invariant_changes_with_the_overrides_that_it_calls() {
     assert_eq!(found, ["W0804", "W0804"]);
 }
 
-/// The next program may know only this name: `c was b` can follow `b was a`.
+/// The next version may declare only this name: `c was b` can follow `b was a`.
 #[test]
 fn a_renamed_relation_is_recorded_under_its_present_name() {
     let program = edited(&[
@@ -251,11 +251,11 @@ fn the_attribute_of_a_former_base_is_dropped_in_the_class_that_had_it() {
         )
     };
     let [found] = &check("class team {")[..] else {
-        panic!("one error")
+        panic!("expected exactly one error")
     };
     assert_eq!(
         found.message,
-        "class `team` was stored with `string note` of class `tagged`, which is its base no more"
+        "class `team` was stored with `string note` of class `tagged`, which is no longer its base"
     );
     assert!(
         found

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-/// Every kind of declaration and of name that `store` can reach. Each number from 101 on stands in
-/// a place on which it depends; those from 901 on stand in places on which it does not.
+/// A program with every kind of declaration and name that `store` can reach. The numbers from 101
+/// up mark code that `store` depends on; those from 901 up mark code that it does not.
 const PROGRAM: &str = r#"
 extern "rust" { int probe (int n101); class socket { int read (int n102); } }
 module low { const int step = 103; int twice (int n) { return 104 * n; } }
@@ -57,7 +57,7 @@ string store::put (shape s)
 void main () { counter = later ("909") + high::step + unused + (int) red; }
 "#;
 
-/// The fingerprints of the server classes of a program; the first file is its root.
+/// Returns the fingerprints of the server classes of a program. The first file is the root file.
 fn codes(files: &[(&str, &str)]) -> Vec<(String, u64)> {
     let (path, text) = files[0];
     let loaded = cmsl_codegen::load(Path::new(path), text.into(), &mut |import| {

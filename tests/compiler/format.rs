@@ -1,19 +1,20 @@
-//! The formatter: on every program of the repository, on ugly ones, and on ones with blanks and
-//! comments strewn between the tokens.
+//! Tests the formatter on every program in the repository, on badly formatted programs, and on
+//! programs with random whitespace and comments between the tokens.
 
 use std::path::{Path, PathBuf};
 
 use cmsl_parser::{Sources, format, parse};
 use cmsl_tests::Dice;
 
-/// The formatted text; `None` if the text does not have the form of a program.
+/// Returns the formatted source code, or `None` if it has syntax errors.
 fn formatted(text: &str) -> Option<String> {
     let mut sources = Sources::new();
     let file = sources.add("a.cmsl", text);
     format(&sources, file, &[]).ok()
 }
 
-/// The tree without places, the word of fields left open.
+/// Returns the syntax tree as a string without spans. The keywords `attribute` and `relation` are
+/// treated as equal.
 fn tree(text: &str) -> String {
     let mut sources = Sources::new();
     let file = sources.add("a.cmsl", text);
@@ -24,7 +25,7 @@ fn tree(text: &str) -> String {
     without_spans(&shown)
 }
 
-/// Leaves out what a span looks like: `0:12..17`.
+/// Replaces each span, such as `0:12..17`, with `_`.
 fn without_spans(shown: &str) -> String {
     let mut text = String::new();
     for word in shown.split_inclusive([' ', ',', ')', '}']) {
@@ -41,7 +42,7 @@ fn without_spans(shown: &str) -> String {
     text
 }
 
-/// The comments in order, without blanks at the ends of lines.
+/// Returns the comments in order, without trailing whitespace.
 fn comments(text: &str) -> Vec<String> {
     let mut sources = Sources::new();
     let file = sources.add("a.cmsl", text);
@@ -53,19 +54,25 @@ fn comments(text: &str) -> Vec<String> {
     texts.map(|text| text.trim_end().to_owned()).collect()
 }
 
-/// What holds for every program.
+/// Formats a program, and checks that formatting is idempotent, preserves the tree and the
+/// comments, and leaves no trailing whitespace. Returns `None` if the program has syntax errors.
 fn check(name: &str, text: &str) -> Option<String> {
     let once = formatted(text)?;
-    let twice = formatted(&once).unwrap_or_else(|| panic!("{name} is broken:\n{once}"));
-    assert_eq!(once, twice, "{name}: formatting again changes something");
-    assert_eq!(tree(text), tree(&once), "{name}: another tree:\n{once}");
+    let twice = formatted(&once).unwrap_or_else(|| {
+        panic!(
+            "{name} does not parse after \
+                                                           formatting:\n{once}"
+        )
+    });
+    assert_eq!(once, twice, "{name}: formatting is not idempotent");
+    assert_eq!(tree(text), tree(&once), "{name}: the tree changed:\n{once}");
     assert_eq!(
         comments(text),
         comments(&once),
-        "{name}: other comments:\n{once}"
+        "{name}: the comments changed:\n{once}"
     );
     for line in once.lines() {
-        assert_eq!(line, line.trim_end(), "{name}: blanks at the end of a line");
+        assert_eq!(line, line.trim_end(), "{name}: trailing whitespace");
     }
     Some(once)
 }
@@ -107,19 +114,19 @@ fn programs() -> Vec<PathBuf> {
 fn every_program_of_the_repository_keeps_its_tree_and_its_comments() {
     let mut count = 0;
     for path in programs() {
-        // Some cases are no text at all.
+        // Some cases are not valid UTF-8.
         if let Ok(text) = std::fs::read_to_string(&path)
             && check(&path.display().to_string(), &text).is_some()
         {
             count += 1;
         }
     }
-    assert!(count > 40, "only {count} programs have the form of one");
+    assert!(count > 40, "only {count} programs parse");
 }
 
-/// What one starts from; the cases of the compiler show odd forms on purpose.
+/// Covers the programs that users copy from. The compiler's cases are oddly formatted on purpose.
 #[test]
-fn the_programs_that_people_read_are_formatted() {
+fn examples_and_templates_are_formatted() {
     let mut ugly = Vec::new();
     for path in programs() {
         let name = path.display().to_string();
@@ -134,14 +141,13 @@ fn the_programs_that_people_read_are_formatted() {
     assert!(ugly.is_empty(), "run `cmsl fmt` on {ugly:#?}");
 }
 
-/// What formatting makes of texts that nobody should write.
 #[test]
-fn ugly_programs_become_what_people_write() {
+fn badly_formatted_programs_match_their_snapshots() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("compiler");
     for path in super::cases(&root.join("cases/format")) {
         let name = path.file_stem().unwrap().to_string_lossy().into_owned();
         let text = std::fs::read_to_string(&path).unwrap();
-        let text = check(&name, &text).unwrap_or_else(|| panic!("{name} is no program"));
+        let text = check(&name, &text).unwrap_or_else(|| panic!("{name} does not parse"));
         let mut settings = insta::Settings::clone_current();
         settings.set_snapshot_path(root.join("snapshots"));
         settings.set_prepend_module_to_snapshot(false);
@@ -150,7 +156,7 @@ fn ugly_programs_become_what_people_write() {
     }
 }
 
-/// The text with other blanks, and with comments, between its tokens.
+/// Returns `text` with random whitespace and comments between its tokens.
 fn strewn(text: &str, dice: &mut Dice) -> String {
     const BLANKS: [&str; 12] = [
         " ",
@@ -187,7 +193,7 @@ fn strewn(text: &str, dice: &mut Dice) -> String {
 }
 
 #[test]
-fn blanks_and_comments_anywhere_change_no_tree() {
+fn whitespace_and_comments_between_tokens_do_not_change_the_tree() {
     let cases = Path::new(env!("CARGO_MANIFEST_DIR")).join("compiler/cases");
     let statements = std::fs::read_to_string(cases.join("format/crammed.cmsl")).unwrap();
     let statements = statements.replace("/*last*/", "");

@@ -1,25 +1,24 @@
-//! Whatever may be repeated is taken in time that grows with the text: each construct four times as
-//! often.
+//! Compile time grows linearly with the number of repetitions of each construct.
 //!
-//! What is compared is the time of the processor, not of the clock; a construct is quadratic if it
-//! grows much faster each time it is tried.
+//! Each construct is compiled at two sizes, and the CPU times are compared. A construct counts as
+//! quadratic only if its time grows much faster than its size in every attempt.
 
 use cmsl_codegen::{check, load, package};
 use std::fmt::Write as _;
 use std::path::Path;
 
-/// How often, the first time.
+/// Number of repetitions in the smaller program.
 const COUNT: usize = 1_500;
 
-/// How many times as often, the second time: as many times as long, or its square.
+/// Size of the larger program relative to the smaller one.
 const TIMES: usize = 4;
 
-/// How many times as long is still taken for linear.
+/// Largest ratio of compile times that still counts as linear.
 const GROWTH_MAX: f64 = 7.0;
-/// So often a construct is measured before it is blamed.
+/// Number of measurements before a construct is reported as quadratic.
 const TRIES: usize = 12;
 
-/// A construct, with so many of it.
+/// The name of a construct, and a function that generates a program with `n` repetitions of it.
 type Construct = (&'static str, fn(usize) -> String);
 
 const CONSTRUCTS: &[Construct] = &[
@@ -67,7 +66,7 @@ const CONSTRUCTS: &[Construct] = &[
     ("a module in parts", |n| {
         each(n, |i| format!("module m {{ const int k{i} = {i}; }}\n"))
     }),
-    ("names that Rust writes alike", |n| {
+    ("names that collide in Rust", |n| {
         each(n / 2, |i| format!("module m{i} {{ int G; int g; }}\n"))
     }),
     ("extern functions", |n| {
@@ -215,12 +214,12 @@ const CONSTRUCTS: &[Construct] = &[
         let invariants = "invariant (a > 1);\n".repeat(n);
         format!("class c {{ attribute int a; {invariants} public: void m () {{ a = 1; }} }}")
     }),
-    ("what one function calls", |n| {
+    ("callees of one function", |n| {
         let functions = each(n, |i| format!("int m{i} () {{ return f (); }}\n"));
         let calls = each(n, |i| format!("s += m{i} ();\n"));
         format!("{functions} int f () {{ int s; {calls} return s; }}")
     }),
-    ("what a server and its invariant use", |n| {
+    ("functions reachable from an invariant", |n| {
         let functions = each(n, |i| format!("int f{i} () {{ return f{} (); }}\n", i + 1));
         let server = "server class c { invariant (f0 () > 0); }";
         format!("{functions} int f{n} () {{ return 1; }} {server}")
@@ -235,15 +234,15 @@ const CONSTRUCTS: &[Construct] = &[
         let name = "n".repeat(100 * n);
         format!("int {name} = 1; int f () {{ return {name}; }}")
     }),
-    ("a long text", |n| {
+    ("a long string", |n| {
         format!("string f () {{ return \"{}\"; }}", "\\n{{".repeat(20 * n))
     }),
     ("a long template", |n| {
         format!("void f () {{ println (\"{}\"); }}", "{{ \\n".repeat(20 * n))
     }),
     ("a long number", |n| {
-        // So many that memory for them is asked of the system both times, not the second time
-        // alone.
+        // Long enough that the allocator requests memory from the operating system at both sizes,
+        // not only at the larger one.
         format!("double f () {{ return 1.{}; }}", "0".repeat(200 * n))
     }),
     ("groups of members", |n| {
@@ -252,7 +251,7 @@ const CONSTRUCTS: &[Construct] = &[
         });
         format!("class c {{ {groups} }}")
     }),
-    ("beginnings of a loop", |n| {
+    ("initializers of a loop", |n| {
         let beginnings = list(n, |_| "x = 1".to_owned());
         format!("void f () {{ int x; for ({beginnings}; x < 1; x++) {{ }} }}")
     }),
@@ -265,13 +264,14 @@ const CONSTRUCTS: &[Construct] = &[
     }),
 ];
 
-/// Which construct repeats what a rule of the grammar repeats; none where a limit or an error stops
-/// it, or where the rule only helps another.
+/// Maps each grammar rule that contains a repetition to the construct that exercises it. The name
+/// is empty if a limit or an error bounds the repetition, or if the rule is only a helper of
+/// another.
 const REPEATED: &[(&str, &str)] = &[
     ("ident", "a long name"),
     ("path", ""),
     ("number", "a long number"),
-    ("string", "a long text"),
+    ("string", "a long string"),
     ("character", ""),
     ("generic", ""),
     ("expr", "operators"),
@@ -284,7 +284,7 @@ const REPEATED: &[(&str, &str)] = &[
     ("declarators", "declarators"),
     ("simple", ""),
     ("otherwise", "arms"),
-    ("for_initial", "beginnings of a loop"),
+    ("for_initial", "initializers of a loop"),
     ("for_step", "steps of a loop"),
     ("switch_statement", "cases"),
     ("section", "labels"),
@@ -309,7 +309,7 @@ const REPEATED: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn each_rule_of_the_grammar_that_repeats_has_its_construct() {
+fn each_grammar_rule_with_a_repetition_has_a_construct() {
     const GRAMMAR: &str = include_str!("../../cmsl-parser/src/cmsl.pest");
     let mut rule = "";
     let mut repeats: Vec<&str> = Vec::new();
@@ -321,7 +321,7 @@ fn each_rule_of_the_grammar_that_repeats_has_its_construct() {
         let mut outside = code.split('"').step_by(2);
         let repeats_here = |part: &str| {
             let signs = part.match_indices(['*', '+']);
-            // Between single quotes stands a character.
+            // Ignore character literals such as `'*'`.
             signs.into_iter().any(|(at, _)| !part[..at].ends_with('\''))
         };
         if outside.any(repeats_here) && repeats.last() != Some(&rule) {
@@ -330,7 +330,12 @@ fn each_rule_of_the_grammar_that_repeats_has_its_construct() {
     }
     let known = |rule: &str| REPEATED.iter().find(|(known, _)| *known == rule);
     for rule in &repeats {
-        let (_, construct) = known(rule).unwrap_or_else(|| panic!("`{rule}` is not repeated"));
+        let (_, construct) = known(rule).unwrap_or_else(|| {
+            panic!(
+                "`{rule}` is missing from \
+                                              REPEATED"
+            )
+        });
         let has = CONSTRUCTS.iter().any(|(name, _)| name == construct);
         assert!(
             has || construct.is_empty(),
@@ -342,23 +347,23 @@ fn each_rule_of_the_grammar_that_repeats_has_its_construct() {
 
 #[test]
 #[ignore = "takes long"]
-fn what_is_repeated_takes_time_that_grows_with_it() {
+fn compile_time_is_linear_in_repetitions() {
     let mut report = String::new();
     for (what, construct) in CONSTRUCTS {
         let (few, many) = (construct(COUNT), construct(COUNT * TIMES));
-        // Other tests disturb caches and memory for a while; what takes the square of the time
-        // takes it each time.
+        // Concurrent tests can disturb caches and memory for a while, but a quadratic construct is
+        // slow in every attempt.
         if (0..TRIES).all(|_| growth(what, &few, &many) > GROWTH_MAX) {
             let _ = writeln!(report, "{what}");
         }
     }
     assert!(
         report.is_empty(),
-        "these take the square of the time:\n{report}"
+        "these constructs take quadratic time:\n{report}"
     );
 }
 
-/// How many times as long the longer text takes.
+/// Returns the compile time of `many` divided by that of `few`.
 fn growth(what: &str, few: &str, many: &str) -> f64 {
     let time = |text: &str| {
         let start = processor_time();
@@ -384,7 +389,7 @@ fn compile(what: &str, text: &str) {
     assert!(files.contains_key("src/main.rs"), "{what}");
 }
 
-/// The seconds that this thread has had a processor.
+/// Returns the CPU time of this thread, in seconds.
 fn processor_time() -> f64 {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap();
     let nanoseconds: f64 = text.split_whitespace().next().unwrap().parse().unwrap();

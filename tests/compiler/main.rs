@@ -1,10 +1,11 @@
-//! The compiler on small programs: source in, what the user sees out.
+//! Snapshot tests of the compiler on small programs.
 //!
-//! A case is one file. `cases/ok/*.cmsl` compiles, perhaps with warnings; `cases/err/*.cmsl` is
-//! rejected. The snapshot beside the cases shows the source with its line numbers and what the
-//! compiler said. A case in a folder below `ok` or `err` is the same, sorted by subject.
-//! `cases/codes/CODE.cmsl` is the shortest program that the rule of that code has something to say
-//! about, and no other rule; `CODE.json` is the schema of what it has stored before.
+//! Each case is one file. `cases/ok/*.cmsl` compiles, possibly with warnings; `cases/err/*.cmsl` is
+//! rejected. Subfolders of `ok` and `err` group cases by subject. A case's snapshot shows the
+//! source with line numbers, followed by the diagnostics.
+//!
+//! `cases/codes/CODE.cmsl` is a minimal program that produces that diagnostic code and no other.
+//! `CODE.json`, if present, is the schema of the deployed version to check against.
 
 mod again;
 mod code;
@@ -41,7 +42,7 @@ fn valid_programs_compile() {
 }
 
 #[test]
-fn invalid_programs_are_rejected_with_a_code_a_place_and_a_help() {
+fn invalid_programs_are_rejected_with_a_code_a_span_and_help() {
     each("err", |name, diagnostics, sources| {
         assert!(
             diagnostics.iter().any(Diagnostic::is_error),
@@ -50,19 +51,19 @@ fn invalid_programs_are_rejected_with_a_code_a_place_and_a_help() {
         for diagnostic in diagnostics {
             assert!(
                 diagnostic.help.is_some(),
-                "{name}: no help with `{diagnostic}`"
+                "{name}: `{diagnostic}` has no help"
             );
             let text = sources.source(diagnostic.span.file).text();
             assert!(
                 text.get(diagnostic.span.range()).is_some(),
-                "{name}: a span outside the file"
+                "{name}: a span is outside the file"
             );
         }
     });
 }
 
 #[test]
-fn each_code_has_a_program_that_it_alone_is_said_of() {
+fn each_code_has_a_program_that_produces_only_that_code() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("compiler/cases/codes");
     let mut programs: BTreeMap<String, PathBuf> = cases(&folder)
         .into_iter()
@@ -78,17 +79,21 @@ fn each_code_has_a_program_that_it_alone_is_said_of() {
         let loaded = load(&path);
         let found: Vec<&str> = loaded.iter().map(|found| found.code.as_str()).collect();
         if found != [code.as_str()] {
-            failures.push(format!("the program of {code} gives {found:?}"));
+            failures.push(format!("the program for {code} produces {found:?}"));
         }
         if loaded.iter().any(|found| found.help.is_none()) {
-            failures.push(format!("{code} is said without a help"));
+            failures.push(format!("{code} has no help"));
         }
     }
-    failures.extend(programs.keys().map(|code| format!("{code} is no code")));
+    failures.extend(
+        programs
+            .keys()
+            .map(|code| format!("{code} is not a diagnostic code")),
+    );
     assert!(failures.is_empty(), "{failures:#?}");
 }
 
-/// What is said about a program and the files that it imports.
+/// Returns the diagnostics for a program and the files that it imports.
 fn load(path: &Path) -> Vec<Diagnostic> {
     let bytes = std::fs::read(path).unwrap();
     let loaded = cmsl_codegen::load(path, bytes, &mut |path| std::fs::read(path));
@@ -106,7 +111,7 @@ fn load(path: &Path) -> Vec<Diagnostic> {
     diagnostics
 }
 
-/// The Rust code behind a program's declarations.
+/// Returns the Rust code for a program's `extern` declarations, if there is any.
 fn rust_code(path: &Path) -> Option<RustFile> {
     Some(RustFile {
         inside: "externs.rs".to_owned(),
@@ -115,9 +120,9 @@ fn rust_code(path: &Path) -> Option<RustFile> {
     })
 }
 
-/// `cases/rust`: the snapshot shows the source and the Rust that is printed for it.
+/// Each snapshot for `cases/rust` shows the source and the generated Rust.
 #[test]
-fn printed_rust_is_what_an_engineer_would_have_written() {
+fn generated_rust_matches_its_snapshots() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("compiler/cases");
     let mut failures = Vec::new();
     for path in cases(&root.join("rust")) {
@@ -134,7 +139,7 @@ fn printed_rust_is_what_an_engineer_would_have_written() {
             let said = render(&sources, &diagnostics, Colours::Off);
             let program = program.unwrap_or_else(|| panic!("{said}"));
             let emitted = cmsl_codegen::emit::emit(&program, &sources, &name).unwrap();
-            // What is the same in every program is left out.
+            // Omit the parts that are the same in every program.
             let items = emitted.main.split_once("prelude::*;\n").unwrap().1;
             let items = items
                 .split_once("/// The classes and source positions of the program")
@@ -158,7 +163,7 @@ fn printed_rust_is_what_an_engineer_would_have_written() {
     assert!(failures.is_empty(), "these cases failed: {failures:#?}");
 }
 
-/// So a change of what a construct becomes shows in its own snapshot and no other.
+/// This keeps a change to the translation of one construct out of unrelated snapshots.
 #[test]
 fn each_construct_is_printed_in_one_case() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("compiler/cases/rust");
@@ -202,7 +207,7 @@ fn each_construct_is_printed_in_one_case() {
 }
 
 #[test]
-fn the_program_that_the_front_end_is_measured_with_is_valid_and_long_enough() {
+fn benchmark_corpus_is_valid_and_long_enough() {
     let long = corpus::program(10_000);
     let lines: Vec<&str> = long
         .lines()
@@ -231,7 +236,7 @@ fn the_program_that_the_front_end_is_measured_with_is_valid_and_long_enough() {
     );
 }
 
-/// What the compiler has to say about one program.
+/// Returns the sorted diagnostics for a single-file program.
 fn compile(sources: &mut Sources, path: &Path) -> Vec<Diagnostic> {
     let name = path.file_name().unwrap().to_string_lossy().into_owned();
     let file = sources.add(name, std::fs::read(path).unwrap());
@@ -242,7 +247,7 @@ fn compile(sources: &mut Sources, path: &Path) -> Vec<Diagnostic> {
     diagnostics
 }
 
-/// Runs all cases of a folder; the first failure is raised after all have run.
+/// Runs all cases in a folder, and reports the failures together at the end.
 fn each(folder: &str, test: impl Fn(&str, &[Diagnostic], &Sources)) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("compiler/cases");
     let cases = cases(&root.join(folder));
@@ -290,7 +295,7 @@ fn cases(folder: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// The source with its line numbers, and what the compiler said.
+/// Returns the source with line numbers, followed by the rendered diagnostics.
 fn shown(sources: &Sources, diagnostics: &[Diagnostic]) -> String {
     let mut text = String::new();
     for (_, source) in sources.iter() {

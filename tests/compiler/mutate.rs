@@ -1,11 +1,11 @@
-//! Programs with mistakes in them: what people and cats do to a text, the same in each run.
+//! Seeded random mutations of programs, which imitate typing and editing errors.
 
 use std::ops::Range;
 use std::path::Path;
 
 use cmsl_tests::Dice;
 
-/// The valid programs of the compiler's cases, and a part of what the front end is measured with.
+/// Returns the compiler's valid cases and a part of the benchmark corpus.
 pub fn programs() -> Vec<(String, String)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("compiler/cases/ok");
     let paths = super::cases(&folder).into_iter();
@@ -17,7 +17,7 @@ pub fn programs() -> Vec<(String, String)> {
     programs
 }
 
-/// The programs that the tests run.
+/// Returns the programs in `tests/programs`.
 pub fn small_programs() -> Vec<(String, String)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("programs");
     let paths = super::cases(&folder).into_iter();
@@ -31,7 +31,8 @@ pub fn small_programs() -> Vec<(String, String)> {
         .collect()
 }
 
-/// Where the tokens of a text stand: words, numbers, strings and signs, one character each.
+/// Returns the byte ranges of the tokens in `text`: words, numbers, literals, operators and
+/// punctuation.
 pub fn tokens(text: &str) -> Vec<Range<usize>> {
     let is_word = |c: char| c.is_alphanumeric() || c == '_';
     let mut tokens: Vec<Range<usize>> = Vec::new();
@@ -111,7 +112,7 @@ const WORDS: [&str; 36] = [
     "[",
 ];
 
-/// A text with one change in it.
+/// Returns `text` with one random mutation.
 pub fn changed(text: &str, dice: &mut Dice) -> String {
     let tokens = tokens(text);
     if tokens.is_empty() {
@@ -129,7 +130,7 @@ pub fn changed(text: &str, dice: &mut Dice) -> String {
         5 => changed.insert(one.end, 'x'),
         6 => changed.insert_str(one.start, "\n\n"),
         7 => {
-            // A line, or a paragraph, moves.
+            // Move a line or a paragraph.
             let separator = if dice.below(2) == 0 { "\n" } else { "\n\n" };
             let mut parts: Vec<&str> = text.split(separator).collect();
             let part = parts.remove(dice.below(parts.len()));
@@ -137,7 +138,7 @@ pub fn changed(text: &str, dice: &mut Dice) -> String {
             changed = parts.join(separator);
         }
         8 => {
-            // A name becomes another one everywhere.
+            // Rename an identifier everywhere.
             let word = &text[one.clone()];
             if word.chars().all(char::is_alphanumeric) {
                 changed = text.replace(word, &format!("{word}_"));

@@ -36,7 +36,7 @@ fn generated_rust_parses_and_is_deterministic() {
         count += 1;
         let settings = emitted.main.lines().filter(|line| line.starts_with("#!["));
         let others = settings.filter(|line| !line.contains("recursion_limit"));
-        assert_eq!(others.count(), 0, "{name}: lints belong into the manifest");
+        assert_eq!(others.count(), 0, "{name}: lints belong in the manifest");
         for text in [&emitted.main].into_iter().chain(&emitted.data) {
             syn::parse_file(text).unwrap_or_else(|why| {
                 let line = text.lines().nth(why.span().start().line - 1);
@@ -124,7 +124,7 @@ fn programs_at_the_nesting_limit_are_printed() {
 }
 
 #[test]
-fn documentation_goes_along_with_what_it_documents() {
+fn doc_comments_stay_attached_to_their_items() {
     let text = "/// Said of box.\nclass box {\n  public:\n    /// Said of size.\n    attribute int size;\n    /// Said of new.\n    \
                 box () {}\n    /// Said of grow.\n    void grow () { size++; }\n}\n\n/// Said of Phase.\nenum phase {\n    /// Said of Climb.\n    \
                 climb\n}\n\n/// Said of LIMIT.\nconst int limit = 5;\n\n/// Said of land.\nvoid land () {}\n";
@@ -152,10 +152,10 @@ fn documentation_goes_along_with_what_it_documents() {
     }
 }
 
-/// Each statement of the program prints its own line number, so that the Rust line that does so
-/// must be mapped there.
+/// Each statement prints its own line number, so the generated line that contains that number must
+/// map back to that source line.
 #[test]
-fn lines_of_printed_rust_come_from_where_the_map_says() {
+fn source_map_leads_from_generated_lines_to_their_statements() {
     let text = "class account {\n  public:\n    attribute int sum;\n    void add (int by) {\n        println (\"line 5\");\n        \
                 sum = sum + by; println (\"line 6\");\n    }\n};\n\nvoid main () {\n    try {\n        println (\"line 12\");\n        \
                 account a = new account ();\n        for (int i = 0; i < 3; i++) {\n            println (\"line 15\");\n            \
@@ -190,8 +190,8 @@ fn lines_of_printed_rust_come_from_where_the_map_says() {
     assert_eq!(count, text.matches("\"line ").count());
 }
 
-/// Each `@` is the number of its line, passed to a function that may raise: where its call is
-/// printed, the map has to lead to that line.
+/// Each `@` is replaced with its line number and passed to a function that may raise. The source
+/// map must lead from the generated call back to that line.
 const RAISING: &str = "
 int g (int line) { return line; }
 boolean b (int line) { return g (line) > 1; }
@@ -331,7 +331,7 @@ boolean expression (boolean c) {
 }
 ";
 
-/// Whether no statement begins in a text but its first, and those in blocks that end in it.
+/// Whether `text` stays within one statement. Blocks that open and close inside `text` are ignored.
 fn is_within_one_statement(text: &str) -> bool {
     let mut depth = 0;
     let mut is_one = true;
@@ -347,7 +347,7 @@ fn is_within_one_statement(text: &str) -> bool {
 }
 
 #[test]
-fn whatever_may_raise_is_mapped_to_its_own_line() {
+fn calls_that_may_raise_are_mapped_to_their_own_lines() {
     let text: String = (1..)
         .zip(RAISING.lines())
         .map(|(number, line)| line.replace('@', &number.to_string()) + "\n")
@@ -386,9 +386,9 @@ fn whatever_may_raise_is_mapped_to_its_own_line() {
     assert!(wrong.is_empty() && count > 60, "{count}: {wrong:#?}");
 }
 
-/// Rust looks through each base inside the next one, and by itself not through many.
+/// Each class contains its base, so a long chain of bases exceeds rustc's default recursion limit.
 #[test]
-fn tall_hierarchies_say_how_deep_their_types_are() {
+fn deep_hierarchies_raise_the_recursion_limit() {
     for (levels, is_said) in [(10, false), (130, true)] {
         let mut text = "class c0 { }\n".to_owned();
         for level in 1..levels {
