@@ -58,12 +58,7 @@ fn comments(text: &str) -> Vec<String> {
 /// comments, and leaves no trailing whitespace. Returns `None` if the program has syntax errors.
 fn check(name: &str, text: &str) -> Option<String> {
     let once = formatted(text)?;
-    let twice = formatted(&once).unwrap_or_else(|| {
-        panic!(
-            "{name} does not parse after \
-                                                           formatting:\n{once}"
-        )
-    });
+    let twice = formatted(&once).unwrap_or_else(|| panic!("{name} no longer parses:\n{once}"));
     assert_eq!(once, twice, "{name}: formatting is not idempotent");
     assert_eq!(tree(text), tree(&once), "{name}: the tree changed:\n{once}");
     assert_eq!(

@@ -330,12 +330,7 @@ fn each_grammar_rule_with_a_repetition_has_a_construct() {
     }
     let known = |rule: &str| REPEATED.iter().find(|(known, _)| *known == rule);
     for rule in &repeats {
-        let (_, construct) = known(rule).unwrap_or_else(|| {
-            panic!(
-                "`{rule}` is missing from \
-                                              REPEATED"
-            )
-        });
+        let (_, construct) = known(rule).unwrap_or_else(|| panic!("`{rule}` is not in REPEATED"));
         let has = CONSTRUCTS.iter().any(|(name, _)| name == construct);
         assert!(
             has || construct.is_empty(),
