@@ -89,7 +89,7 @@ fn five_hundred_aircraft_are_drawn_and_markup_is_escaped() {
     let measured = browser.value(
         "import('/page.js').then(async ({ scope }) => {
             const [gaps, pictures] = [[], new Set()];
-            for (let last = performance.now(), end = last + 10000; last < end || pictures.size < 5; ) {
+            for (let last = performance.now(), end = last + 10000; last < end || (pictures.size < 5 && last < end + 15000); ) {
                 const now = await new Promise(requestAnimationFrame);
                 gaps.push(now - last);
                 pictures.add(scope.picture.seconds);

@@ -43,8 +43,8 @@ pub fn run(program: &'static Program) -> ! {
 fn dispatch(program: &'static Program, mut arguments: Vec<String>) -> i32 {
     let rest = arguments.get(1..).unwrap_or_default();
     match arguments.first().map(String::as_str) {
-        Some("kernel") => kernel(program, rest),
-        Some("inspect") => inspect(program, rest),
+        Some("kernel") => kernel(program, &prefer_help(rest)),
+        Some("inspect") => inspect(program, &prefer_help(rest)),
         #[cfg(feature = "sim")]
         Some("sim") => simulate(program, rest),
         first => {
@@ -54,6 +54,23 @@ fn dispatch(program: &'static Program, mut arguments: Vec<String>) -> i32 {
             main(program, arguments)
         }
     }
+}
+
+/// If `-h` or `--help` appears anywhere before `--`, reduces the arguments to the subcommand and
+/// `--help`. Otherwise `kernel init --data --help` would create a cluster in a folder of that name.
+fn prefer_help(arguments: &[String]) -> Vec<String> {
+    let mut own = arguments.iter().take_while(|argument| *argument != "--");
+    if !own.any(|argument| argument == "-h" || argument == "--help") {
+        return arguments.to_vec();
+    }
+    let subcommand = arguments
+        .first()
+        .filter(|word| !word.starts_with('-') && *word != "help");
+    subcommand
+        .cloned()
+        .into_iter()
+        .chain(["--help".to_owned()])
+        .collect()
 }
 
 fn main(program: &'static Program, arguments: Vec<String>) -> i32 {
@@ -196,4 +213,28 @@ fn fail(who: &str, why: &str, status: i32) -> i32 {
     // If stderr is closed, the exit status still reports the failure.
     let _ = writeln!(std::io::stderr(), "{who}: {why}");
     status
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn help_flag_is_never_the_value_of_an_option() {
+        let parse = |line: &str| {
+            let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            commands::parse("store", &prefer_help(&words))
+        };
+        for line in [
+            "init --listen 127.0.0.1:4000 --data --help",
+            "invite --data d --client -h",
+            "status --bogus -h",
+            "--name -h",
+            "help --help",
+        ] {
+            assert!(matches!(parse(line), Err(NotRun::Help(_))), "{line}");
+        }
+        let for_main = parse("run --data d --main -- --help");
+        assert!(!matches!(for_main, Err(NotRun::Help(_))));
+    }
 }
