@@ -180,7 +180,7 @@ fn a_diverged_replica_is_reported_and_adopts_the_majority_state() {
     until("a line in the log", || {
         cluster
             .log(0)
-            .find("append returned a different result on host host3 than on this host")
+            .find("append produced a different result or state on host host3 than on this host")
     });
     cluster.converged(server, 3);
     members(&cluster, server, 3);

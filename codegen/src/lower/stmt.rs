@@ -387,7 +387,7 @@ impl<'a> Lower<'_, 'a> {
             (Some(Type::Void), None) => None,
             (Some(Type::Void), Some(value)) => {
                 let value = self.expr(value);
-                let message = "this function does not return a value";
+                let message = "a `void` function cannot return a value";
                 self.report(
                     Diagnostic::new(types::WRONG_RETURN, value.span, message)
                         .help("write `return;`, or declare a return type for the function"),

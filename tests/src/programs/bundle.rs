@@ -191,7 +191,7 @@ impl Bundle {
         let logs = hosts.logs();
         let disagreements = logs
             .split_inclusive('\n')
-            .filter(|line| line.contains("returned a different result"));
+            .filter(|line| line.contains("produced a different result or state"));
         let report = reports.concat() + &disagreements.collect::<String>();
         if report.is_empty() {
             return report;

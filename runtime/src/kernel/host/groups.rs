@@ -77,10 +77,10 @@ impl Host {
                         &methods
                     };
                     effects.push(Effect::Note(format!(
-                        "{server}: {methods} returned a different result on host {host} than on \
-                         this host, at or before log index {number}. If a majority agrees on one \
-                         result, the server continues. Otherwise it stops responding until you \
-                         restart the host whose state should be discarded"
+                        "{server}: {methods} produced a different result or state on host {host} \
+                         than on this host, at or before log index {number}. If a majority agrees \
+                         on one result, the server continues. Otherwise it stops responding until \
+                         you restart the host whose state should be discarded"
                     )));
                 }
             }
