@@ -1,8 +1,9 @@
-//! The system clocks of all hosts, as offsets from this host's monotonic time.
+//! Chooses the time that methods on this host see, by comparing the system clocks of all hosts.
 //!
-//! Each heartbeat carries the clock of its sender. A server's time never goes back, so a single
-//! call on a host whose clock is far ahead would freeze that time for a long while. Such a host
-//! uses the time of the other hosts instead.
+//! Each heartbeat carries the system clock of its sender. Clocks are stored as offsets from this
+//! host's monotonic time. A server's time never goes back, so a single call on a host whose clock
+//! is far ahead would freeze the server's time until real time caught up. Such a host therefore
+//! uses the median of all clocks instead of its own.
 
 use crate::clock::Time;
 use crate::identity::HostId;
@@ -57,8 +58,8 @@ impl Clocks {
         self.choose()
     }
 
-    /// Returns the median of all offsets. A tie goes to the earlier clock, because only a clock
-    /// that is ahead does lasting harm.
+    /// Returns the median of all offsets. Of two middle values it picks the earlier clock, because
+    /// only a clock that is ahead does lasting harm.
     fn median(&self) -> i64 {
         let others = self.others.values().map(|(offset, _)| *offset);
         let mut all: Vec<i64> = others.chain([self.own]).collect();
@@ -77,8 +78,8 @@ impl Clocks {
         has_changed
     }
 
-    /// Whether a majority of the clocks has been known since startup, or the wait for them has
-    /// timed out.
+    /// Whether the clocks of a majority of the hosts have been known at some point since startup,
+    /// or the wait for them has timed out.
     #[must_use]
     pub fn are_known(&self) -> bool {
         self.are_known
@@ -102,7 +103,8 @@ impl Clocks {
         Time::from_nanos(now.nanos().saturating_add(self.own))
     }
 
-    /// The distance from the system clock to the time for methods; 0 unless the clock is far ahead.
+    /// The nanoseconds to add to the system clock to get the time for methods. It is 0 unless the
+    /// system clock is far ahead, and negative then.
     #[must_use]
     pub fn correction(&self) -> i64 {
         self.used.saturating_sub(self.own)

@@ -33,7 +33,7 @@ pub enum Shown {
     Text,
     /// The full status as JSON.
     Json,
-    /// Nothing; the command fails unless this host is ready.
+    /// No output (`--ready`). The command fails unless this host is ready.
     Ready,
 }
 
@@ -104,7 +104,7 @@ pub enum Command {
     },
     /// Reset `now ()` in the servers where it is frozen.
     ResetClock(Box<Contact>),
-    /// Drop the data that a later program has added.
+    /// Roll back an upgrade: drop the data that a newer version of the program has added.
     Rollback(Box<Contact>, Confirmation),
 }
 
@@ -391,8 +391,8 @@ fn host(
             "{at} is a loopback address: use --address to say where the other hosts reach this one"
         ));
     }
-    // A host of an unencrypted cluster gets a key now. The key takes effect once the directory has
-    // recorded it.
+    // A host of an unencrypted cluster has no key yet, so generate one. The key takes effect once
+    // the directory has recorded it.
     let key = node_identity.key.clone().map_or_else(new_key, Ok)?;
     let is_known = node_identity.key.is_some() || joins.is_some();
     let known = is_known.then(|| key.public());

@@ -8,7 +8,8 @@ use std::time::Duration;
 pub const BUCKET_BOUNDS: [u64; 11] = [
     100, 300, 1_000, 3_000, 10_000, 30_000, 100_000, 300_000, 1_000_000, 3_000_000, 10_000_000,
 ];
-/// Length of a window. The maximum covers the current and the previous window.
+/// Length of the time windows in which the slowest sample is tracked. The reported maximum covers
+/// the current and the previous window.
 const SPAN: Duration = Duration::from_secs(60);
 /// The newest sample has a weight of 1/`WEIGHT` in the moving average.
 const WEIGHT: u32 = 8;

@@ -1,12 +1,13 @@
 //! The directory: the replicated list of all running servers, with a replica on every host.
 //!
-//! It is an ordinary [`Service`] and uses the same replication protocol as other servers. Its
-//! leader places new servers based on the hosts that it can reach, and the other replicas apply
+//! It implements [`Service`], the interface of a replicated state machine, and uses the same
+//! replication protocol as other servers. Its state is called the *catalogue*. Its leader chooses
+//! the hosts of a new server based on the hosts that it can reach, and the other replicas apply
 //! that decision. Kernels act only on the **committed** catalogue, which is eventually the same on
 //! all hosts: a replica starts or stops only after its creation or deletion has committed.
 //!
-//! The messages in a `DirectoryReply` are stored in the log and in the session table, so they are
-//! part of the replicated state.
+//! The error messages in a `DirectoryReply` are stored in the log and among the replies kept for
+//! retries, so their wording is part of the replicated state.
 
 mod catalogue;
 mod groups;
@@ -25,7 +26,7 @@ use crate::wire::Wire;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Maximum number of servers in one `server C[n]`.
+/// Maximum number of servers that one CMSL expression `server C[n]` may create.
 pub const SERVERS_PER_CREATION_MAX: u32 = 4096;
 
 /// The state shared between the directory and its kernel.
@@ -161,9 +162,9 @@ impl Directory {
     ) -> Result<Change, DirectoryReply> {
         let replicas = self.check(spec)?;
         let hosts = self.shared().hosts.clone();
-        // Such a server records the incarnation of each host. A host can be reachable before its
-        // incarnation is known, and would then treat the server as belonging to an earlier
-        // incarnation.
+        // A server that is in-memory or uses `protocol logical` records the incarnation of each of
+        // its hosts. A host can be reachable before its incarnation is known. Such a host must not
+        // be chosen, because it would treat the server as belonging to an earlier incarnation.
         let alive_only = !spec.durable || spec.protocol == Replication::Logical;
         let loads: Vec<HostLoad> = hosts
             .iter()

@@ -1,12 +1,15 @@
 //! The production driver: connects the core to sockets, the disk, threads and the clock.
 //!
-//! A thread with an event (a connection, the timer, the commit thread, a finished method) locks the
-//! core, lets it handle the event, and performs the effects under the lock, which preserves their
-//! order. If another thread is already serving the core, the event is queued for that thread
-//! instead. No effect blocks.
+//! The *core* is the `Host` state machine, which turns events into effects and performs no I/O. A
+//! thread with an event (from a connection, the timer, a completed disk write or a finished method)
+//! locks the core, lets it handle the event, and performs the effects under the lock, which
+//! preserves their order. This is called a *round*, and the thread is said to *serve* the core. If
+//! another thread is already serving the core, the event is queued for that thread instead. No
+//! effect blocks.
 //!
-//! Methods run after the lock is released. A method that has been quick runs on the same thread if
-//! the host can spare that thread. Any other method runs on a separate thread.
+//! Methods run after the lock is released. A *quick* method is one that cannot block and whose last
+//! few runs each took less than `job::QUICK`. It runs on the same thread, provided that the host
+//! would keep working if that thread hung. Any other method runs on a separate thread.
 //!
 //! A panic on any of the kernel's threads stops the kernel, because a stopped replica is a fault
 //! that the other replicas tolerate.
@@ -79,8 +82,8 @@ pub(super) struct Driver {
     access: Arc<Access>,
     logger: Logger,
     ending: Arc<Ending>,
-    /// Declared before `folder`, so that it finishes its writes before the folder's lock is
-    /// released.
+    /// The commit thread, which writes and syncs the logs of all replicas. Declared before
+    /// `folder`, so that it finishes its writes before the folder's lock is released.
     commit: OnceLock<GroupCommit>,
     folder: Option<Folder>,
     /// The cluster id, if the bootstrap completed after this process started.
@@ -117,12 +120,12 @@ struct Core {
     /// Per server, the size of a snapshot that did not fit on the disk since its last compaction
     /// began.
     without_room: BTreeMap<ServerId, u64>,
-    /// Bytes of records submitted to the disk since the last space measurement that followed a
-    /// commit.
+    /// Bytes of log records submitted to the disk since a completed write last triggered a
+    /// measurement of the free space.
     unmeasured_bytes: usize,
     /// Hosts for which a rejected connection has been logged since their last accepted one.
     turned_away: BTreeSet<HostId>,
-    /// Quick methods, which may run on the thread that picks them up.
+    /// Quick methods that are ready to run. Each round hands one of them to its thread.
     ready: Vec<Job>,
     /// The time at which the timer thread will wake up.
     scheduled: Time,
@@ -241,7 +244,7 @@ impl Driver {
         });
     }
 
-    /// Runs a method that may block on the current thread.
+    /// Runs a method on the current thread, which the method may block.
     fn run_blocking(self: &Arc<Self>, job: Job) {
         let (finished, took) = self.execute_blocking(job);
         if crate::limits::take_exhaustion() {

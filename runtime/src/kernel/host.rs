@@ -67,7 +67,7 @@ pub struct HostOptions {
     pub first_classes: Vec<String>,
     /// Whether the operator has declared the source code unchanged since release 0.2.0 ran it.
     pub assumes_unchanged: bool,
-    /// The ids of the programs that have run on this data.
+    /// The ids of the program versions that have run on this host's data folder. See `code_of`.
     pub programs: Vec<u64>,
     /// Whether all state is kept in memory only.
     pub volatile: bool,
@@ -78,7 +78,8 @@ pub struct HostOptions {
     /// Random value chosen at each start. It identifies this run of the host and seeds its
     /// randomness.
     pub incarnation: u64,
-    /// An unnamed server is deleted after its owning program has been disconnected for this long.
+    /// An unnamed server is deleted after the client program that created it has been disconnected
+    /// for this long.
     pub orphan_after: Duration,
     /// The replicas of a host move to other hosts after it has been unreachable for this long.
     pub replace_after: Duration,
@@ -96,7 +97,8 @@ pub struct HostOptions {
 pub struct Host {
     options: HostOptions,
     peers: BTreeMap<HostId, Peer>,
-    /// Servers led by this host whose replica was last given a target membership.
+    /// Servers whose local leader has been told to change its set of replicas. The instruction is
+    /// cancelled when it no longer applies.
     told_members: BTreeSet<ServerId>,
     /// Time of the last request to the directory for a change of placement.
     tended: Time,
@@ -120,7 +122,7 @@ pub struct Host {
     bootstrap: Bootstrap,
     started: Time,
     told: Logged,
-    /// Servers whose only replica was on this host and has lost its data.
+    /// Servers whose only replica was on this host, and whose data is lost.
     lost: BTreeSet<ServerId>,
     seen: Observations,
     /// A hash of the program's fingerprint and of the code of its server classes.
@@ -331,7 +333,8 @@ impl Host {
         if !self.peers.contains_key(&from) {
             return Ok(());
         }
-        // A host that is not (or no longer) a member of this cluster holds none of its replicas.
+        // Only a sender with this cluster's id can hold replicas of its servers. Any other sender
+        // counts as unreachable, and its replication messages are ignored.
         let belongs = sender.cluster != 0 && sender.cluster == self.cluster();
         let mut changed = belongs && self.membership.heard(from, now);
         match message {
@@ -437,7 +440,7 @@ impl Host {
         };
         let membership = &self.membership;
         let group = match replica.entry.group {
-            // Any host may become a spare.
+            // Under `protocol logical` any host may become a spare, so report all of them.
             Some(_) => self.peers.keys().copied().collect(),
             None => replica.group(),
         };

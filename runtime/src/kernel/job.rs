@@ -1,8 +1,9 @@
-//! One execution of a method, outside the host's core.
+//! One execution of a method, outside the core (the `Host` state machine).
 //!
-//! The core hands out a [`Job`] that owns the service, so nothing else can touch the state while
-//! the method runs, and the core keeps handling messages. The method's past running times decide
-//! whether the job runs on the thread that received the request or on a separate thread.
+//! The core hands out a [`Job`] that owns the *service*, the object that holds the server's state
+//! and runs its methods. So nothing else can touch the state while the method runs, and the core
+//! keeps handling messages. The method's past running times decide whether the job runs on the
+//! thread that received the request or on a separate thread.
 
 mod gate;
 mod replay;
@@ -20,7 +21,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A method that consistently takes less than this runs on the thread that received its request.
+/// A run that takes less than this is *quick*. A method whose runs are consistently quick runs on
+/// the thread that received its request.
 pub const QUICK: Duration = Duration::from_millis(1);
 /// Number of consecutive quick runs after which a method counts as quick.
 const RUNS_TO_PROVE: u32 = 3;
@@ -53,18 +55,22 @@ pub struct Job {
     pub(super) interrupt: Interrupt,
 }
 
-/// The relation of an execution to earlier ones of the same call.
+/// Whether this program can complete a call that an earlier leader or process may already have
+/// started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     /// The call is new, or was started by the same code.
     Executed,
-    /// Release 0.2.0 started the call, and there is no sign that the source code has changed.
+    /// CMSL release 0.2.0 started the call. Its code cannot be compared with this program's, but
+    /// there is no sign that the source code has changed.
     AssumedUnchanged,
-    /// Different code started the call, so this execution is discarded.
+    /// Different code started the call, so this execution is discarded and the call stays
+    /// unfinished.
     LeftOpen,
 }
 
-/// The message of an interrupted call. Its caller sees it only if the method was abandoned.
+/// The exception message of an interrupted call. The caller sees it only if an operator abandoned
+/// the method. After any other interruption the result is discarded.
 const ABANDONED: &str =
     "an operator has abandoned the method; it changed nothing in its own server";
 
@@ -72,12 +78,13 @@ const ABANDONED: &str =
 pub(super) struct Journal {
     pub(super) told: Option<Box<Journaled>>,
     pub(super) gate: Arc<StepGate>,
-    /// Whether all replicas execute the call, with the same build, time, seed and host.
+    /// Whether all replicas execute the call (`protocol logical`). They then use the same code,
+    /// time, random seed and host id, so the journal need not record these.
     pub(super) is_stamped: bool,
 }
 
-/// First byte of the reply to a call that was given up instead of executed. In other replies the
-/// first byte is 1 if the method raised, and 0 if not.
+/// First byte of the reply to a call that its client gave up (with `SETTLE`) before it was
+/// executed. In other replies the first byte is 1 if the method raised an exception, and 0 if not.
 const NEVER: u8 = 2;
 
 /// Distinguishes a replica from an earlier replica of the same server on this host, whose work may
@@ -169,9 +176,10 @@ impl Job {
         }
     }
 
-    /// Produces the result of a call that was given up, without running the method.
+    /// Produces the result of a call that its client gave up, without running the method.
     fn skip(mut self) -> Finished {
-        // An empty delta is valid for every state. Applying it pushes this execution's undo record.
+        // Every execution must push one undo record. Applying an empty delta does that, and cannot
+        // fail.
         let _ = self.service.apply(&[]);
         Finished {
             server: self.server,
@@ -230,7 +238,8 @@ impl Job {
 
     /// Returns an execution that changes nothing and raises the exception in `reply`.
     fn instead(&mut self, reply: Vec<u8>) -> Execution {
-        // An empty delta is valid for every state. Applying it pushes this execution's undo record.
+        // Every execution must push one undo record. Applying an empty delta does that, and cannot
+        // fail.
         let _ = self.service.apply(&[]);
         Execution {
             delta: Vec::new(),

@@ -13,7 +13,7 @@ pub type Configure = Arc<dyn Fn(&mut Config) + Send + Sync>;
 /// Startup configuration of a state machine.
 pub(super) struct MachineOptions {
     pub me: ReplicaId,
-    /// The initial members of the group.
+    /// The replicas with which the server was created.
     pub replica_ids: Vec<ReplicaId>,
     /// The replicas to ask for the current membership if this one is not an initial member.
     pub contacts: Vec<ReplicaId>,

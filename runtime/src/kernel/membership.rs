@@ -20,24 +20,24 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// With each message, the estimate of a host's usual pause decays by 1/`PAUSE_DECAY`.
 const PAUSE_DECAY: u32 = 16;
 
-/// The share of a server's hosts that run the program of this host.
+/// Whether a majority of a server's hosts run the same version of the program as this host.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Share {
-    /// More than half of them do.
+    /// More than half of the hosts run this version.
     Majority,
-    /// No program is known to run on more than half of them.
+    /// No version is known to run on more than half of the hosts.
     #[default]
     Undecided,
-    /// Another program runs on more than half of them.
+    /// Another version runs on more than half of the hosts.
     Minority,
 }
 
-/// The program that a host runs.
+/// Identifies the version of the program that a host runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProgramId {
-    /// The fingerprint of its classes, as `status` shows it.
+    /// The fingerprint of the program's classes, as `status` shows it.
     pub fingerprint: String,
-    /// A hash of that and of the code of its server classes.
+    /// A hash of `fingerprint` and the code of the program's server classes.
     pub code: u64,
 }
 
@@ -132,8 +132,8 @@ impl Membership {
         changed
     }
 
-    /// Returns the time since the last message from an unreachable host, or zero for a reachable
-    /// one.
+    /// Returns how long an unreachable host has been silent, counted from when it was added if it
+    /// never sent a message. Zero for a reachable or unknown host.
     #[must_use]
     pub fn silent_for(&self, host: HostId, now: Time) -> Duration {
         match self.peers.get(&host) {
@@ -178,7 +178,8 @@ impl Membership {
         peer.map_or("", |peer| peer.program.fingerprint.as_str())
     }
 
-    /// Returns the share of `hosts` whose last reported program is this host's program.
+    /// Returns whether a majority of `hosts` last reported this host's version of the program,
+    /// another version, or neither.
     #[must_use]
     pub fn share(&self, hosts: &[HostId]) -> Share {
         let program = |host: &HostId| self.peers.get(host).map(|peer| &peer.program);
@@ -241,8 +242,8 @@ impl Membership {
         self.peers.get(&host).is_some_and(|peer| peer.alive)
     }
 
-    /// Returns the last reported incarnation of `host`, or 0 before its first heartbeat since it
-    /// became reachable.
+    /// Returns the last reported incarnation of `host`. It is reset to 0 whenever the host becomes
+    /// reachable, until its next heartbeat.
     #[must_use]
     pub fn incarnation(&self, host: HostId) -> u64 {
         self.peers.get(&host).map_or(0, |peer| peer.incarnation)

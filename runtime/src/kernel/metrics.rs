@@ -7,7 +7,7 @@ use crate::status::{DiskSpace, WriteTimes};
 use std::fmt::Write as _;
 use std::time::Duration;
 
-/// A snapshot of the core's metrics.
+/// The metrics of the `Host` state machine at one moment.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     /// The program's fingerprint.
@@ -25,7 +25,7 @@ pub struct Metrics {
     pub replicas: Vec<ListedReplica>,
 }
 
-/// The metrics that come from the operating system. The core of the host cannot measure them.
+/// The metrics that come from the operating system, which the `Host` state machine cannot access.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SystemMetrics {
     /// Space on the file system of the data folder, if there is one.

@@ -43,8 +43,8 @@ pub struct KernelOptions {
     /// The data folder, or `None` to store nothing, which is allowed only for a host that runs
     /// alone.
     pub data: Option<PathBuf>,
-    /// The schema of the program that wrote data of release 0.1.0, or `None` if this program wrote
-    /// it.
+    /// The schema file of the program version that wrote the data folder under release 0.1.0
+    /// (`--written-by`). `None` if the program has not been edited since.
     pub written_by: Option<PathBuf>,
     /// The arguments of `main`, if `main` should run on the host that leads the directory.
     pub main: Option<Vec<String>>,

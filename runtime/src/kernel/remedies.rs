@@ -1,5 +1,8 @@
 //! `BIN kernel abandon` and `BIN kernel reset-clock`: operator commands for a server that is
 //! blocked by a method, or whose `now ()` is frozen.
+//!
+//! A server's `now ()` never goes back. If it once returned a time far in the future, it is
+//! *frozen* at that time until the clock catches up.
 
 use super::link::Link;
 use crate::call::RESET_CLOCK;

@@ -1,4 +1,5 @@
-//! One replica: a protocol state machine and the service that it replicates.
+//! One replica: a protocol state machine and the *service* that it replicates, which is the object
+//! that holds the server's state and runs its methods.
 //!
 //! Messages, writes and replies are emitted as soon as the state machine requests them. Operations
 //! on the service are queued and performed strictly in order. While a method runs on another
@@ -116,8 +117,8 @@ pub struct Replica {
     waiting: BTreeMap<RequestId, (ClientId, Time)>,
     /// Clients that sent the same request earlier, such as other replicas of a calling server.
     also_waiting: BTreeMap<RequestId, BTreeSet<ClientId>>,
-    /// The request being passed to the state machine. Cleared once its first outputs are
-    /// distributed.
+    /// The request that is currently being passed to the state machine. If the state machine
+    /// redirects it at once, the client is told that it was not accepted.
     arriving: Option<RequestId>,
     wake: Time,
     committed: u64,
@@ -140,7 +141,7 @@ pub struct Replica {
     connector: Connector,
     constructing: bool,
     quickness: Quickness,
-    /// Total execution time since that total last triggered a snapshot.
+    /// Total execution time of methods since `bound_replay` last requested a snapshot.
     replay: std::time::Duration,
     /// The state being sent to each inspecting client. `None` while it is being serialised.
     shown: BTreeMap<ClientId, Option<Shown>>,
@@ -150,17 +151,18 @@ pub struct Replica {
     has_snapshot: bool,
     /// The snapshot that a backup client is downloading.
     copied: Option<BackupDownload>,
-    /// The gate at which the running method waits for its journal steps.
+    /// The gate at which the running method blocks until its latest journal entry is committed.
     gate: Option<(Ticket, Arc<StepGate>)>,
     /// Gates of executions that received recorded values before they started.
     early_gates: BTreeMap<Ticket, Arc<StepGate>>,
     versions: Versions,
     interrupts: Interrupts,
-    /// The time until which `now ()` is frozen, if it is.
+    /// The time until which `now ()` is frozen because it is ahead of the clock, if it is.
     frozen_until: Option<Time>,
     watched: Watched,
     space: Space,
-    /// The latest request or execution, if it exceeds the size of a command.
+    /// Details for the error message, if the latest request or execution is too large for a
+    /// command.
     oversized: Option<Oversized>,
     /// Whether the data stored before this start is still being loaded.
     is_loading: bool,
@@ -386,8 +388,8 @@ impl Replica {
             return Ok(());
         }
         let blank = self.committed == 0 && self.entry.id != ServerId::DIRECTORY;
-        // A non-member lets the protocol respond, because the protocol knows where to redirect, or
-        // that the state is lost.
+        // Under `protocol logical`, a replica that is not a member passes the request to the
+        // protocol, which redirects it or reports that the state is lost.
         let is_spare = || self.entry.group.is_some() && self.machine.status().role != Role::Leading;
         if blank && !is_spare() && (id.is_read() || !self.constructing) {
             // Nothing may run before the constructor, and a read would bypass it in the queue.
@@ -522,7 +524,7 @@ impl Replica {
         runs_on || (has_work && status.role == Role::Leading && status.quorum_connected)
     }
 
-    /// Returns the lowest generation that the replica admits for new sessions of programs.
+    /// Returns the lowest generation that the replica admits for new sessions of client programs.
     pub(super) fn next_generation(&self) -> u64 {
         self.machine.next_generation(Caller::Program)
     }
@@ -552,7 +554,7 @@ impl Replica {
         }
     }
 
-    /// Returns the hosts in the group's committed membership, ordered by id.
+    /// Returns the hosts in the server's committed membership, ordered by id.
     pub(super) fn group(&self) -> Vec<HostId> {
         let replica_ids = self.machine.status().replica_ids.into_iter();
         replica_ids.map(|replica_id| HostId(replica_id.0)).collect()

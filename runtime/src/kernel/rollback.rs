@@ -1,9 +1,10 @@
-//! `BIN kernel rollback`: returns to this version of the program after a later version has added
+//! `BIN kernel rollback`: returns to this version of the program after a newer version has added
 //! attributes and server classes.
 //!
-//! The replicas report the stored attributes that their program lacks. The command lists those, and
-//! with `--yes` it makes one call to each affected server. That call is an ordinary command in the
-//! server's log, so restarts, new replicas and backups need no special handling.
+//! The replicas report the stored attributes that their version does not declare. `kernel rollback`
+//! lists those, and with `--yes` it makes one call to each affected server, which drops them. That
+//! call becomes an ordinary entry in the server's log, so restarts, new replicas and backups need
+//! no special handling.
 
 use super::compact::compact;
 use super::remedies::status_of;
@@ -53,7 +54,7 @@ enum Loss {
 /// Lists the data that this program cannot keep, and drops it if the operator has confirmed.
 ///
 /// # Errors
-/// Fails without changing anything if the later program made changes other than additions. Also
+/// Fails without changing anything if the newer version made changes other than additions. Also
 /// fails if a server does not respond.
 pub fn rollback(
     program: &Program,
@@ -191,9 +192,9 @@ fn plan<'a>(
     Ok(losses)
 }
 
-/// Returns the reports that determine whether a server can be rolled back. Under `protocol logical`
-/// only the most favourable report among the replicas with the longest history counts, because the
-/// other replicas copy that state.
+/// Returns the replicas' reports of unreadable state that determine whether a server can be rolled
+/// back. Under `protocol logical` only one report counts, because the other replicas will copy that
+/// replica's state. It is the most favourable report among the replicas with the longest history.
 fn reports(view: &ServerView) -> Vec<&Unreadable> {
     let mut replicas: Vec<&ReplicaStatus> = view.replicas.iter().map(|(_, it)| it).collect();
     if view.about.protocol == Replication::Logical {

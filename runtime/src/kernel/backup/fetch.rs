@@ -1,4 +1,5 @@
-//! Downloads the snapshots of servers from a running cluster, on the caller's thread.
+//! `BIN kernel backup`: downloads a snapshot of each server from a running cluster, on the caller's
+//! thread, and writes the snapshots to the backup file.
 
 use super::file::BackupWriter;
 use super::{Failed, counted};
@@ -112,7 +113,7 @@ impl Hosts {
     }
 
     /// Downloads a server's snapshot from its leader. Passes the total length to `begin`, and then
-    /// each chunk to `append`. Returns true on success.
+    /// each chunk to `append`. Every failure is an error, so the result is never `Ok(false)`.
     fn copy(
         &mut self,
         server: ServerId,

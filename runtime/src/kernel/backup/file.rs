@@ -18,8 +18,8 @@ use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 const MAGIC: [u8; 8] = *b"CMSLbak2";
-/// The magic number of release 0.2.0. The layout is the same, but the states have an earlier
-/// format.
+/// The magic number of backups written by release 0.2.0. Such a file has the same layout, but the
+/// server states in it have an earlier format.
 const FIRST_MAGIC: [u8; 8] = *b"CMSLbak1";
 /// The marker that follows the last server.
 const END: ServerId = ServerId(u64::MAX);

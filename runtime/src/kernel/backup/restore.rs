@@ -1,9 +1,9 @@
 //! Restores a backup into the data folder of the first host of a new cluster.
 //!
-//! Before anything is written, this program loads every state, as it would when a host starts. So a
-//! backup from another version of the program is accepted exactly if that version's data folder
-//! would be. The identity file is written last, and the folder is not a valid data folder without
-//! it.
+//! Before anything is written, this program loads the state of every server, as it would when a
+//! host starts. So it accepts a backup from another version of the program if and only if it would
+//! accept a data folder from that version. The identity file is written last, so an interrupted
+//! restore does not leave a valid data folder.
 
 use super::file::VerifiedBackup;
 use super::{Failed, counted};

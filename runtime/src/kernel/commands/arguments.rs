@@ -136,7 +136,7 @@ fn one_line(error: &clap::Error) -> String {
     match (error.kind(), context(ContextKind::InvalidArg).or(word)) {
         (ErrorKind::InvalidSubcommand, Some(word)) => format!("unknown command {word}"),
         (ErrorKind::UnknownArgument, Some(argument)) => format!("unknown argument {argument}"),
-        // Clap takes a stray word after an option for a subcommand.
+        // Clap mistakes a stray word after an option for a subcommand.
         (ErrorKind::ArgumentConflict, Some(stray)) if word.is_some() => {
             format!("unknown argument {stray}")
         }

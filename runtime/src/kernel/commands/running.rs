@@ -16,7 +16,8 @@ const INVITATION_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Returns the addresses and keys of a host's cluster. The host itself comes first, as the nearest.
+/// Returns the addresses and keys of a host's cluster. The host itself is listed first, so that the
+/// command tries the local machine first.
 pub(super) fn contact(node_identity: &NodeIdentity) -> Contact {
     Contact::of(
         node_identity.number,

@@ -14,7 +14,7 @@ Example, the first of three hosts with a fixed list of peers:
 Without `kernel`, the executable runs `main` as a client of the hosts in CMSL_CLUSTER:
   CMSL_CLUSTER=10.0.0.1:4000,10.0.0.2:4000,10.0.0.3:4000 BIN";
 
-/// Ends the help of every command that runs a host.
+/// The last section of the help of every command that runs a host.
 const HOST_HELP: &str = "\
 The host prints `listening ADDRESS` once it accepts connections, and shuts down cleanly on SIGTERM
 or Ctrl-C.

@@ -140,7 +140,8 @@ fn loopback_address_is_rejected_when_peers_are_remote() {
     let (_, matches) = matches.subcommand().unwrap();
     let host = |at| host(matches, "no/folder".into(), &known(at), Some(1));
     let joins = host("127.0.0.1:1").unwrap();
-    // The host lists its own key at once, so it never accepts connections without a key.
+    // A joining host includes its own key in its list of peers from the start. A peer without a key
+    // would make the host accept unencrypted connections.
     let own = joins.key.as_ref().map(Secret::public);
     assert!(own.is_some() && joins.peers[&HostId(1)].key == own);
     let refused = host("10.0.0.1:1").unwrap_err();

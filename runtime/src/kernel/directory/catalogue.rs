@@ -1,4 +1,8 @@
-//! The directory's state: the running servers, their hosts and their names.
+//! The catalogue, which is the replicated state of the directory: the running servers, their hosts
+//! and their names.
+//!
+//! The catalogue also lists the hosts of the cluster (`Members`). For each server whose replicas
+//! have moved to other hosts or are about to move, it has a *move record* (`Moves`).
 
 use super::members::{Members, Moves};
 use crate::identity::{HostId, Replication, ServerId};
@@ -16,7 +20,8 @@ pub struct Entry {
     pub args: Vec<u8>,
     /// The name under which programs can look the server up.
     pub name: Option<String>,
-    /// The owning session, if any. The server is deleted after that session has disconnected.
+    /// The client session that created the server, if the server is to be deleted after that
+    /// session has disconnected.
     pub owner: Option<u128>,
     /// The declared tolerance.
     pub tolerance: u32,
@@ -32,8 +37,9 @@ pub struct Entry {
     pub group: Option<Group>,
 }
 
-/// Flags in the encoded form of an [`Entry`].
+/// Set in the flags byte of an encoded [`Entry`] if `durable` is true.
 const DURABLE: u8 = 1;
+/// Set in the flags byte of an encoded [`Entry`] if `group` is present.
 const HAS_GROUP: u8 = 2;
 
 impl Entry {
@@ -45,7 +51,8 @@ impl Entry {
         }
     }
 
-    /// Returns `hosts`, plus the hosts of members that are about to leave.
+    /// Returns `hosts`, plus, under `protocol logical`, the hosts of members that are about to
+    /// leave.
     #[must_use]
     pub fn all_hosts(&self) -> Vec<HostId> {
         let mut hosts = self.hosts.clone();
@@ -222,7 +229,8 @@ impl Wire for Entry {
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let id: ServerId = from.value()?;
-        // The directory has no entry, and every id must have a successor.
+        // The directory has no entry for itself. The largest id is invalid because `next` would
+        // overflow.
         if id == ServerId::DIRECTORY || id.0 == u64::MAX {
             return Err(WireError::BadValue("a server id"));
         }
@@ -255,7 +263,8 @@ impl Wire for Change {
     fn write(&self, to: &mut Writer) {
         to.sequence(&self.begin, |to, entry| entry.write(to));
         self.end.write(to);
-        // The format of release 0.1.0 ends here.
+        // The format of release 0.1.0 ends here. The newer fields are written only if they are in
+        // use.
         if self.members.is_some() || !self.moves.is_empty() {
             to.sequence(&self.moves, |to, (id, moves)| {
                 id.write(to);
@@ -286,7 +295,8 @@ impl Wire for Catalogue {
     fn write(&self, to: &mut Writer) {
         to.u64(self.next);
         to.sequence(self.entries.values(), |to, entry| entry.write(to));
-        // The format of release 0.1.0 ends here.
+        // The format of release 0.1.0 ends here. The newer fields are written only if they are in
+        // use.
         if !self.members.has_initial_members() || !self.moves.is_empty() {
             to.sequence(&self.moves, |to, (id, moves)| {
                 id.write(to);

@@ -1,5 +1,7 @@
-//! Directory operations for servers of `protocol logical`: their current members and their target
-//! hosts.
+//! Directory operations for servers of `protocol logical`.
+//!
+//! For such a server the directory stores the *group*, which is the record of its epochs and their
+//! members, and the *target hosts*, on which the members should eventually run.
 
 use super::{Change, Directory, Entry};
 use crate::call::directory::{DirectoryReply, ServerSpec};
@@ -60,7 +62,8 @@ impl Directory {
         Ok(replicas)
     }
 
-    /// Applies a replica's proposal to its group. Returns `None` if nothing changes.
+    /// Applies a membership change that a replica has proposed to the server's group. Returns
+    /// `None` if nothing changes.
     pub(super) fn regroup(&self, server: ServerId, proposal: &[u8]) -> Option<Change> {
         let entry = self.live.entry(server)?;
         let group = entry

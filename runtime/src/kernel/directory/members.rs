@@ -16,7 +16,7 @@ use crate::identity::{HostId, PublicKey, ServerId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Maximum length of the name of a host or program.
+/// Maximum length of the name of a host or a client program.
 const NAME_BYTES_MAX: usize = 200;
 
 /// A host of the cluster.
@@ -25,7 +25,8 @@ pub struct Member {
     pub name: String,
     /// The listening address, as HOST:PORT. Empty until the host has joined.
     pub address: String,
-    /// Identifies the data folder that used the invitation.
+    /// Identifies the data folder with which the host joined, so that no second folder can use the
+    /// same invitation. 0 if none has been recorded.
     pub folder: u64,
     /// The host to remove once this one has joined.
     pub replaces: Option<HostId>,
@@ -43,7 +44,7 @@ pub struct Members {
     /// The id that the next host will get.
     next: u16,
     hosts: BTreeMap<HostId, Member>,
-    /// The keys of programs on other machines, by name.
+    /// The keys of client programs on other machines, by name.
     programs: BTreeMap<String, PublicKey>,
     /// Whether connections without a key are accepted, as they were before the hosts had keys.
     open: bool,
@@ -99,7 +100,7 @@ impl Members {
         self.open
     }
 
-    /// The keys of programs on other machines.
+    /// The keys of client programs on other machines.
     pub fn programs(&self) -> impl Iterator<Item = PublicKey> {
         self.programs.values().copied()
     }
@@ -123,7 +124,8 @@ fn invalid<T>(why: String) -> Result<T, DirectoryReply> {
     Err(DirectoryReply::Invalid(why))
 }
 
-/// Checks that `name` is valid for a host or a program, and that no program already has it.
+/// Checks that `name` is valid for a host or a client program, and that no client program already
+/// has it.
 fn check_name(name: &str, members: &Members) -> Result<(), DirectoryReply> {
     let is_odd = |c: char| c.is_control() || c.is_whitespace() || "=,".contains(c);
     if name.is_empty() || name.len() > NAME_BYTES_MAX || name.contains(is_odd) {
@@ -234,7 +236,7 @@ impl Directory {
         Ok((DirectoryReply::Invited(id), members))
     }
 
-    /// Admits the key of a program on another machine.
+    /// Admits the key of a client program on another machine.
     pub(super) fn admit(&self, name: &str, key: PublicKey) -> Decided {
         let mut members = self.members();
         check_name(name, &members)?;
@@ -295,8 +297,8 @@ impl Directory {
         Ok((DirectoryReply::Done, members))
     }
 
-    /// Revokes the key of a program, or marks a host as leaving if other hosts can take its
-    /// replicas.
+    /// Revokes the key of the client program `name`, or marks the host `name` as leaving if other
+    /// hosts can take its replicas.
     pub(super) fn remove_host(&self, name: &str) -> Decided {
         let mut members = self.members();
         if members.programs.remove(name).is_some() {

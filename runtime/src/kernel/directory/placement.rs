@@ -2,8 +2,8 @@
 //!
 //! Placement is a pure function of the request and the hosts. Reachable hosts come first. Among
 //! them, preferred hosts come first, in the given order, and the others follow by ascending number
-//! of replicas. An unreachable host is used only to complete a group that already has a quorum of
-//! reachable hosts.
+//! of replicas. An unreachable host receives a replica only if a quorum of that server's replicas
+//! is on reachable hosts.
 
 use crate::identity::HostId;
 

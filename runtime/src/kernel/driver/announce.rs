@@ -1,4 +1,5 @@
-//! Announcing a host's address and key to the directory.
+//! Registers a starting host's address and key in the directory, so that the other hosts can reach
+//! it. For an invited host, this announcement is also how it joins the cluster.
 
 use super::Driver;
 use crate::client::{CallError, Connector};

@@ -1,5 +1,9 @@
-//! Sending replication packets to several hosts, each over the best *carrier* that reaches it: IP
-//! multicast, UDP or TCP.
+//! Sending the packets of `protocol logical` to several hosts, each over the best *carrier* that
+//! reaches it: IP multicast, UDP or TCP.
+//!
+//! A host encrypts (*seals*) its datagrams with its own key, which it sends to the receivers in a
+//! *notice* over TCP. To find out which carriers work, it periodically sends a *probe* datagram
+//! over each, and the receivers acknowledge the probe in a notice.
 //!
 //! No socket, key or thread is created until this host sends such packets or receives the key of a
 //! host that does. A failure here only costs performance, because the TCP connections carry
@@ -94,7 +98,7 @@ impl Core {
             notice.write(to);
         });
         if let (Some(connection), Ok(frame)) = (self.peers.get(&host), frame) {
-            // If the notice is lost, the next round repeats it.
+            // A notice may be lost, because keys and probes are sent again every `ROUND`.
             let _ = connection.send(&frame);
         }
     }

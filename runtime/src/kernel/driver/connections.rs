@@ -1,4 +1,5 @@
-//! Translates connection callbacks into events for the core.
+//! Translates the transport's callbacks (connected, received, closed) into events for the core, the
+//! `Host` state machine.
 
 use super::Driver;
 use crate::identity::HostId;
@@ -21,7 +22,8 @@ enum Other {
 }
 
 impl Connections {
-    /// Passes a batch of messages to the core in one round.
+    /// Passes a batch of messages to the core, which handles them under one acquisition of its
+    /// lock.
     fn handle(&self, from: Other, frames: Vec<Frame>) {
         let sizes = frames.iter().map(|frame| frame.payload.len());
         self.0.wait_for_room(sizes.sum());
@@ -46,7 +48,7 @@ impl Connections {
         let session = session_of(&connection.peer().identity.host);
         let rights = connection.peer().rights;
         self.0.core().clients.insert(client, connection.clone());
-        // Its key may have been removed since the handshake.
+        // The client's key may have been revoked since the handshake.
         self.0.close_unless_listed(connection);
         self.0.dispatch(move |core, now, effects| {
             let event = Event::ClientJoined {
@@ -99,8 +101,9 @@ impl Handler for Connections {
                 }
                 let known = core.peers.get(&host);
                 if known.is_some() && core.host.hears(host) {
-                    // This may be the same process, whose previous connection has not closed yet.
-                    // It will retry.
+                    // Reject a second connection from a host that is still reachable. If it comes
+                    // from the same process, whose previous connection has not closed yet, that
+                    // process will retry.
                     super::effects::send_peer(connection, &told(&core.host, ToPeer::NameTaken));
                     connection.close();
                     if core.turned_away.insert(host) {
@@ -136,7 +139,8 @@ impl Handler for Connections {
                 connection.close();
             }
         }
-        // A connection that arrives after shutdown missed being closed with the others.
+        // Shutdown closes all connections that exist at that moment. Close one that arrives later
+        // here.
         if self.0.ending.is_over() {
             connection.close();
         }

@@ -70,8 +70,8 @@ impl Dialer {
         state.named = named.map(|(host, peer)| (*host, peer.at.clone())).collect();
         if !state.named.is_empty() && !state.looks_up {
             let driver = Arc::downgrade(driver);
-            // If the thread cannot start, hosts still connect by name. Only clients lack the
-            // resolved addresses.
+            // If the thread cannot start, hosts still connect to each other by name, but they
+            // cannot give resolved addresses to their clients.
             let started = thread::spawn("names", move || look_up(&driver));
             state.looks_up = started.is_ok();
         }
@@ -110,8 +110,8 @@ impl Driver {
     /// Updates the dialer and the data folder after the set of hosts has changed.
     pub(super) fn follow_peers(self: &Arc<Self>) {
         let driver = Arc::clone(self);
-        // Use another thread: the update closes connections, and their callbacks call into the
-        // core.
+        // Use another thread: the update closes connections, and their callbacks take the lock
+        // `Driver::core`, which the caller holds.
         self.in_background(move || {
             let Some(dialer) = driver.dialer.get() else {
                 return;

@@ -1,4 +1,9 @@
-//! Performs the core's effects. No effect blocks: slow work moves to other threads.
+//! Performs the effects that the core (the `Host` state machine) requests: sending messages,
+//! writing to disk and running methods. This happens under the core's lock, so no effect may block.
+//! Slow work moves to other threads.
+//!
+//! A *store* is the log and snapshot of one replica on disk. The *commit thread* writes and syncs
+//! all stores of the host in batches.
 
 use super::dialer::known;
 use super::{Core, Driver};
@@ -367,7 +372,8 @@ impl Driver {
         });
     }
 
-    /// Handles a completed round of the commit thread.
+    /// Handles a batch of writes that the commit thread has completed, and reports the durable ones
+    /// to the core.
     pub(super) fn committed(self: &Arc<Self>, completed: Completed) {
         if let Some((_, error)) = completed.failed.first() {
             return self.fail(&error.to_string());
@@ -390,7 +396,8 @@ impl Driver {
                 });
             (durable.collect(), is_due)
         };
-        // Measure before the replies are sent, so that the clients' next calls see the new value.
+        // Measure the free space before the replies are sent, so that the clients' next calls are
+        // checked against the new value.
         if is_measurement_due {
             self.measure_disk();
         }

@@ -20,8 +20,8 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
-/// Timeout for each shutdown phase. Running methods get this long to finish before the host stops,
-/// and as long again before the shutdown is reported as incomplete.
+/// Timeout for each shutdown phase after the first. For example, running methods get this long to
+/// finish before the host stops, and as long again before the shutdown is reported as incomplete.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -133,8 +133,9 @@ pub(super) fn drain(driver: &Arc<Driver>) {
     }
 }
 
-/// Waits for pending writes to the data folder. One of them may record that this program has run
-/// here, which allows it to start again after a later version.
+/// Waits for pending writes to the data folder. One of them may record that this version of the
+/// program has run here. That record allows this version to start again after a newer one has
+/// changed the data.
 pub(super) fn finish_folder_writes(driver: &Driver) {
     let deadline = Instant::now() + PATIENCE;
     while driver.folder_writes.load(Ordering::Acquire) > 0
@@ -145,8 +146,8 @@ pub(super) fn finish_folder_writes(driver: &Driver) {
     }
 }
 
-/// Drains the host, and blocks until other hosts have taken over all of its leaderships or the
-/// timeout expires.
+/// Lets methods that call other servers finish (see `drain`). Then blocks until this host no longer
+/// leads any server, or until the timeout.
 fn hand_over(driver: &Arc<Driver>) {
     driver.say(Level::Info, "stopping");
     drain(driver);

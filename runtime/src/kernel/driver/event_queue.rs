@@ -1,8 +1,15 @@
-//! The queue through which one thread at a time delivers events to the core.
+//! The queue through which one thread at a time delivers events to the core, the lock-protected
+//! `Host` state machine.
 //!
-//! Replies from several hosts tend to arrive at the same moment. A thread that waited for the
-//! core's lock would sleep and wake for each of them. Instead, it queues its events for the thread
-//! that is serving the core, and returns to its connection.
+//! The thread that is currently delivering events is said to *serve* the core. It works in
+//! *rounds*: it locks the core, delivers everything that is queued, and performs the effects.
+//! Replies from several hosts tend to arrive at the same moment, and threads that waited for the
+//! lock would sleep and wake for each reply. Instead, a thread queues its events for the serving
+//! thread and returns to its connection.
+//!
+//! A round may yield a *quick* method: one that cannot block and whose last few runs each took less
+//! than `job::QUICK`. Where it is safe, the serving thread runs such a method itself, which saves a
+//! thread switch.
 
 use super::Driver;
 use crate::clock::Time;
@@ -14,11 +21,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Queue capacity. Producers block while the queue is full.
 const WAITING_MAX: usize = 64;
-/// Maximum total size of the queued messages. Batches smaller than [`LARGE_BYTES`] are not counted.
+/// Once this many bytes of messages are queued, producers of large batches wait for the next round.
+/// Batches smaller than [`LARGE_BYTES`] are not counted.
 const WAITING_BYTES_MAX: usize = 16 << 20;
 const LARGE_BYTES: usize = 64 << 10;
-/// After a thread has served this many rounds for other threads, it passes ready methods to other
-/// threads instead of keeping them for itself.
+/// The serving thread runs the quick methods that it has collected only when the queue is empty.
+/// After this many rounds it hands them to other threads instead, so that a busy queue cannot delay
+/// them indefinitely.
 const ROUNDS_MAX: usize = 8;
 
 /// A batch of events that is handled in one round.
@@ -29,7 +38,7 @@ struct State {
     /// Whether a thread is serving the core. That thread will handle the queued events.
     is_taken: bool,
     waiting: Vec<Events>,
-    /// Size of the large messages announced since the last round.
+    /// Bytes reserved by `wait_for_room` since the last round.
     bytes: usize,
 }
 
@@ -55,7 +64,8 @@ impl EventQueue {
 }
 
 impl Driver {
-    /// Waits until the queue has room for messages of this size, which the caller dispatches next.
+    /// Call this before dispatching `bytes` of messages. For a large batch, waits until fewer than
+    /// `WAITING_BYTES_MAX` bytes are reserved, and then reserves `bytes`.
     pub(super) fn wait_for_room(&self, bytes: usize) {
         while bytes >= LARGE_BYTES && !self.ending.is_over() {
             let mut state = self.event_queue.state();
@@ -80,8 +90,8 @@ impl Driver {
         self.run_in_background(self.enqueue_or_handle(events));
     }
 
-    /// Like `dispatch`, but runs quick methods on the calling thread. The host must be able to
-    /// spare that thread.
+    /// Like `dispatch`, but runs quick methods on the calling thread. Call this only from a thread
+    /// that could hang in a method without stalling the host.
     pub(super) fn dispatch_and_run(
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
@@ -107,7 +117,8 @@ impl Driver {
         }
     }
 
-    /// Runs each quick method on another thread, bypassing the priority scheduler.
+    /// Runs each quick method on another thread at once. Unlike `run_elsewhere`, this does not make
+    /// it wait in `Turns`, the scheduler that orders methods by their servers' priorities.
     pub(super) fn run_in_background(self: &Arc<Self>, ready: impl IntoIterator<Item = Job>) {
         for job in ready {
             let driver = Arc::clone(self);
@@ -115,8 +126,9 @@ impl Driver {
         }
     }
 
-    /// Runs a quick method, and then those that become ready as a result. A client's connection
-    /// runs only that client's calls, so that other clients cannot block it.
+    /// Runs one of the `ready` jobs on this thread and the rest in the background, and then repeats
+    /// that with the jobs that have become ready as a result. If `client` is given, only its calls
+    /// run on this thread, so that other clients cannot block its connection.
     fn run_all(self: &Arc<Self>, mut ready: Vec<Job>, client: Option<ClientId>) {
         while let Some(job) = ready.pop() {
             self.run_in_background(ready);
@@ -150,7 +162,8 @@ impl Driver {
                 return Vec::new();
             }
             drop(state);
-            // The thread that was serving the core may have panicked.
+            // If the serving thread has panicked, the kernel has stopped and the queue will never
+            // have room.
             if self.ending.is_over() {
                 return Vec::new();
             }

@@ -1,9 +1,9 @@
 //! Threads for methods that have exceeded their memory limit before.
 //!
-//! The allocator keeps freed memory in a pool of the thread that allocated it. If each retry of a
-//! rejected call ran on a different thread, the process would grow by the limit each time. So a
-//! thread on which a call was rejected is kept, and later calls of that method run on it when it is
-//! idle.
+//! A call that exceeds the limit is aborted, but the allocator keeps the freed memory in a pool
+//! that belongs to the call's thread. If each retry ran on a different thread, the process would
+//! grow by the size of the limit each time. So a thread on which a call was aborted is kept, and
+//! later calls of that method run on such a thread if one is idle.
 
 use super::Driver;
 use crate::call::Call;
@@ -64,8 +64,9 @@ impl Driver {
             let sender = Some(sender).filter(|_| !state.is_released);
             state.idle.extend(sender);
             drop(state);
-            // Dispatch from another thread: a dispatching thread may serve the core for a long
-            // time, which would delay an offered job.
+            // Dispatch from another thread. A thread that dispatches may have to deliver the queued
+            // events of other threads for a long time, which would delay a job that `offer` sends
+            // to this one.
             let driver = Arc::clone(self);
             self.in_background(move || {
                 driver.dispatch(move |host, now, effects| {

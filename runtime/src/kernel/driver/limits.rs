@@ -9,7 +9,8 @@ const MEMORY_VARIABLE: &str = "CMSL_CALL_MIB";
 /// Environment variable with the time limit of one call, in seconds.
 const TIME_VARIABLE: &str = "CMSL_CALL_SECONDS";
 
-/// Limits that an embedding service has set. They take precedence over the environment.
+/// Limits set through the Rust API by an application that embeds the host. They take precedence
+/// over the environment.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LimitSettings {
     pub memory_bytes: Option<u64>,

@@ -1,5 +1,5 @@
-//! The destination of a host's log: standard error, or the `tracing` subscriber of the service that
-//! embeds the host. Neither can block the host or make it panic.
+//! The destination of a host's diagnostic log: standard error, or the `tracing` subscriber of the
+//! application that embeds the host. Neither can block the host or make it panic.
 
 use crate::clock::Time;
 use crate::kernel::log::{Level, LogStyle};

@@ -71,9 +71,9 @@ fn raise_open_files() {
     let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
 }
 
-/// Installs a panic hook that exits the process if a thread of the runtime panics. A panic in Rust
-/// code behind `extern` becomes an exception instead, or terminates only a thread that this code
-/// spawned.
+/// Installs a panic hook that exits the process if one of CMSL's own threads panics. Panics in the
+/// user's Rust code behind `extern` are exempt: inside a method they become exceptions, and on a
+/// thread spawned by that code they terminate only that thread.
 fn end_at_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
@@ -89,8 +89,8 @@ fn end_at_panic() {
     }));
 }
 
-/// Waits for SIGTERM, for SIGINT unless the process was started with it ignored, or for the end of
-/// standard input if a parent holds its other end.
+/// Waits for SIGTERM, for SIGINT unless the process was started with that signal ignored, or, if
+/// `with_parent` is set, for the end of standard input.
 async fn shutdown_requested(with_parent: bool) {
     let told = Arc::new(Notify::new());
     if with_parent {

@@ -1,7 +1,9 @@
 //! Batches consecutive replies to one client into a single write.
 //!
-//! A reply is delayed only for a quick method that the same client has called. If that method
-//! hangs, the reply is sent after the core's next event, which is a heartbeat at the latest.
+//! The driver handles events in *rounds*, and after a round it may run a *quick* method, one whose
+//! recent runs were very short. A reply is delayed only if the same client has called that method,
+//! so that both replies can be sent together. If the method hangs, the reply is sent after the next
+//! round, which the heartbeat timer triggers at the latest.
 
 use crate::clock::Time;
 use crate::kernel::replica::ClientId;

@@ -1,5 +1,6 @@
-//! Runs the program's `main` as a service. It runs on the host that leads the directory, and
-//! therefore on one host at a time. If that host fails, the next leader starts it.
+//! Keeps the program's `main` running as a child process, for hosts started with `--main`. It runs
+//! on the host that leads the directory, and therefore on one host at a time. If that host fails,
+//! the next leader starts it.
 
 use super::Driver;
 use crate::identity::HostId;
@@ -13,8 +14,9 @@ use std::time::{Duration, Instant};
 
 /// Polling interval for leadership and for the exit of `main`.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Delay before `main` is restarted. The delay doubles after every [`STARTS_PER_DOUBLING`] consecutive
-/// runs shorter than [`SHORT_RUN`]. It grows slowly because other hosts may still be about to join.
+/// Delay before `main` is restarted. The delay doubles after every [`STARTS_PER_DOUBLING`]
+/// consecutive runs shorter than [`SHORT_RUN`]. It grows slowly, because `main` may be failing only
+/// until more hosts have joined.
 const START_AGAIN: Duration = Duration::from_secs(1);
 const STARTS_PER_DOUBLING: u32 = 8;
 const PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -79,13 +81,13 @@ fn supervise_main(driver: &Weak<Driver>, arguments: &[String]) {
     }
 }
 
-/// Starts `main`, and returns it with its lifeline. `main` keeps a connection to that listener, and
-/// exits when the connection closes, which happens when this process exits.
+/// Starts `main`, and returns its process and its *lifeline*: a listener to which `main` stays
+/// connected. `main` exits when that connection closes, so it does not outlive this process.
 fn start(driver: &Driver, arguments: &[String]) -> io::Result<(Child, TcpListener)> {
     let lifeline = TcpListener::bind("127.0.0.1:0")?;
     let cluster = {
         let core = driver.core();
-        // List this host first, because it is the nearest.
+        // List this host first, so that `main` tries the local machine first.
         let mut peers: Vec<_> = core.host.peers().iter().collect();
         peers.sort_by_key(|(host, _): &(&HostId, _)| (**host != driver.me, **host));
         let addresses: Vec<&str> = peers.iter().map(|(_, peer)| peer.at.as_str()).collect();

@@ -15,8 +15,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Environment variable with the free space, in MiB, below which calls that change data are
-/// rejected.
+/// Environment variable that sets the *reserve*: the free space, in MiB, below which calls that
+/// change data are rejected.
 const RESERVE_VARIABLE: &str = "CMSL_DISK_RESERVE_MIB";
 /// The default reserve. It is capped at 1/[`RESERVE_SHARE`] of the file system.
 const RESERVE_BYTES: u64 = 64 << 20;
@@ -56,8 +56,8 @@ impl Driver {
         })
     }
 
-    /// Starts reporting the free space to the core periodically. From now on, writes wait while the
-    /// disk is full.
+    /// Starts reporting the free space to the `Host` state machine periodically. From now on, a
+    /// write to a full disk waits for space instead of failing.
     pub(super) fn watch_disk(self: &Arc<Self>) {
         let Some(folder) = &self.folder else { return };
         folder.room().begin_waiting();

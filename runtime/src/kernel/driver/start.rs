@@ -40,12 +40,13 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 
-/// Default time after which an unnamed server is deleted once its program has disconnected.
+/// Default time after which an unnamed server is deleted once the client program that created it
+/// has disconnected.
 const ORPHAN_AFTER: Duration = Duration::from_secs(60);
 /// Retry interval for resolving this host's own DNS name.
 const LOOK_UP_AGAIN: Duration = Duration::from_secs(5);
-/// Number of Tokio workers. It is small because they all share one lock, and above one so that a
-/// slow method does not stall the host.
+/// Number of Tokio workers. It is small because they all contend for the lock `Driver::core`, and
+/// above one so that a slow method on one worker does not stall the host.
 const WORKERS: usize = 2;
 
 /// An error that prevents a kernel from starting.
@@ -158,8 +159,8 @@ fn identity(program: &Program, options: &KernelOptions, join_state: JoinState) -
     }
 }
 
-/// Also listens locally under the host's advertised address, once its DNS name resolves, so that
-/// programs on this machine can use the same address as remote ones.
+/// Opens a second listener, for clients on this machine, under the host's advertised address once
+/// its DNS name resolves. Local clients can then use the same address as remote ones.
 fn listen_locally(
     tcp: &Tcp,
     options: &KernelOptions,
@@ -249,7 +250,7 @@ fn start(
     Ok(Running { driver, listening })
 }
 
-/// Creates the core of the kernel.
+/// Creates the `Host` state machine, which the driver wraps.
 fn host(
     program: &'static Program,
     options: &KernelOptions,
@@ -383,13 +384,15 @@ impl Driver {
     }
 }
 
-/// Returns the classes of the data that release 0.1.0 left in the data folder, if any.
+/// Returns the class definitions of the program that wrote the data folder under release 0.1.0.
+/// Empty if the folder has no data from that release.
 fn first_classes(folder: Option<&Folder>) -> Result<Vec<String>, StartError> {
     let classes = folder.map_or(Ok(Vec::new()), Folder::first_classes);
     classes.map_err(StartError::Storage)
 }
 
-/// The ids of the programs that have run on the data folder, if there is one.
+/// Returns the ids of the program versions that have run on the data folder. Empty if there is no
+/// folder.
 fn programs(folder: Option<&Folder>) -> Result<Vec<u64>, StartError> {
     let programs = folder.map_or(Ok(Vec::new()), Folder::programs);
     programs.map_err(StartError::Storage)
@@ -453,6 +456,6 @@ fn first_format(program: &Program, options: &KernelOptions) -> u128 {
         .as_bytes()
         .first_chunk()
         .map_or(0, |bytes| u128::from_le_bytes(*bytes));
-    // 0 means any cluster.
+    // Avoid 0, which matches any cluster.
     identity.max(1)
 }

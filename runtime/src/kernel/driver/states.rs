@@ -1,4 +1,5 @@
-//! Hashing replica states on background threads.
+//! Hashes the states of replicas on background threads, for comparisons between replicas and for
+//! `status` responses.
 
 use super::Driver;
 use super::replies::send_client;

@@ -1,10 +1,11 @@
 //! Priority scheduling of methods: methods that wait for a thread or a CPU core start in the order
 //! of their servers' priorities.
 //!
-//! A method waits while methods of higher priority occupy all cores. Methods of equal priority
-//! share the cores. A method's *turn* ends when it blocks or has run for [`TURN`], after which it
-//! no longer holds others back, so a method that never returns causes only a short delay. Each
-//! thread that is started for a method takes the next one in the queue, not necessarily its own.
+//! A method that starts receives a *turn*. Another method waits while the turns of higher priority
+//! are at least as many as the CPU cores. Methods of equal priority do not wait for each other. A
+//! turn ends when its method finishes, blocks or has run for [`TURN`], so a method that never
+//! returns causes only a short delay. One thread is started per queued method, but each thread
+//! takes the first method in the queue, which need not be the one that it was started for.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -28,7 +29,8 @@ struct State<T> {
     turns: BTreeMap<u64, (i32, Instant)>,
     cores: usize,
     next: u64,
-    /// Whether a thread is waiting with a timeout for the next deadline.
+    /// Whether a thread is already waiting, with a timeout, for the earliest turn to expire. The
+    /// other threads then wait without a timeout.
     is_watched: bool,
 }
 

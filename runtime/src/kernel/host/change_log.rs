@@ -57,7 +57,7 @@ struct LastingCondition {
     told: bool,
 }
 
-/// A transition of a [`LastingCondition`] condition that must be logged.
+/// A transition of a [`LastingCondition`] that must be logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Transition {
     Begins,

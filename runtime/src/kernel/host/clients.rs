@@ -35,9 +35,9 @@ impl Host {
         self.greet([&client], effects);
     }
 
-    /// Sends clients the list of hosts and the generation for new sessions. This is deferred while
-    /// the directory is being opened, because a server might reject a session of a lower
-    /// generation.
+    /// Sends clients the list of hosts and the generation for new sessions. Does nothing while the
+    /// directory is being opened: the generation is not known yet, and a server might reject a
+    /// session whose generation is too low. All clients are greeted once the directory is open.
     pub(super) fn greet<'c>(
         &self,
         clients: impl IntoIterator<Item = &'c ClientId>,
@@ -247,8 +247,9 @@ impl Host {
         self.elsewhere(request, true)
     }
 
-    /// Returns the response for a server that has no local replica. `is_untaken` is true for a
-    /// request, which this host has then certainly not accepted, and false for a probe.
+    /// Returns the response for a server that has no local replica, or `None` if it has one. Pass
+    /// `is_untaken` as true for a request, which this host has then certainly not accepted, and as
+    /// false for a probe (a query about an earlier request).
     fn elsewhere(&self, request: ServerRequest, is_untaken: bool) -> Option<ToClient> {
         let server = request.server;
         if self.replicas.contains_key(&server) {
@@ -374,7 +375,7 @@ impl Host {
     }
 
     /// Returns the current status of each local replica. Cheaper than [`Host::status`], because it
-    /// computes no hashes.
+    /// computes no state hashes.
     #[must_use]
     pub fn list_replicas(&self) -> Vec<ListedReplica> {
         let listed = |replica: &Replica| ListedReplica {

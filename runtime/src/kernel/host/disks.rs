@@ -1,9 +1,9 @@
 //! Handling of low disk space.
 //!
-//! A host is *short* of space when its free space is below a reserve. If a server cannot continue
-//! without the short hosts, calls that may change its data are rejected, which leaves room for
-//! reads, compaction and methods in progress. If a disk fills up anyway, its writes wait and other
-//! hosts take over as leaders.
+//! A host is *short* of space when its free space is below a configured reserve. If a server cannot
+//! commit without writing to a short host, calls that may change its data are rejected. That leaves
+//! room for reads, compaction and methods in progress. If a disk fills up anyway, writes to it
+//! wait, and other hosts take over as leaders.
 
 use super::{Effect, Host};
 use crate::call::{Call, is_read_only, is_reserved_method};
@@ -91,9 +91,11 @@ impl Host {
             .try_for_each(|server| self.with_replica(server, now, effects, Replica::watch_disk))
     }
 
-    /// If `call` must be rejected for lack of space, returns the call to execute in its place.
+    /// If `call` must be rejected for lack of space, returns a substitute call whose execution only
+    /// raises the error.
     ///
-    /// Nested calls are never rejected, because that would leave their caller's work half done.
+    /// Nested calls, which one server's method makes to another server, are never rejected, because
+    /// that would leave their caller's work half done.
     pub(super) fn refusal_for_space(&self, server: ServerId, call: &[u8]) -> Option<Vec<u8>> {
         if server == ServerId::DIRECTORY
             || (self.disks.own.is_none() && self.disks.others.is_empty())
@@ -117,15 +119,16 @@ impl Host {
         Some(encode_refusal(&call, &why))
     }
 
-    /// Returns a short host that a durable server depends on, with its disk space.
+    /// Returns a host that is short of space and that a durable server cannot do without, with its
+    /// disk space.
     fn indispensable_short_disk(&self, replica: &Replica) -> Option<(HostId, DiskSpace)> {
         let hosts = &replica.entry.hosts;
         let majority = |hosts: &[HostId]| self.short_disk_among(hosts, hosts.len() / 2 + 1);
         match replica.entry.group {
             _ if !replica.entry.durable => None,
             None => majority(hosts),
-            // One member with space is enough, but excluding the others needs a majority of the
-            // directory.
+            // Under `protocol logical` one member with space is enough. But the other members must
+            // then be excluded, which needs a majority of the directory's hosts to have space.
             Some(_) => self.short_disk_among(hosts, hosts.len()).and_then(|_| {
                 self.short_disk_among(hosts, 1)
                     .or_else(|| majority(&self.directory_hosts()))

@@ -1,4 +1,8 @@
-//! The inputs and outputs of a host's core.
+//! The inputs (`Event`) and outputs (`Effect`) of the core, which is the `Host` state machine.
+//!
+//! The core performs no I/O. A *driver* delivers the events and performs the effects, either with
+//! real sockets and disks or in the simulator. A *store* is the log and snapshot of one replica on
+//! disk.
 
 use super::{Kept, Peer, Stored};
 use crate::identity::{HostId, JoinState, ServerId};
@@ -158,7 +162,7 @@ pub enum Effect {
     },
     /// Store this host's join state durably, then deliver [`Event::Bootstrapped`].
     StoreJoinState(JoinState),
-    /// Durably record that the program with this id has run on this data.
+    /// Durably record that the program version with this id has run on this host's data folder.
     RecordProgram(u64),
     /// Replace the set of hosts: connect to these, and disconnect from all others.
     Peers(BTreeMap<HostId, Peer>),
@@ -187,7 +191,7 @@ pub enum Effect {
     },
     /// Run a method, then deliver [`Event::Executed`].
     Run(Box<Job>),
-    /// Run slow work off the core, so that it delays at most one server, then deliver
+    /// Run slow work on another thread, so that it delays at most one server, then deliver
     /// [`Event::BackgroundTask`].
     BackgroundTask(Box<BackgroundTask>),
     /// Stop the kernel with this message, because an invariant is broken or state is damaged.

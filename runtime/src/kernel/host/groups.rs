@@ -1,8 +1,9 @@
 //! The link between the directory and the replicas of `protocol logical`.
 //!
-//! Replicas propose membership changes to the directory, and receive the group that the committed
-//! directory holds. The host that leads the directory assigns a *spare* (a replica that is to
-//! become a member) in place of a host that is unreachable or leaving.
+//! The directory stores each such server's *group*, the record of its epochs and their members, and
+//! its *target hosts*, on which the members should run. Replicas propose membership changes to the
+//! directory, and receive the group once the change is committed. The host that leads the directory
+//! assigns a spare in place of a target host that is unreachable or leaving.
 
 use super::{Effect, Host};
 use crate::call::directory::DirectoryCall;
@@ -70,7 +71,8 @@ impl Host {
                 ForHost::Differs(host, number, methods) => {
                     let (host, methods) =
                         (self.name_of(host), Vec::from_iter(methods).join(" or "));
-                    // The methods behind the commands in a snapshot are unknown.
+                    // The list is empty if the commands arrived in a snapshot, which does not
+                    // record their methods.
                     let methods = if methods.is_empty() {
                         "a method"
                     } else {
@@ -146,8 +148,9 @@ impl Host {
         )
     }
 
-    /// Prepares the `protocol logical` replicas for this host to stop. Returns whether they all
-    /// have left their groups or saved a snapshot from which a different build can continue.
+    /// Prepares the `protocol logical` replicas for this host to stop. Returns true once each of
+    /// them has left its group or saved a snapshot from which another version of the program can
+    /// continue.
     pub fn rest(&mut self, now: Time, effects: &mut Vec<Effect>) -> bool {
         let logical = self
             .replicas

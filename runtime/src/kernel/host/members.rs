@@ -142,8 +142,8 @@ impl Host {
         }
     }
 
-    /// Returns the connector with which local methods call other servers. It tries this kernel
-    /// first, because it is the nearest.
+    /// Returns the connector with which local methods call other servers. It tries this host first,
+    /// which avoids the network.
     pub(super) fn connector(&self) -> Connector {
         let me = self.options.me;
         let peers = self.peers.range(me..).chain(self.peers.range(..me));
@@ -315,7 +315,7 @@ impl Host {
             }
             return Ok(());
         }
-        // Each call uses a new session, which is opened like any client's.
+        // Each call uses a new session, whose id has the same form as that of a client program.
         let session = Caller::Program.session(self.next_generation(), self.seeds.generate());
         let request = Request {
             id: RequestId {
@@ -349,8 +349,9 @@ impl Host {
         }
     }
 
-    /// Returns the generation for new sessions. Nearly every program asks the directory for a
-    /// server, so the directory's session table counts generations for the whole cluster.
+    /// Returns the generation for new sessions. Nearly every client program asks the directory for
+    /// a server, so the directory sees nearly all sessions, and its generation counter serves for
+    /// the whole cluster.
     fn next_generation(&self) -> u64 {
         let directory = self.replicas.get(&ServerId::DIRECTORY);
         directory.map_or(0, Replica::next_generation)

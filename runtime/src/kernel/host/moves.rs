@@ -40,7 +40,7 @@ impl Host {
         Ok(())
     }
 
-    /// Passes the target membership to each local leader whose group has to change.
+    /// Passes the target membership to each local leader whose set of replicas has to change.
     fn change_groups(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
         let mut wanted: BTreeMap<ServerId, BTreeSet<ReplicaId>> = BTreeMap::new();
         {
@@ -187,8 +187,9 @@ impl Host {
         let mut hosts: Vec<HostId> = self.peers.keys().copied().filter(spare).collect();
         hosts.sort_by_key(|host| (catalogue.load(*host), *host));
         if instead_of.is_none() && hosts.len() < wanted {
-            // An even number of replicas tolerates no more failures than one replica fewer, but has
-            // more hosts that can fail.
+            // There are too few hosts to add all missing replicas, so keep the total odd. An even
+            // total, such as 4, tolerates no more failures than 3, but has more hosts that can
+            // fail.
             let count = entry.hosts.len() + hosts.len();
             if count.is_multiple_of(2) {
                 hosts.pop();

@@ -1,9 +1,10 @@
-//! The record of the programs that have run on a host's data.
+//! The record of the program versions that have run on a host's data folder.
 //!
-//! A recorded program may start even if it cannot read the state of every server. An unrecorded
-//! program is rejected in that case, and is recorded only once it has read everything that the host
-//! had stored. A program that the operator declares to be a previous version is recorded before the
-//! host starts.
+//! The record distinguishes a rollback to a previous version from a faulty edit of the program. A
+//! recorded version may start even if it cannot read the state of every server. In that situation
+//! an unrecorded version refuses to start. A version is recorded once it has read everything that
+//! the host had stored. If the operator declares it to be a previous version
+//! (`CMSL_PREVIOUS_PROGRAM=1`), it is recorded before the host starts.
 
 use super::{Effect, Host, HostOptions};
 use crate::identity::ServerId;

@@ -191,7 +191,7 @@ impl Host {
         self.tell_reachable(server, now, effects)
     }
 
-    /// Returns the initial hosts of a server's group, and the hosts to contact for its current
+    /// Returns the hosts on which a server was created, and the hosts to contact for its current
     /// membership.
     fn initial_group(&self, entry: &Entry) -> (Vec<HostId>, Vec<HostId>) {
         if entry.id == ServerId::DIRECTORY {
@@ -203,7 +203,8 @@ impl Host {
         }
     }
 
-    /// Returns a blank service for a server, and its class if this program defines it.
+    /// Returns an empty `Service` (the object that holds a server's state and runs its methods),
+    /// and the server's class if this program defines it.
     fn service_of(
         &self,
         entry: &Entry,

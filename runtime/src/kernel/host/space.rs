@@ -13,22 +13,24 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Memory budget for past commands. Each server's commands count only beyond the size of its
-/// snapshot: below that size, replacing them with a snapshot would write more than it frees.
+/// Memory budget for *history*, the past commands that replicas keep in memory. Only the amount by
+/// which a server's history exceeds the size of its snapshot counts, because replacing a smaller
+/// history with a snapshot would write more than it frees.
 const HISTORY_BYTES_MAX: usize = 64 << 20;
 /// Maximum number of replicas that release their history in one heartbeat.
 const RELEASES_MAX: usize = 16;
 /// Memory budget for requests that are waiting to execute.
 const WAITING_BYTES_MAX: usize = 256 << 20;
-/// A replica with fewer waiting bytes always accepts a request, because calls that are waiting
-/// elsewhere may depend on it.
+/// A replica with fewer bytes of waiting requests than this always accepts another request, because
+/// the requests that use up the budget may depend on that one.
 const WAITING_BYTES_MIN: usize = 64 << 10;
 /// Memory budget for records that are waiting to be written.
 const UNWRITTEN_BYTES_MAX: usize = 256 << 20;
 /// Delay before a requested compaction starts, so that followers receive the leader's commit index.
 const COMPACTION_DELAY: Duration = Duration::from_millis(200);
-/// A replica that has no snapshot after this time, plus a second for every
-/// [`SNAPSHOT_BYTES_PER_SECOND`] on the host, is reported as skipped.
+/// A compaction skips replicas that have not taken their snapshot within this time. The timeout
+/// grows by one second for every [`SNAPSHOT_BYTES_PER_SECOND`] bytes of snapshots and logs on the
+/// host.
 const COMPACTION_TIMEOUT: Duration = Duration::from_secs(20);
 const SNAPSHOT_BYTES_PER_SECOND: usize = 4 << 20;
 

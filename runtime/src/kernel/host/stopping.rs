@@ -1,10 +1,11 @@
 //! Graceful shutdown of a host: methods that call other servers finish, leadership moves to other
 //! hosts, and then the replicas stop.
 //!
-//! A method that is interrupted between its nested calls can be finished only by the same code. A
-//! stopping host therefore first *drains*: servers that call other servers accept only nested
-//! calls, while the remaining servers work as usual. Hosts that stop at the same time wait for each
-//! other.
+//! A *nested* call is one that a method makes to another server. A method that is interrupted
+//! between its nested calls can be finished only by the same code, which may be gone after an
+//! upgrade. A stopping host therefore first *drains*: servers that call other servers accept only
+//! nested calls, while the remaining servers work as usual. Hosts that stop at the same time wait
+//! for each other.
 
 use super::{Effect, Host};
 use crate::clock::Time;
@@ -69,8 +70,8 @@ impl Host {
         self.stopping.is_over
     }
 
-    /// Transfers leadership of the idle servers whose clients this host rejects to hosts that keep
-    /// running.
+    /// While it drains, this host rejects clients of servers that call other servers. Transfers the
+    /// leadership of such servers, if they are idle, to hosts that keep running.
     fn hand_over_idle(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
         let stays = |host: HostId| self.stop_of(host) == Some(Stop::Running);
         let idle = self.replicas.values().filter(|replica| {

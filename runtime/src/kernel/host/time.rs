@@ -32,7 +32,8 @@ impl Host {
         Ok(())
     }
 
-    /// Called at each heartbeat.
+    /// Expires the clocks of unreachable hosts, and lets each replica check whether its `now ()` is
+    /// frozen. Called at each heartbeat.
     pub(super) fn tend_clocks(
         &mut self,
         now: Time,

@@ -1,4 +1,8 @@
 //! The gate at which a method's thread waits until its journal step is committed.
+//!
+//! Before a method calls other servers, it submits a *step*: a journal entry with those calls and
+//! the values recorded so far. The step goes to the core (the `Host` state machine), which
+//! replicates it and then opens the gate.
 
 use crate::client::Gate;
 use crate::protocol::Step;
@@ -20,9 +24,9 @@ pub struct StepGate {
 struct State {
     committed: bool,
     closed: bool,
-    /// The agreed recorded values, under `protocol logical`.
+    /// Under `protocol logical`, the recorded values on which the replicas have agreed, in order.
     drawn: Vec<Step>,
-    /// Parks the thread if it runs in a simulated world.
+    /// Blocks and wakes the method's thread if it runs in the simulator.
     parker: Option<Arc<dyn Parker>>,
 }
 

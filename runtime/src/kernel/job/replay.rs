@@ -1,10 +1,11 @@
 //! Execution of a method that may have been started before: by an earlier leader, before a restart,
 //! or by an earlier release.
 //!
-//! Only the same code may continue a method, so its journal begins with a fingerprint of the code.
-//! Release 0.2.0 derived that fingerprint from the generated Rust, and it cannot be recomputed. In
-//! that case the source code is assumed to be unchanged if the stored classes are unchanged, and
-//! for as long as the method's steps match the journal.
+//! Only the same code may continue a method, so its journal begins with a fingerprint of the source
+//! code. Release 0.2.0 derived the fingerprint from the generated Rust instead, which later
+//! releases cannot reproduce. For a journal of that release, the source code is assumed to be
+//! unchanged if the stored classes are unchanged, and for as long as the method's calls and
+//! recorded values match the journal.
 
 use super::{Job, Journal, Outcome};
 use crate::call::{Call, read_only, with_names};

@@ -14,8 +14,8 @@ pub(super) struct Interrupts {
     running: Option<(Ticket, RequestId)>,
     /// Executions that were cancelled while queued behind an earlier one.
     cancelled: BTreeSet<Ticket>,
-    /// The last request that an operator abandoned. Set only if this replica may decide that
-    /// without the other replicas.
+    /// The last request that an operator abandoned. Not set for modifying calls under `protocol
+    /// logical`, where the replicas must agree on abandoning the call.
     abandoned: Option<RequestId>,
 }
 

@@ -1,8 +1,10 @@
-//! Work on a state that is too slow for the core: serialising a snapshot, and loading a snapshot
-//! with the commands that follow it.
+//! Work on a server's state that is too slow for the core (the `Host` state machine), and so runs
+//! on another thread: serialising a snapshot, and loading a snapshot with the commands that follow
+//! it.
 //!
 //! Serialising blocks nothing, because the state is [frozen](Service::freeze) first. Loading takes
-//! the service out of the replica, as running a method does.
+//! the *service*, the object that holds the state, out of the replica until the task is done, so
+//! the server executes nothing in that time.
 
 use super::show::{Shown, ToShow};
 use super::work::Work;
@@ -15,7 +17,7 @@ use crate::protocol::LogIndex;
 use std::any::Any;
 use std::collections::VecDeque;
 
-/// Larger amounts of state are loaded in the background.
+/// Snapshots and deltas that together exceed this size are loaded in the background.
 const BYTES_MAX: usize = 1 << 20;
 
 /// Work to run outside the core.
@@ -30,7 +32,7 @@ enum TaskKind {
     Measure(Frozen),
     Show(ClientId, ToShow),
     Read(Reading),
-    /// Freeing a large amount of memory is slow too.
+    /// Drops a value, because freeing a large amount of memory is slow too.
     Drop(Box<dyn Any + Send>),
 }
 

@@ -10,7 +10,8 @@ use crate::status::{HostStatus, ReplicaStatus};
 
 /// Number of commands between two comparisons of the replicas' states.
 pub const COMPARED_EVERY: u64 = 1000;
-/// Hashing budget per [`COMPARED_EVERY`] commands, in bytes. Larger states are compared less often.
+/// Hashing budget per [`COMPARED_EVERY`] commands, in bytes. A state that exceeds it is compared
+/// less often.
 const BYTES_A_ROUND: u64 = 1 << 20;
 
 /// A captured state that is ready to be hashed.
@@ -101,7 +102,8 @@ impl Replica {
     }
 
     /// Returns a job that hashes the committed state. Returns `None` while a method runs, while
-    /// another hash is in progress, or if the service can only be hashed synchronously.
+    /// another hash is in progress, if this program cannot read the whole state, or if the state
+    /// can only be hashed synchronously.
     pub(in crate::kernel) fn hash_job(&mut self) -> Option<HashJob> {
         let service = self.service.take()?;
         let job = self.hash_job_of(service.as_ref());

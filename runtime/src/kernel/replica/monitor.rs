@@ -21,7 +21,7 @@ pub(super) struct Watched {
     calls: Vec<ServerId>,
     /// Writes that are not durable yet, with their start times and sizes.
     writes: VecDeque<(WriteSequence, Time, usize)>,
-    /// Total size of those writes.
+    /// Total size of `writes`, in bytes.
     write_bytes: usize,
 }
 

@@ -1,5 +1,6 @@
-//! Handling of protocol outputs. Outputs that do not involve the service take effect immediately,
-//! and the rest are queued as work.
+//! Handling of the outputs of a replica's protocol state machine. Outputs that need the *service*
+//! (the object that holds the server's state and runs its methods) are queued as `Work`. The others
+//! take effect immediately.
 
 use super::work::Work;
 use super::{HostContext, InternalInput, Replica};
@@ -15,10 +16,10 @@ use std::collections::{BTreeSet, VecDeque};
 /// A task that a replica passes to its host.
 #[derive(Debug)]
 pub(in crate::kernel) enum ForHost {
-    /// Submit this proposal to the directory.
+    /// Submit this proposed membership change to the directory.
     Proposal(Proposal),
-    /// Log that the replica on this host has different results at this log index, caused by one of
-    /// these methods.
+    /// Log that the replica on the given host computed different results at or before the given log
+    /// index, in one of the named methods.
     Differs(HostId, LogIndex, BTreeSet<&'static str>),
 }
 
@@ -88,8 +89,8 @@ impl Replica {
 
     fn votes(&self, again: bool, cx: &mut HostContext<'_>) {
         let server = self.entry.id;
-        // Under `protocol logical` the replica may still be empty, and the log line for each epoch
-        // names the members anyway.
+        // Under `protocol logical`, log nothing: a replica that regains its vote may not have the
+        // state yet, and the log line for each epoch names the members anyway.
         if self.entry.group.is_none() {
             cx.effects
                 .push(Effect::Note(format!("{server}: {}", vote_again(again))));
@@ -167,7 +168,8 @@ impl Replica {
                 is_untaken: false,
             },
             protocol::Refusal::UnknownSession => {
-                // Only servers still use sessions of earlier releases.
+                // A session id in the format of an earlier release can only belong to a calling
+                // server.
                 let caller = match Caller::of(id.session) {
                     Caller::Program => Caller::Program,
                     Caller::Server | Caller::Legacy => Caller::Server,

@@ -1,5 +1,5 @@
-//! Sending the committed state to a client that inspects it. The state is serialised outside the
-//! core and sent in chunks, because it may exceed the maximum message size.
+//! Sending the committed state to a client that inspects it. The state is serialised on a
+//! background thread and sent in chunks, because it may exceed the maximum message size.
 
 use super::{BackgroundTask, ClientId, HostContext, Replica};
 use crate::kernel::host::Effect;
@@ -17,7 +17,8 @@ pub(super) struct Shown {
     snapshot: Vec<u8>,
 }
 
-/// Serialises a frozen state. May run on any thread.
+/// A closure that serialises the state as it was when the closure was created. May run on any
+/// thread.
 pub(super) type ToShow = Box<dyn FnOnce() -> Shown + Send>;
 
 impl Replica {

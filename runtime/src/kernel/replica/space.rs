@@ -2,7 +2,8 @@
 //!
 //! The protocol takes a snapshot when the log has grown as large as the previous snapshot. That
 //! never happens for a state that was emptied and then left alone. So the replica measures its
-//! state from time to time, and compacts when its files are more than twice as large.
+//! state from time to time. When its files are more than twice as large as the state, it
+//! *compacts*: it replaces them with a new snapshot.
 //!
 //! A measurement encodes the whole state in the background. The pause after it therefore grows with
 //! the size of the state, and an unchanged state is not measured again.
@@ -34,7 +35,8 @@ pub(super) struct Space {
     is_measuring: bool,
     /// No measurement begins before this time.
     paused_until: Time,
-    /// The time at which the past measurements have averaged out to the permitted rate.
+    /// The time until which the replica would have to pause for its past measurements to average
+    /// `MEASURED_BYTES_PER_SECOND`.
     paid_until: Time,
     /// The amount that the last measurement added to `paid_until`.
     cost: Duration,

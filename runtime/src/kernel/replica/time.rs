@@ -1,7 +1,9 @@
 //! The time that a replica's methods see, and the log line for a frozen `now ()`.
 //!
 //! The replicated state holds a *bound*: an upper limit on the times that `now ()` has returned.
-//! Because `now ()` never goes back, it is frozen while the bound is far ahead of the clock.
+//! Raising the bound needs a command, so a read-only call raises it a little beyond the clock, and
+//! the following reads need no command. Because `now ()` never goes back, it is *frozen* while the
+//! bound is far ahead of the clock.
 
 use super::{HostContext, Replica};
 use crate::clock::Time;
@@ -11,11 +13,11 @@ use crate::object::{Executors, Timing};
 use crate::protocol::{Mode, Stamped};
 use std::time::Duration;
 
-/// Distance by which a read moves the bound ahead of the clock. After a leader change, `now ()`
-/// jumps to the bound.
+/// Distance by which a read-only call moves the bound ahead of the clock. After a leader change,
+/// `now ()` jumps to the bound.
 const LEAD: Duration = Duration::from_secs(1);
-/// [`LEAD`] for `protocol logical`, where every modifying call that reads the time jumps to the
-/// bound.
+/// Replaces [`LEAD`] under `protocol logical`. It is shorter, because there `now ()` jumps to the
+/// bound in every modifying call.
 const LOGICAL_LEAD: Duration = Duration::from_millis(250);
 /// A bound that is more than this far ahead of the clock is reported.
 const STANDSTILL_MIN: Duration = Duration::from_secs(2);
@@ -41,8 +43,8 @@ impl Replica {
         };
         let lead = match self.entry.group {
             None => LEAD,
-            // In such a class every `now ()` is a recorded value, so reads would gain nothing from
-            // a lead.
+            // In a class that calls other servers, every `now ()` is a recorded value, so reads
+            // would gain nothing from a bound that is ahead of the clock.
             Some(_) if self.may_block => Duration::ZERO,
             Some(_) => LOGICAL_LEAD,
         };

@@ -1,8 +1,10 @@
-//! Replicas whose program cannot read the state. They vote and store commands, but do not lead.
+//! Replicas whose version of the program cannot read the state, because another version wrote it.
+//! They vote and store commands, but do not lead.
 //!
-//! If the state merely has a [`Surplus`] (stored attributes that this program lacks), the replica
-//! keeps the rest of the state up to date. An operator's rollback call then lets it lead, and the
-//! command of that call drops the surplus.
+//! If the state merely has a [`Surplus`] (stored attributes that this version does not declare),
+//! the replica keeps the rest of the state up to date. When an operator runs `kernel rollback`,
+//! that command sends the server a special call. The call lets the replica lead, and executing it
+//! drops the surplus.
 //!
 //! A program that has never run on this host's data is more likely a faulty edit than a previous
 //! version. If it cannot read the stored data, the host refuses to start.
@@ -27,8 +29,9 @@ pub(super) struct Readability {
     /// The reason why the state is unreadable. While it is set, no commands are applied.
     unfit: Option<String>,
     surplus: Option<Surplus>,
-    /// The commit index at which a record with a surplus was undone. That record may still commit,
-    /// so a replica that led again would only run into it again.
+    /// The commit index at which an uncommitted change with a surplus was undone. That change may
+    /// still commit, so the surplus counts as present until the commit index advances. Otherwise
+    /// the replica would become leader, apply the change again and have to step down again.
     undone_at: Option<u64>,
     /// Whether an operator has asked to drop the surplus.
     pub(super) rolls_back: bool,
@@ -42,7 +45,7 @@ impl Readability {
         self.unfit.is_some()
     }
 
-    /// Whether the state is missing or incomplete.
+    /// Whether this program cannot read part or all of the state.
     pub(super) fn is_outdated(&self) -> bool {
         self.unfit.is_some() || self.surplus.is_some()
     }
@@ -52,7 +55,7 @@ impl Readability {
         self.unfit.is_some() || (self.surplus.is_some() && !self.rolls_back)
     }
 
-    /// Records that the newest record is being undone at commit index `committed`.
+    /// Records that the newest uncommitted change is being undone at commit index `committed`.
     pub(super) fn undoes(&mut self, committed: u64) {
         self.undone_at = self.surplus.is_some().then_some(committed);
     }
@@ -116,7 +119,8 @@ impl Replica {
         let had_surplus = std::mem::replace(&mut fit.surplus, surplus).is_some();
         if fit.surplus.is_none() {
             fit.rolls_back = false;
-            // Other programs may be unable to read the log up to here.
+            // The log up to here may be unreadable for other versions of the program, so replace it
+            // with a snapshot.
             inner.push_back(InternalInput::WantSnapshot);
             let (id, class) = (self.entry.id, &self.entry.class);
             let note = format!("{id} ({class}): this program can read the state again");
@@ -167,7 +171,9 @@ impl Replica {
         cx: &mut HostContext<'_>,
     ) -> Result<bool, String> {
         let (fit, named) = (&self.versions.fit, self.named(request.id));
-        // Under `protocol logical`, only the program that has logged a request can execute it.
+        // Under `protocol logical`, only the version of the program that logs a request can execute
+        // it. So accept no request while it is still unknown whether this version can read the
+        // state.
         let is_early = fit.is_reading
             && self.entry.group.is_some()
             && self.machine.status().role == Role::Leading;

@@ -22,18 +22,19 @@ pub(super) struct Versions {
     share: Share,
     /// Whether the state records this program as the last one to change it.
     is_incumbent: bool,
-    /// Whether the replay of calls from release 0.2.0 has been logged.
+    /// Whether the log line about replaying calls stored by release 0.2.0 has been written.
     has_noted_assumption: bool,
     pub(super) fit: Readability,
-    /// The log index after which an interrupted method is waiting to be finished, and that method.
-    /// This program cannot finish it, because its code has changed.
+    /// A method that was interrupted and that this program cannot finish because its code has
+    /// changed, with the commit index at which that was detected.
     waits_after: Option<(u64, Option<Running>)>,
     /// Whether this host is about to stop.
     hands_over: bool,
     /// Whether the replica's writes are waiting for free disk space.
     is_disk_full: bool,
-    /// The last command that was stored when the replica started. The state is reviewed once that
-    /// is applied, because an earlier state may lack the very repair that the program needs.
+    /// The log index of the last command that was stored when the replica started. `review` runs
+    /// once that command is applied, and not earlier, because the last commands may have repaired
+    /// something that this program would reject.
     pub(super) reviews_at: Option<u64>,
     told: MayLead,
 }
@@ -160,8 +161,8 @@ impl Replica {
         self.update_may_lead(inner);
     }
 
-    /// Checks that a state that another program may have written has the same meaning in this
-    /// program.
+    /// Checks the state against this program's rules, because another version may have written it.
+    /// For example, stored relations may contradict an inverse that is new in this version.
     pub(super) fn review(
         &mut self,
         cx: &mut HostContext<'_>,

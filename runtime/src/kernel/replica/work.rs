@@ -1,4 +1,5 @@
-//! The queue of operations on the service. They run in order, one method at a time.
+//! The queue of operations on the *service*, the object that holds a server's state and runs its
+//! methods. The operations run in order, one at a time.
 
 use super::{HostContext, InternalInput, Replica};
 use crate::call::Call;
@@ -16,8 +17,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Total execution time that triggers a snapshot. For a large state the threshold is higher: one
-/// second per [`SNAPSHOT_BYTES_A_SECOND`] bytes.
+/// Under `protocol logical`, the total execution time that triggers a snapshot (see
+/// `bound_replay`). For a large state the threshold is higher: one second per
+/// [`SNAPSHOT_BYTES_A_SECOND`] bytes.
 const REPLAY_MAX: Duration = Duration::from_secs(5);
 const SNAPSHOT_BYTES_A_SECOND: u64 = 8 << 20;
 
@@ -194,8 +196,8 @@ impl Replica {
         let Execute { ticket, id, .. } = execute;
         self.note_incumbent(service.as_ref(), cx.program, inner);
         if !execute.is_open() && self.yields(inner) {
-            // An empty delta is valid for every state. Applying it pushes the undo record that the
-            // following `Undo` pops.
+            // The protocol will undo this execution, so it needs an undo record. Applying an empty
+            // delta pushes one, and cannot fail.
             let _ = service.apply(&[]);
             self.service = Some(service);
             return inner.push_back(InternalInput::Executed(ticket, nothing()));
@@ -327,7 +329,8 @@ impl Replica {
         self.step(Input::WantSnapshot, cx)
     }
 
-    /// Delivers an agreed recorded value to a method that is running or about to start.
+    /// Under `protocol logical`, delivers a recorded value on which the replicas have agreed to a
+    /// method that is running or about to start.
     pub(super) fn drawn(&mut self, ticket: Ticket, step: Step) {
         match self.gate_of(ticket) {
             Some(gate) => gate.push(step),

@@ -1,4 +1,5 @@
-//! The encoding of the cluster's hosts and of move records.
+//! The encoding of two parts of the directory's state: the cluster's hosts (`Members`), and the
+//! record of how a server's replicas move between hosts (`Moves`).
 
 use super::{Member, Members, Moves, PendingMove};
 use crate::identity::{HostId, PublicKey};

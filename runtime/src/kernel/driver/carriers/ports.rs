@@ -1,4 +1,5 @@
-//! The UDP sockets of a host, as far as its configuration and the operating system allow them.
+//! The UDP sockets of a host: one for unicast and one for IP multicast. Either may be missing,
+//! because `CMSL_CARRIERS` excludes it or the operating system cannot provide it.
 
 use crate::kernel::host::{Host, Peer};
 use crate::kernel::log::Level;
@@ -10,11 +11,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// Environment variable with a comma-separated list of the allowed carriers.
 const VARIABLE: &str = "CMSL_CARRIERS";
 
-/// The state shared by the sending and receiving sides.
+/// The sockets and the keys of the other hosts, shared by the sending threads and the receiving
+/// thread.
 pub(super) struct Ports {
     own: Option<Port>,
     group: Option<(Port, SocketAddr)>,
-    /// Lock order: a thread that holds this lock must not wait for the core's lock.
+    /// The keys with which the other hosts encrypt their datagrams. Lock order: a thread that holds
+    /// this lock must not wait for `Driver::core`.
     sources: Mutex<Sources>,
 }
 

@@ -1,8 +1,9 @@
-//! The thread that receives datagrams and passes them to the core.
+//! The thread that receives datagrams and passes them to the core (the `Host` state machine).
 //!
 //! Packets that arrive together from one host for one server form one message, which the core
-//! acknowledges once. Probes queue in the same buffers as packets, so senders fall back to TCP for
-//! a host that cannot keep up.
+//! acknowledges once. Senders also send *probes*: datagrams that test whether UDP or multicast
+//! reaches this host. Probes queue in the same socket buffers as packets, so if this host cannot
+//! keep up, probes go unanswered and the senders fall back to TCP.
 
 use super::ports::Ports;
 use crate::identity::{HostId, ServerId};
