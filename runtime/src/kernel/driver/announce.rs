@@ -50,8 +50,8 @@ pub(super) fn announce(
     loop {
         let found = peers.iter().filter(|(host, _)| **host != options.me);
         let found = found.filter_map(|(_, peer)| address(&peer.at).ok());
-        // Try this host last, because it may not have the directory yet. A joining host certainly
-        // does not, so it is skipped.
+        // Try this host last, because it may not have a replica of the directory yet. A joining
+        // host certainly has none, so it skips itself.
         let here = address(&own.at).ok().filter(|_| !joins);
         let addresses: Vec<SocketAddr> = found.chain(here).collect();
         let (own_key, invitation) = (options.key.clone(), options.invitation.clone());
